@@ -14,7 +14,7 @@ mod search;
 mod security;
 mod serving;
 
-use phantom_sql::catalog::Sharding;
+use phantom_query::catalog::Sharding;
 use phantom_sql::settings::{POSTGRES_VERSION, Settings};
 use phantom_wire::scram::Verifier;
 use pyo3::prelude::*;

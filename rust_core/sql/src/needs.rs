@@ -5,11 +5,9 @@
 //! result of a check.
 
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
+use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Identity, NEXTVAL, SETVAL, STATE};
 use phantom_types::{Datum, Dictionary, Right, Securable};
-
-use crate::bound::{Command, Expr, ExprKind, JoinTree, Query};
-use crate::catalog::{CatalogSnapshot, ColumnDefault, Identity};
-use crate::statement::{LockTables, NEXTVAL, SETVAL, STATE, TableLockMode};
 
 /// What is done with a table or a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,17 +67,6 @@ pub fn check(needs: &[Need], names: &Dictionary) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// The privileges that LOCK TABLE needs on each table; any one of them is enough.
-pub fn of_lock(lock: &LockTables) -> Vec<Need> {
-    let changes = Right::Update as u16 | Right::Delete as u16 | Right::Truncate as u16;
-    let rights = match lock.mode {
-        TableLockMode::AccessShare => Right::Select as u16,
-        TableLockMode::RowExclusive => changes | Right::Insert as u16,
-        _ => changes,
-    };
-    lock.tables.iter().map(|table| Need { of: table.oid, rights, any: true, by: None }).collect()
 }
 
 /// What a query needs.

@@ -1,7 +1,7 @@
 """CREATE, ALTER and DROP DATABASE.
 
 The core has already checked permissions and open sessions. `rust_core/sql/src/schema/database.rs`
-writes what `decode` reads, and `rust_core/sql/src/catalog/roles/database.rs` reads the result.
+writes what `decode` reads, and `rust_core/query/src/catalog/roles/database.rs` reads the result.
 """
 
 from collections.abc import Sequence

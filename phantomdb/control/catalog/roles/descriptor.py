@@ -1,6 +1,6 @@
 """Descriptors of cluster-wide objects: roles and databases.
 
-`rust_core/sql/src/catalog/roles` reads the same bytes.
+`rust_core/query/src/catalog/roles` reads the same bytes.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Reads and writes bound queries in the CBOR form of `rust_core/sql/src/bound/codec`.
+"""Reads and writes bound queries in the CBOR form of `rust_core/query/src/bound/codec`.
 
 Only what a SELECT computes is kept. The core adds the statement's tables, parameters and index
 definitions to each query that comes back, and the statement itself names the result's columns.

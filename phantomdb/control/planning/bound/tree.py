@@ -1,7 +1,7 @@
 """Bound queries as immutable trees, with the walks and rewrites that planning needs.
 
-The trees mirror `rust_core/sql/src/bound`. Constants stay opaque bytes, and types and functions are
-OIDs. Relations are numbered once for each statement, so a column means the same everywhere.
+The trees mirror `rust_core/query/src/bound`. Constants stay opaque bytes, and types and functions
+are OIDs. Relations are numbered once for each statement, so a column means the same everywhere.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -42,8 +42,8 @@ mod transaction;
 
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, NumberIndex, SecureRandom, SeededRandom, Set};
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_runtime::{Mailbox, Runtime};
-use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::settings::REPAIR_AFTER;
 use phantom_sql::system::Usage;
 use phantom_txn::catalog::Catalog;

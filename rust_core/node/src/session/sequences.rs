@@ -3,7 +3,7 @@
 
 use phantom_base::{Error, Result};
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::CatalogSnapshot;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_txn::catalog::number_key;
 use phantom_txn::gateway::{Input, Start};
 use phantom_txn::leader::work::{Expected, RowPut, Work};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
-use phantom_sql::catalog::CatalogSnapshot;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_sql::system::Usage;

@@ -2,8 +2,8 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{self, Splitter};
-use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::parse::Shape;
 use phantom_sql::schema::Password;
 use phantom_sql::settings::Settings;

@@ -1,8 +1,8 @@
 //! The control plane is asked where a query runs once for a statement and a catalog.
 
 use phantom_base::GroupId;
+use phantom_query::catalog::Table;
 use phantom_reactor::traffic::Event;
-use phantom_sql::catalog::Table;
 use phantom_types::TypeId;
 
 use crate::cluster::Cluster;

@@ -5,7 +5,7 @@ use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 use phantom_node::control::encode_unanswered;
-use phantom_sql::catalog::{Column, Index, IndexKey, Table};
+use phantom_query::catalog::{Column, Index, IndexKey, Table};
 
 use crate::shards::distribution;
 

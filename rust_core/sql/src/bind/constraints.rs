@@ -6,11 +6,11 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Command, Query, Relation};
+use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::{Binder, Bound, BoundStatement, inner};
-use crate::bound::{Command, Query, Relation};
-use crate::catalog::{Deferral, ForeignKey, Table};
-use crate::foreign_keys::BY_OID;
+use crate::schema::foreign_keys::BY_OID;
 use crate::statement::{Body, Utility};
 
 impl Binder<'_> {

@@ -4,13 +4,13 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, format};
 
-use super::expression::location_of;
+use super::expr::location_of;
 use super::{Binder, BoundStatement, inner, words};
-use crate::execute::scalar::{NoColumns, Scope};
 use crate::parse;
-use crate::statement::{FetchRows, Utility};
+use crate::statement::{Declared, FetchRows, Utility};
 
 /// Bits of DECLARE's options, as the grammar sets them.
 const BINARY: i32 = 0x01;
@@ -18,15 +18,6 @@ const SCROLL: i32 = 0x02;
 const HOLD: i32 = 0x20;
 /// What the grammar gives as the number of rows for ALL.
 const ALL: i64 = i64::MAX;
-
-/// What DECLARE says of its cursor.
-pub(crate) struct Declared {
-    pub name: String,
-    pub is_binary: bool,
-    pub outlives: bool,
-    /// The text of its query alone.
-    pub query: String,
-}
 
 impl Binder<'_> {
     /// DECLARE is bound as its query; what is around that is kept aside.

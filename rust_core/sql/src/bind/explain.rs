@@ -4,16 +4,16 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
-
-use super::scope::Range;
-use super::{Context, inner, prepare_node, words};
-use crate::bound::{
+use phantom_exec::PlainExplain;
+use phantom_query::bound::{
     Analysis, AnalysisMode, DERIVED, Derived, Expr, ExprKind, JoinTree, Query, RelationNames, Rows,
     Target,
 };
-use crate::catalog::Table;
-use crate::execute::explain::{Explainer, PlanReport, sample};
+use phantom_query::catalog::Table;
+use phantom_types::{NO_TYPMOD, TypeId, format};
+
+use super::scope::Range;
+use super::{Context, inner, prepare_node, words};
 use crate::parse::position_of;
 use crate::statement::{Body, Planned, Prepared, ResultColumn};
 
@@ -53,25 +53,20 @@ pub(super) fn explain(
         let analyzed = with_analysis(planned, names, &options);
         return Ok(explaining(prepared, analyzed, options.ty()));
     }
-    let parameters: Vec<Datum> =
-        prepared.parameters.iter().map(|ty| sample(*ty, context.eval)).collect();
     let size_bytes = |table: &Table| context.eval.format.names.size_bytes(table.oid);
     let known = context.catalog.known(&planned.tables, size_bytes);
-    let explainer = Explainer {
+    let plain = PlainExplain {
+        query: &planned.query,
         tables: &planned.tables,
-        formulas: &planned.query.indexes,
-        parameters: &parameters,
-        eval: context.eval,
-        outer: &[],
-        names: &names,
-        counts: None,
         known: &known,
+        names: &names,
+        parameters: &prepared.parameters,
+        eval: context.eval,
+        is_by_key: planned.point.is_some(),
         shows_rows: !options.hides_costs,
-        report: &PlanReport::unplanned(&planned.tables, planned.point.is_some()),
+        is_json: options.is_json,
     };
-    let step = explainer.statement(&planned.query)?;
-    let lines =
-        if options.is_json { vec![step.json(false, None)] } else { step.lines(false, None) };
+    let lines = plain.lines()?;
     let ty = options.ty();
     let row = |line: &String| {
         let line = context.eval.format.names.named(line);
@@ -191,9 +186,10 @@ fn is_json(format: &str) -> Result<bool> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::bind_with;
-    use super::*;
     use phantom_types::SessionFormat;
+
+    use super::*;
+    use crate::bind::tests::bind_with;
 
     fn explained(text: &str) -> String {
         let prepared = bind_with(text, &[]).unwrap_or_else(|error| panic!("{text}: {error}"));

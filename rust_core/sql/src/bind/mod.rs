@@ -8,111 +8,54 @@
 //! - Binding is a pure function of text, snapshot and settings. It recurses, so it runs on the
 //!   parse pool.
 
-mod aggregate;
-mod alter;
-mod array;
-mod builtin;
-mod change;
-mod check;
-mod citus;
-mod cluster_calls;
-mod coerce;
-mod collation;
-mod column;
-mod comment;
-mod comparison;
-mod conflict;
 mod constraints;
-mod copy;
 mod cursor;
-mod database;
 mod ddl;
-mod default;
-mod distinct;
-mod enumeration;
+mod dml;
 mod explain;
-mod expression;
-mod extension;
-mod fields;
-mod fold;
+mod expr;
 mod foreign;
-mod from;
-mod function;
-mod generated;
-mod grant;
-mod grouping;
-mod grouping_sets;
-mod hnsw;
 #[cfg(test)]
 mod hostile;
-mod identity;
-mod index;
-mod into;
-mod key;
-mod labels;
-mod like;
-mod locking;
 mod names;
-mod namespace;
-mod nested;
-mod operator;
-mod percentile;
-mod polymorphic;
-mod postponed;
-mod records;
-mod recursive;
+mod query;
 mod relations;
-mod retype;
-mod rewrite;
-mod role;
-mod row_values;
-mod rows;
 mod scope;
-mod select;
-mod sequence;
-mod set;
 mod shape;
-mod shown;
 mod split;
-mod sublink;
-mod subscripts;
-mod table_options;
 mod temporary;
 #[cfg(test)]
 mod tests;
 mod utility;
 mod vacuum;
-mod view;
-mod whole_rows;
-mod window;
-mod with;
 mod words;
-mod write;
 
 use std::cell::RefCell;
 
-use pg_query::protobuf::{self, DiscardMode, ObjectType, node::Node};
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, DiscardMode, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window, depth};
+use phantom_query::catalog::{CatalogSnapshot, Enumeration, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
-use crate::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window, depth};
-use crate::catalog::{CatalogSnapshot, Enumeration, Table, ViewTable};
-use crate::needs;
-use crate::parse;
 use crate::schema::{NamespaceChange, SchemaChange, TableName};
 use crate::settings::Settings;
 use crate::simplify::{forget_unnamed, simplify};
-use crate::statement::{Body, Planned, Prepared, ResultColumn};
-use crate::system::calls::ClusterCall;
-pub(crate) use cursor::Declared;
-use nested::Level;
-use rows::Listed;
+use crate::statement::cluster_calls::ClusterCall;
+use crate::statement::{Body, Declared, Planned, Prepared, ResultColumn};
+use crate::{needs, parse};
+pub(crate) use ddl::view::{grouping_keys, view_definition};
+use ddl::{alter, extension, view};
+use expr::{collation, fold};
+use query::cluster_calls;
+use query::nested::Level;
+use query::rows::Listed;
+use query::with::{self, Named};
 use scope::{Range, Scope};
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
-pub(crate) use view::{grouping_keys, view_definition};
-use with::Named;
 
 /// How many parts of expressions one statement may have twice: IN, BETWEEN and CASE repeat operands,
 /// and where these repeat theirs a short text would become a tree without end.
@@ -192,7 +135,7 @@ fn prepare_node(
         Bound::Other(body) => *body,
     };
     if let Body::Lock(lock) = &body {
-        needs = needs::of_lock(lock);
+        needs = lock.needs();
     }
     names::refuse_system_writes(&body)?;
     temporary::refuse_others(&body, context)?;

@@ -4,13 +4,12 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExprKind, MinMaxOp, SqlValueFunctionOp, SubLinkType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::{NOBODYS, Table, system};
 
 use super::scope::{Item, Scope};
 use super::{Binder, foreign, inner, strings_of};
-use crate::bound::{Expr, ExprKind};
-use crate::catalog::Table;
 use crate::statement::Body;
-use crate::system::{self, NOBODYS};
 
 /// Columns that PostgreSQL gives every table, and this release does not show.
 pub(super) const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];

@@ -6,12 +6,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Table, system};
 use phantom_types::TEMPORARY;
 
 use super::Binder;
-use crate::catalog::Table;
 use crate::schema::TableName;
-use crate::system;
 
 impl Binder<'_> {
     /// The schemas that the search path names and that exist, in its order.

@@ -9,10 +9,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, Test};
+use phantom_query::catalog::{Collation, Table};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
-
-use crate::bound::{Expr, ExprKind, Test};
-use crate::catalog::{Collation, Table};
 
 /// A relation of the statement, under the name that it has where it stands.
 #[derive(Clone, Debug)]
@@ -43,7 +42,7 @@ pub(super) struct RangeColumn {
 impl Range {
     /// A table with the names of its columns.
     pub fn of_table(name: &str, table: Arc<Table>) -> Self {
-        let column = |(attnum, column): (u16, &crate::catalog::Column)| RangeColumn {
+        let column = |(attnum, column): (u16, &phantom_query::catalog::Column)| RangeColumn {
             name: column.name.clone(),
             ty: column.ty,
             typmod: column.typmod,

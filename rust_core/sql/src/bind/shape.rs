@@ -5,10 +5,11 @@
 //! bound original. Names and types do not depend on values, so this then holds for all other
 //! values.
 
+use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_types::{Datum, EvalContext};
 
-use super::{Context, fold, prepare};
-use crate::bound::{Expr, ExprKind, Query};
+use super::expr::fold;
+use super::{Context, prepare};
 use crate::parse::Shape;
 use crate::simplify::simplify;
 use crate::statement::{Body, Planned, Prepared};

@@ -1,11 +1,11 @@
 //! Tests of bound statements and of binder errors.
 
 use phantom_base::{Error, SqlState, sqlstate};
+use phantom_query::bound::{Command, ExprKind, codec};
+use phantom_query::catalog::{CatalogSnapshot, Column, Table};
 use phantom_types::{Datum, EvalContext, TypeId};
 
 use super::{Context, prepare, split};
-use crate::bound::{Command, ExprKind, codec};
-use crate::catalog::{CatalogSnapshot, Column, Table};
 use crate::schema::SchemaChange;
 use crate::settings::Settings;
 use crate::statement::{Body, Planned, Prepared};
@@ -25,7 +25,7 @@ fn table(oid: u32, name: &str, columns: &[(&str, TypeId)], primary_key: &[u16]) 
                 ty: *ty,
                 typmod: -1,
                 not_null: false,
-                collation: crate::catalog::Collation::Default,
+                collation: phantom_query::catalog::Collation::Default,
                 default: None,
                 missing: None,
                 is_dropped: false,

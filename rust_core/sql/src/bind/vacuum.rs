@@ -1,21 +1,19 @@
 //! VACUUM and ANALYZE: resolves the tables, and warns about skipped ones.
 //!
 //! Nodes collect garbage automatically, so VACUUM only checks that it could run. ANALYZE runs one
-//! statement per table, which names the table by OID (`statistics::analyzing`).
+//! statement per table, which names the table by OID (`analyzing`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, VacuumStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Severity, sqlstate};
+use phantom_query::bound::{Command, Query};
+use phantom_query::catalog::{BY_OID, NOBODYS, Table};
 use phantom_types::is_temporary;
 
 use super::{Binder, Bound, BoundStatement, inner, strings_of};
-use crate::bound::{Command, Query};
-use crate::catalog::Table;
 use crate::schema::Step;
 use crate::statement::{Body, Utility};
-use crate::statistics::{BY_OID, analyzing};
-use crate::system::NOBODYS;
 
 /// The most workers that VACUUM can be given.
 const WORKERS_MAX: i32 = 1024;
@@ -98,7 +96,8 @@ impl Binder<'_> {
         let is_table = table.name == name
             && table.sequence.is_none()
             && table.view.is_none()
-            && !crate::system::relation(table.oid).is_some_and(|relation| relation.is_view);
+            && !phantom_query::catalog::system::relation(table.oid)
+                .is_some_and(|relation| relation.is_view);
         if !is_table {
             let verb = options.verb();
             meant.skip(&name, &format!("cannot {verb} non-tables or special system tables"));
@@ -258,4 +257,12 @@ fn switch(option: &protobuf::DefElem) -> Result<bool> {
             Err(Error::new(sqlstate::SYNTAX_ERROR, message))
         }
     }
+}
+
+/// What makes the statistics of a table, or of some of its columns.
+fn analyzing(table: &Table, columns: &[u16]) -> Step {
+    let columns: Vec<String> = columns.iter().map(|column| format!("\"{column}\"")).collect();
+    let columns = columns.join(", ");
+    let columns = if columns.is_empty() { columns } else { format!(" ({columns})") };
+    Step::of(format!("ANALYZE {BY_OID}.\"{}\"{columns}", table.oid))
 }

@@ -7,7 +7,8 @@
 //! operations and joins of each, which nest to the left. A token never adds more than one level, so
 //! the bound is safe; real statements stay far below it.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::Result;
+use phantom_query::bound::depth::too_complex;
 
 use super::tokens::{Token, Tokens};
 
@@ -82,13 +83,6 @@ pub(crate) fn check_depth_of<'t>(texts: impl Iterator<Item = &'t str>) -> Result
     Ok(())
 }
 
-/// The error of what nests deeper than so many levels.
-pub fn too_complex(what: &str, levels: usize) -> Error {
-    Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-        .with_detail(format!("{what} deeper than {levels} levels."))
-        .with_hint("Split the statement, or write what nests as a list (AND, OR, IN, VALUES).")
-}
-
 #[derive(Default)]
 struct Bracket {
     /// Tokens since the last one that is flat.
@@ -105,6 +99,8 @@ impl Bracket {
 
 #[cfg(test)]
 mod tests {
+    use phantom_base::sqlstate;
+
     use super::*;
 
     fn tokens(text: &str) -> usize {

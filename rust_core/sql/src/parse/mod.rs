@@ -23,10 +23,11 @@ mod values;
 
 pub use chunk::{CHUNK_BYTES, chunk_end};
 pub use guard::DEPTH_MAX;
-pub(crate) use guard::{check_depth_of, too_complex};
+pub(crate) use guard::check_depth_of;
 pub use literals::Shape;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
+
 pub(crate) use thread::on_parser_thread;
 pub(crate) use values::is_alone;
 

@@ -264,8 +264,8 @@ impl Scan<'_> {
 mod tests {
     use phantom_base::{Random, SeededRandom};
 
-    use super::super::ffi;
     use super::*;
+    use crate::parse::ffi;
 
     /// The tree by both ways; whether the short one was taken.
     fn compare(text: &str) -> bool {

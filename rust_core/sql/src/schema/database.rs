@@ -1,8 +1,9 @@
 //! CREATE, ALTER and DROP DATABASE.
 
+use phantom_query::catalog::{CatalogSnapshot, Database, Object};
+
 use super::Written;
 use super::write::Out;
-use crate::catalog::{CatalogSnapshot, Database, Object};
 
 /// A change of databases. All have their names beside each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +89,8 @@ impl DatabaseChange {
             }
             DatabaseAction::Drop { if_exists, .. } => {
                 let inside = self.there(catalog).into_iter().flatten();
-                let inside: Vec<u32> = inside.flat_map(|it| catalog.inside(it.oid)).collect();
+                let inside: Vec<u32> =
+                    inside.flat_map(|it| objects_inside(catalog, it.oid)).collect();
                 out.array(4)?.str("drop_database")?.str(name)?.bool(*if_exists)?;
                 out.array(inside.len() as u64)?;
                 for oid in inside {
@@ -100,13 +102,11 @@ impl DatabaseChange {
     }
 }
 
-impl CatalogSnapshot {
-    /// The OIDs of all that a database has for itself.
-    fn inside(&self, database: u32) -> Vec<u32> {
-        let is_inside = |object: &Object| {
-            let seen = object.clone().seen_from(database);
-            seen.is_some_and(|seen| seen != *object)
-        };
-        self.objects().filter(is_inside).map(|object| object.oid()).collect()
-    }
+/// The OIDs of all that a database has for itcatalog.
+fn objects_inside(catalog: &CatalogSnapshot, database: u32) -> Vec<u32> {
+    let is_inside = |object: &Object| {
+        let seen = object.clone().seen_from(database);
+        seen.is_some_and(|seen| seen != *object)
+    };
+    catalog.objects().filter(is_inside).map(|object| object.oid()).collect()
 }

@@ -9,14 +9,15 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::bound::Expr;
+use phantom_query::catalog::{
+    CatalogSnapshot, Column, Distribution, NOBODYS, SHARD_COUNT_MAX, Sharding, Table,
+};
+use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use super::write::Out;
 use super::{Step, TableName, Written};
-use crate::bound::Expr;
-use crate::catalog::{CatalogSnapshot, Column, Distribution, SHARD_COUNT_MAX, Sharding, Table};
-use crate::execute::scalar::{NoColumns, Scope};
-use crate::system::NOBODYS;
 
 /// A function of Citus that changes a distribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

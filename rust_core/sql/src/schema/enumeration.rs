@@ -2,10 +2,10 @@
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::catalog::{CatalogSnapshot, Enumeration, Object, Table};
 
 use super::write::Out;
 use super::{Action, SchemaChange, TableName, Written};
-use crate::catalog::{CatalogSnapshot, Enumeration, Object, Table};
 
 /// A change of enumerated types.
 #[derive(Clone, Debug, PartialEq, Eq)]

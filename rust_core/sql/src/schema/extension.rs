@@ -3,10 +3,9 @@
 //! Their types, functions and views are built in, and work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
+use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
 use phantom_types::functions::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
 use phantom_types::vector;
-
-use crate::catalog::{CatalogSnapshot, Distribution, Table};
 
 /// The schema whose existence records that a database has the extension `citus`.
 pub const CITUS_SCHEMA: &str = "pg_citus";

@@ -1,10 +1,10 @@
 //! GRANT and REVOKE of privileges on tables, sequences, schemas and databases.
 
+use phantom_query::catalog::{Access, CatalogSnapshot, PUBLIC_ROLE};
 use phantom_types::Right;
 
 use super::write::Out;
 use super::{TableName, Written};
-use crate::catalog::{Access, CatalogSnapshot, PUBLIC_ROLE};
 
 /// What rights are to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,9 @@ mod database;
 mod distribution;
 mod enumeration;
 mod extension;
+pub mod foreign_keys;
 mod grant;
+pub(crate) mod labels;
 mod namespace;
 mod rights;
 mod role;
@@ -16,14 +18,14 @@ mod write;
 use std::sync::Arc;
 
 use phantom_base::Error;
-use phantom_types::{TypeId, is_temporary};
-
-use crate::bound::IndexFormulas;
-use crate::catalog::{
+use phantom_query::bound::IndexFormulas;
+use phantom_query::catalog::{
     CatalogSnapshot, Check, Collation, Column, Comment, Database, Deferral, Formula, Identity,
     KeyExpression, KeyPrefixes, Sequence, Table, View,
 };
-use crate::foreign_keys::NewForeignKey;
+use phantom_types::{TypeId, is_temporary};
+
+use foreign_keys::NewForeignKey;
 
 pub use database::{DatabaseAction, DatabaseChange};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
@@ -130,7 +132,7 @@ pub struct NewIndex {
     /// WHERE.
     pub condition: Option<Formula>,
     /// `USING hnsw`.
-    pub hnsw: Option<crate::catalog::Hnsw>,
+    pub hnsw: Option<phantom_query::catalog::Hnsw>,
     /// The columns of INCLUDE.
     pub included: Vec<String>,
 }
@@ -659,7 +661,7 @@ impl SchemaChange {
         };
         let mut found = Vec::new();
         for table in catalog.tables() {
-            let drawn = table.columns.iter().filter_map(crate::system::sequence_of);
+            let drawn = table.columns.iter().filter_map(Column::sequence);
             // A table takes its own sequences along.
             let drawn = drawn.filter(|_| !is_named(table) && !schemas.contains(&table.schema));
             let oids = table.columns.iter().flat_map(Column::default_relations).chain(drawn);

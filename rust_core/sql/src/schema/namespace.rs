@@ -1,8 +1,9 @@
 //! CREATE, ALTER and DROP SCHEMA. The names of schemas live in the schema whose name is empty.
 
+use phantom_query::catalog::{CatalogSnapshot, Table};
+
 use super::write::Out;
 use super::{Extension, TableName, Written};
-use crate::catalog::{CatalogSnapshot, Table};
 
 /// A change of schemas in the sense of SQL.
 #[derive(Clone, Debug, PartialEq, Eq)]

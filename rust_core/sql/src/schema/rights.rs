@@ -3,14 +3,14 @@
 //! The control plane checks changes to roles and grants, because it knows the grantors.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, Table};
 use phantom_types::{Right, is_temporary};
 
 use super::{
     Action, AlterTable, DatabaseAction, DatabaseChange, Drop, EnumerationAction, EnumerationChange,
     Kind, NamespaceChange, SchemaChange, TableName,
 };
-use crate::catalog::{Attribute, CatalogSnapshot, Table};
-use crate::foreign_keys::NewForeignKey;
+use crate::schema::foreign_keys::NewForeignKey;
 
 /// A role, as a catalog has it.
 struct Asked<'c> {

@@ -4,10 +4,10 @@ use std::fmt;
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
+use phantom_query::catalog::{CatalogSnapshot, Role};
 
 use super::Written;
 use super::write::Out;
-use crate::catalog::{CatalogSnapshot, Role};
 
 /// A change of roles.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,13 +3,12 @@
 use std::convert::Infallible;
 
 use minicbor::Encoder;
-use phantom_types::Relations;
+use phantom_query::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
 
 use super::{
     Action, CreateSequence, CreateTable, CreateView, Drop, NewIndex, NewType, SchemaChange,
     TableName, Truncate, object_name,
 };
-use crate::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
 
 pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
 pub(crate) type Written = Result<(), minicbor::encode::Error<Infallible>>;
@@ -203,7 +202,7 @@ impl<'a> Names<'a> {
             let label = if n == 0 { label.to_owned() } else { format!("{label}{n}") };
             object_name(table, column, &label)
         });
-        let mut free = names.filter(|name| self.catalog.oid(schema, name).is_none());
+        let mut free = names.filter(|name| self.catalog.relation_oid(schema, name).is_none());
         let free = free.find(|name| !self.taken.contains(name)).expect("some number is free");
         self.taken.push(free.clone());
         free

@@ -2,11 +2,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
-use crate::bound::{Command, Query};
-use crate::catalog::{Deferral, ForeignKey, Table};
-use crate::statement::{Body, Planned, Prepared};
 
 /// What a transaction has said of when its constraints are checked.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +36,7 @@ impl Constraints {
     }
 
     /// Those foreign keys of some tables that are checked at another time than at first.
-    fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
+    pub(crate) fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
         if self.all.is_none()
             && self.named.is_empty()
             && self.untouched.is_empty()
@@ -87,16 +85,9 @@ impl Settings {
     }
 
     /// Notes whether the next statement writes a table whose triggers are disabled, and returns that.
-    pub fn skip_checks_of(&mut self, statement: &Prepared) -> bool {
-        let planned = statement.query().filter(|it| {
-            matches!(
-                it.query.command,
-                Command::Insert(_) | Command::Update { .. } | Command::Delete
-            )
-        });
-        let table = planned.and_then(|planned| planned.tables.first());
+    pub fn skip_checks_of(&mut self, table: Option<u32>) -> bool {
         self.transaction.constraints.checks_none =
-            table.is_some_and(|it| self.unchecked_tables.contains(&it.oid));
+            table.is_some_and(|it| self.unchecked_tables.contains(&it));
         self.transaction.constraints.checks_none
     }
 
@@ -107,25 +98,5 @@ impl Settings {
             None => *said = Constraints { all: Some(deferred), ..Constraints::default() },
             Some(named) => said.named.extend(named.iter().map(|oid| (*oid, deferred))),
         }
-    }
-}
-
-impl Prepared {
-    /// A write as a transaction runs it that checks foreign keys at other times than they say; `None` where that
-    /// makes no difference.
-    pub fn switched(&self, constraints: &Constraints) -> Option<Self> {
-        let Body::Query(planned) = &self.body else { return None };
-        if !planned.query.is_write()
-            || matches!(planned.query.command, Command::Settle(_) | Command::Analyze(_))
-        {
-            return None;
-        }
-        let switched = constraints.switched(&planned.tables);
-        if switched.is_empty() {
-            return None;
-        }
-        let query = Query { switched, ..Query::clone(&planned.query) };
-        let body = Body::Query(Arc::new(Planned::new(query, planned.tables.clone())));
-        Some(Self { body, ..self.clone() })
     }
 }

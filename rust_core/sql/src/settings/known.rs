@@ -217,7 +217,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // Ours: PostgreSQL lists no such names before an extension has them.
-    hidden(setting(SHARD_COUNT, Kind::Integer(1, crate::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
+    hidden(setting(SHARD_COUNT, Kind::Integer(1, phantom_query::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
     // Accepted for scripts written for Citus. `phantom.shard_copies` decides instead.
     hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
     hidden(setting(EF_SEARCH, Kind::Integer(1, 1000, Unit::None), "40")),

@@ -6,12 +6,11 @@
 
 use std::sync::LazyLock;
 
-use crate::catalog::Database;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
+use phantom_query::catalog::Database;
 use phantom_types::{BytesOutput, Dictionary, IntervalOutput, SessionFormat, TimeZone};
 
-mod calls;
 mod constraints;
 mod encoding;
 mod freshness;
@@ -22,8 +21,6 @@ mod path;
 mod roles;
 mod value;
 
-pub use calls::{Fact, Wish};
-pub(crate) use calls::{RAW, is_asked};
 pub use constraints::Constraints;
 pub use encoding::Encoding;
 pub use freshness::Freshness;

@@ -2,9 +2,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::FIRST_DATABASE;
 
 use super::{Settings, known};
-use crate::catalog::FIRST_DATABASE;
 
 impl Settings {
     /// Says whether the session's node is another than the primary; between transactions, so that none takes it back.
@@ -97,10 +97,9 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use phantom_base::sync::Arc;
-    use phantom_types::Dictionary;
+    use phantom_query::catalog::{CatalogSnapshot, Membership, Role};
 
     use super::*;
-    use crate::catalog::{CatalogSnapshot, Membership, Role};
 
     #[test]
     fn a_session_becomes_what_its_role_may_be_and_goes_back() {
@@ -114,7 +113,7 @@ mod tests {
         let catalog = CatalogSnapshot::default().with(1, vec![ada, team]);
         let begun = |name| {
             let mut settings = Settings::new(name);
-            settings.see(Dictionary::of(Arc::new(catalog.clone())));
+            settings.see(crate::system::dictionary(Arc::new(catalog.clone())));
             settings
         };
         let shown = |settings: &Settings| {

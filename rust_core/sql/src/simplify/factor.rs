@@ -6,10 +6,10 @@
 //!   condition, which the table's scan can check before the join.
 
 use phantom_base::Set;
+use phantom_query::bound::{Expr, ExprKind, JoinTree, Query};
+use phantom_query::equality::is_equality;
 
 use super::{all_of, conjuncts};
-use crate::bound::{Expr, ExprKind, JoinTree, Query};
-use crate::execute::is_equality;
 
 /// The most conditions in the first arm; each is compared with all conditions of the other arms.
 const CONDITIONS_MAX: usize = 64;

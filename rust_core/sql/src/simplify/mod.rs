@@ -16,8 +16,7 @@ mod push_down;
 mod semi_join;
 
 use phantom_base::Map;
-
-use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
+use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
 /// Simplifies a query and all inside it.
 pub fn simplify(query: &mut Query) {

@@ -3,8 +3,9 @@
 //! On the nullable side of an outer join, unmatched rows need NULL in every column, so only plain
 //! columns are pulled up there, and the conditions of the subquery become those of the join.
 
+use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
+
 use super::{Values, all_of, conjuncts, handed, replace, replace_in};
-use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
 /// The largest value of a subquery that may stand in several places instead of one, in expressions.
 pub(super) const VALUE_MAX: usize = 16;

@@ -3,11 +3,12 @@
 //! A subquery that locks rows is never pulled up, so WHERE must reach its scans for other rows to stay
 //! unlocked. A left join with a LATERAL item checks ON for each pair, where it cannot run subqueries.
 
-use super::pull_up::VALUE_MAX;
-use super::{Values, all_of, conjuncts, replace};
-use crate::bound::{
+use phantom_query::bound::{
     Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows, SubqueryKind, Target,
 };
+
+use super::pull_up::VALUE_MAX;
+use super::{Values, all_of, conjuncts, replace};
 
 /// Moves each condition of WHERE that reads one locking subquery alone into that subquery.
 pub(super) fn into_locking_subqueries(query: &mut Query) {

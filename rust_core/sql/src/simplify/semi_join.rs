@@ -4,8 +4,11 @@
 //! references become columns of the join's left side. `a IN (query)` is already bound in this form.
 //! NOT EXISTS becomes an anti join. NOT IN does not, because of its NULL semantics.
 
+use phantom_query::bound::{
+    Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
+};
+
 use super::{all_of, conjuncts, handed, joined, replace};
-use crate::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind};
 
 /// Makes joins of all conditions that can be.
 pub(super) fn semi_join(query: &mut Query) {

@@ -6,17 +6,18 @@ use std::fmt::Write as _;
 use std::sync::OnceLock;
 
 use phantom_base::{Result, Set};
+use phantom_query::catalog::system::numbers::{BTREE, HEAP, HNSW, constraint_of, index_of};
+use phantom_query::catalog::system::rows::{Cell, Rows, texts};
+use phantom_query::catalog::{
+    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hnsw, Identity, IndexKey,
+    KeyExpression, Referential, Table, system,
+};
 use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
+use super::catalog::with_names;
 use super::extensions::{hnsw_class, hnsw_clause};
-use super::numbers::{BTREE, HEAP, HNSW, constraint_of, index_of};
-use super::rows::{Cell, Rows, texts};
+use super::sequences;
 use super::types::{collation_of, facts, operator_class};
-use super::{relations, sequences};
-use crate::catalog::{
-    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hnsw, Identity, IndexKey,
-    KeyExpression, Referential, Table,
-};
 
 /// Users' tables and the system's.
 pub(super) fn each_table(
@@ -25,10 +26,10 @@ pub(super) fn each_table(
 ) -> Result<()> {
     let has_citus = catalog.has_schema(crate::schema::CITUS_SCHEMA);
     let is_listed = |oid| {
-        !super::calls::RESULTS.contains(&oid)
+        !crate::statement::cluster_calls::RESULTS.contains(&oid)
             && (has_citus || !super::shards::RELATIONS.contains(&oid))
     };
-    for relation in relations::all().filter(|relation| is_listed(relation.table.oid)) {
+    for relation in system::all().filter(|relation| is_listed(relation.table.oid)) {
         with(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
     }
     catalog.tables().try_for_each(|table| {
@@ -279,7 +280,7 @@ fn has_index(table: &Table) -> bool {
 pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, kind| {
         let (method, storage, letter, identity) = match kind {
-            Kind::Table if relations::relation(table.oid).is_some() => {
+            Kind::Table if system::relation(table.oid).is_some() => {
                 (HEAP, table.storage_id, "r", "n")
             }
             Kind::Table => (HEAP, table.storage_id, "r", "d"),
@@ -525,7 +526,7 @@ pub fn pg_indexes(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("schemaname", (&table.schema).into()),
                 ("tablename", (&table.name).into()),
                 ("indexname", index.name.into()),
-                ("indexdef", (&catalog.shown(&index.definition(table, false))).into()),
+                ("indexdef", (&with_names(catalog, &index.definition(table, false))).into()),
             ])?;
         }
     }

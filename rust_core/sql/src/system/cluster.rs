@@ -2,11 +2,12 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_query::catalog::system::numbers::{
+    AUTHIDS, BTREE, HEAP, HNSW, SCHEMAS as NAMESPACES, TYPES,
+};
+use phantom_query::catalog::system::rows::{Cell, Rows, texts};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, Membership, Role};
 use phantom_types::SCHEMAS;
-
-use super::numbers::{AUTHIDS, BTREE, HEAP, HNSW, SCHEMAS as NAMESPACES, TYPES};
-use super::rows::{Cell, Rows, texts};
-use crate::catalog::{Attribute, CatalogSnapshot, Membership, Role};
 
 /// What PostgreSQL's own `initdb` says of the schema `public`.
 const OF_PUBLIC: &str = "standard public schema";

@@ -2,13 +2,12 @@
 
 use phantom_agg::AGGREGATES;
 use phantom_base::Result;
+use phantom_query::catalog::CatalogSnapshot;
+use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_types::catalog::{
     FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility,
 };
 use phantom_types::{SCHEMAS, TypeId, support_functions};
-
-use super::rows::{Cell, Rows};
-use crate::catalog::CatalogSnapshot;
 
 /// `record`, the type of rows of several columns.
 const RECORD: u32 = 2249;

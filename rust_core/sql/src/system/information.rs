@@ -1,15 +1,16 @@
 //! The relations of `information_schema` that have rows.
 
 use phantom_base::Result;
+use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_query::catalog::{CatalogSnapshot, Collation, Column, Deferral, Identity, Table};
 use phantom_types::{Right, TypeId, is_temporary};
 
+use super::catalog::with_names;
 use super::classes::{
     Kind, ShownIndex, checks, each_table, indexes_of, is_text, referenced_index, rule, schema,
     view_definition,
 };
-use super::rows::{Cell, Rows};
 use super::sequences;
-use crate::catalog::{CatalogSnapshot, Collation, Column, Deferral, Identity, Table};
 
 /// What a typmod counts beside what it says.
 const HEADER: i32 = 4;
@@ -114,7 +115,10 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let mut texts = identity(catalog, column);
             if let Some(formula) = &column.generated {
                 texts.push(("is_generated", "ALWAYS".to_owned()));
-                texts.push(("generation_expression", catalog.shown(&formula.text(table, false))));
+                texts.push((
+                    "generation_expression",
+                    with_names(catalog, &formula.text(table, false)),
+                ));
             }
             let own_collation = match column.collation {
                 Collation::Default if ty == TypeId::NAME => Some(Collation::C.name()),
@@ -161,7 +165,7 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 /// What is said of a column that is GENERATED .. AS IDENTITY.
 fn identity(catalog: &CatalogSnapshot, column: &Column) -> Vec<(&'static str, String)> {
     let Some(identity) = sequences::identity(column) else { return Vec::new() };
-    let sequence = sequences::sequence_of(column).and_then(|oid| catalog.table_by_oid(oid));
+    let sequence = column.sequence().and_then(|oid| catalog.table_by_oid(oid));
     let Some(sequence) = sequence.and_then(|table| table.sequence) else { return Vec::new() };
     let generation = if identity == Identity::Always { "ALWAYS" } else { "BY DEFAULT" };
     vec![
@@ -321,7 +325,7 @@ pub fn table_privileges(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
 
 pub fn check_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (table, check) in checks(catalog) {
-        let clause = format!("({})", catalog.shown(&check.text(table, false)));
+        let clause = format!("({})", with_names(catalog, &check.text(table, false)));
         add(
             rows,
             of_constraint(catalog, table, &check.name),

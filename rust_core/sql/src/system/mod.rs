@@ -1,21 +1,21 @@
 //! The relations of `pg_catalog` and `information_schema`, which the executor reads like any table.
 //!
 //! ```text
-//! relations  their descriptors        classes      tables, columns, keys, indexes
-//! rows       building rows            types        types, collations, operator classes, casts
-//! storage    how a query reads them   functions    functions and operators
-//! numbers    OIDs of keys             cluster      schemas, the database, roles
-//! sequences  sequences and defaults   information  information_schema
-//! live       live state: sessions, locks, replicas, shards
-//! extensions installed and available extensions
+//! catalog     the snapshot as functions see it   classes      tables, columns, keys, indexes
+//! cluster     schemas, the database, roles       types        types, collations, operator classes, casts
+//! sequences   sequences and defaults             functions    functions and operators
+//! statistics  pg_stats                           information  information_schema
+//! extensions  installed and available ones       live         sessions, locks, replicas, shards
 //! ```
 //!
-//! - They have descriptors but no stored rows. Rows are generated once per query, from its catalog
+//! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
+//!   Rows are generated once per query, from its catalog
 //!   snapshot. Only the binder tracks which statement reads which relation.
 //! - A relation without an entry in `MAKERS` is empty, because this release has no such objects.
 //!   Where an empty result would be wrong, the relation is not listed and using it is `0A000`.
 //! - The binder refuses writes to them.
 
+mod catalog;
 mod classes;
 mod cluster;
 mod extensions;
@@ -23,33 +23,28 @@ mod functions;
 mod information;
 
 mod live;
-mod numbers;
-mod relations;
-mod rows;
 mod sequences;
-mod storage;
+mod statistics;
 #[cfg(test)]
 mod tests;
 mod types;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::system::{named, numbers, relation};
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::{Definition, Dictionary, EncodedRows};
 
+pub use catalog::{SystemCatalog, dictionary};
 pub use live::databases::{DATABASES, Usage, databases};
-pub(crate) use live::labels;
+use live::labels;
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
-pub use live::{ACTIVITY, Activity, LOCKS, LockedBy, ShownLock, activity, is_live, locks};
-pub use live::{calls, shards};
-pub(crate) use numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
-pub use relations::{NOBODYS, named, relation};
-pub use sequences::sequence_of;
-pub(crate) use storage::SystemRows;
+pub use live::shards;
+pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks};
 
-use crate::catalog::{CatalogSnapshot, Table};
-use crate::statistics::pg_stats;
 use classes::{ShownIndex, indexes_of};
-pub(crate) use rows::{Cell, Rows};
+use statistics::pg_stats;
 
 /// Makes all rows of a relation.
 type Maker = fn(&CatalogSnapshot, &mut Rows) -> Result<()>;
@@ -129,23 +124,6 @@ pub fn rows(catalog: &CatalogSnapshot, oid: u32) -> Result<EncodedRows> {
     Ok(rows.finish())
 }
 
-/// The table whose primary key has an index of that name.
-pub fn table_of_key<'c>(
-    catalog: &'c CatalogSnapshot,
-    schema: &str,
-    name: &str,
-) -> Option<&'c Arc<Table>> {
-    catalog.tables().find(|table| {
-        !table.primary_key.is_empty() && table.primary_key_name == name && table.schema == schema
-    })
-}
-
-/// The OID of the index of that name.
-pub fn index_named(catalog: &CatalogSnapshot, schema: &str, name: &str) -> Option<u32> {
-    let table = catalog.holder(schema, name)?;
-    indexes_of(table).into_iter().find(|index| index.name == name).map(|index| index.oid)
-}
-
 /// The index of an OID, that of a primary key or another one, and its table.
 fn index(catalog: &CatalogSnapshot, oid: u32) -> Option<(&Arc<Table>, ShownIndex<'_>)> {
     let table = match numbers::table_of_index(oid) {
@@ -154,12 +132,6 @@ fn index(catalog: &CatalogSnapshot, oid: u32) -> Option<(&Arc<Table>, ShownIndex
     };
     let index = indexes_of(table).into_iter().find(|index| index.oid == oid)?;
     Some((table, index))
-}
-
-/// Schema and name of the index of that OID.
-pub fn name_of_index(catalog: &CatalogSnapshot, oid: u32) -> Option<(String, String)> {
-    let (table, index) = index(catalog, oid)?;
-    Some((table.schema.clone(), index.name.to_owned()))
 }
 
 /// What COMMENT ON has said of something; `class` names the relation that lists it.

@@ -1,14 +1,17 @@
 //! Defaults and sequences: `pg_attrdef`, `pg_sequence`, and dependencies between objects.
 
 use phantom_base::Result;
-use phantom_types::{TypeId, is_temporary, quoted};
-
-use super::classes::owner_of;
-use super::numbers::{CLASSES, CONSTRAINTS, DEFAULTS, RULES, constraint_of, default_of};
-use super::rows::Rows;
-use crate::catalog::{
+use phantom_query::catalog::system::numbers::{
+    CLASSES, CONSTRAINTS, DEFAULTS, RULES, constraint_of, default_of,
+};
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{
     CatalogSnapshot, Column, ColumnDefault, Identity, REGCLASS_CAST, Sequence, Table,
 };
+use phantom_types::{TypeId, is_temporary, quoted};
+
+use super::catalog::with_names;
+use super::classes::owner_of;
 
 /// The sequences of a catalog.
 fn sequences(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Sequence)> {
@@ -34,7 +37,7 @@ pub(super) fn has_definition(catalog: &CatalogSnapshot, column: &Column) -> bool
 
 /// The text of a column's DEFAULT with names in place of OIDs, as seen with the default search path.
 pub(super) fn named_default(catalog: &CatalogSnapshot, column: &Column) -> Option<String> {
-    let mut text = catalog.shown(&default(catalog, column)?);
+    let mut text = with_names(catalog, &default(catalog, column)?);
     for relation in
         column.default_relations().into_iter().filter_map(|oid| catalog.table_by_oid(oid))
     {
@@ -69,20 +72,12 @@ pub(super) fn identity(column: &Column) -> Option<Identity> {
     }
 }
 
-/// The OID of the sequence that goes with a column.
-pub fn sequence_of(column: &Column) -> Option<u32> {
-    match column.default {
-        Some(ColumnDefault::Sequence(sequence, _)) => Some(sequence),
-        _ => None,
-    }
-}
-
 pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
             let generated = column.generated.as_ref().map(|formula| formula.text(table, false));
             if let Some(mut text) = generated.or_else(|| default(catalog, column)) {
-                if let Some(sequence) = sequence_of(column) {
+                if let Some(sequence) = column.sequence() {
                     // Its name is a matter of who asks.
                     text = format!("nextval('{sequence}'::regclass)");
                 }
@@ -123,7 +118,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 (table.oid, attnum.into()),
                 if column.generated.is_some() { "i" } else { "a" },
             )?;
-            for relation in sequence_of(column).into_iter().chain(column.default_relations()) {
+            for relation in column.sequence().into_iter().chain(column.default_relations()) {
                 add(own, (relation, 0), "n")?;
             }
         }

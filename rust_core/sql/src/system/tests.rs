@@ -1,10 +1,11 @@
 //! Each system relation's rows must match its descriptor, and list the objects that users
 //! create.
 
+use phantom_exec::SystemRows;
+use phantom_query::catalog::{Column, FIRST_USER_OID, system};
 use phantom_types::{Datum, Dictionary, Relations};
 
 use super::*;
-use crate::catalog::{Column, FIRST_USER_OID};
 
 /// A table with a column of each type, the first of which is its key.
 fn catalog() -> CatalogSnapshot {
@@ -36,7 +37,7 @@ fn column(catalog: &CatalogSnapshot, relation: &str, name: &str) -> Vec<Datum> {
 #[test]
 fn each_relation_has_rows_that_are_read_again() {
     let catalog = catalog();
-    for relation in relations::all() {
+    for relation in system::all() {
         let defaults = vec![Datum::Null; relation.table.columns.len()];
         for row in rows(&catalog, relation.table.oid).unwrap().iter() {
             let values = relation.layout.open(row).unwrap().values(&defaults).unwrap();
@@ -77,9 +78,10 @@ fn numbers_are_those_of_one_thing() {
 #[test]
 fn a_key_is_a_relation_with_a_name() {
     let catalog = catalog();
+    let catalog = SystemCatalog(&catalog);
     let oid = catalog.oid("public", "its key").expect("it has a number");
     assert_eq!(catalog.name(oid), Some(("public".into(), "its key".into())));
-    assert!(column(&catalog, "pg_class", "oid").contains(&Datum::Oid(oid)));
+    assert!(column(catalog.0, "pg_class", "oid").contains(&Datum::Oid(oid)));
     let definition = |brief| {
         catalog.definition(Definition::Index { oid, brief }, &Dictionary::default()).unwrap()
     };
@@ -93,7 +95,7 @@ fn a_key_is_a_relation_with_a_name() {
 
 #[test]
 fn a_query_sees_one_catalog_as_long_as_it_runs() {
-    let seen = Dictionary::of(Arc::new(catalog()));
+    let seen = dictionary(Arc::new(catalog()));
     let tables = ["pg_class", "pg_class", "pg_type"];
     let tables = tables.map(|name| Arc::clone(&named("pg_catalog", name).unwrap().table));
     let rows = SystemRows::of(&tables, &seen.fixed()).unwrap();

@@ -7,13 +7,13 @@
 use std::sync::OnceLock;
 
 use phantom_base::{Map, Result};
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
 use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_bit, add_hnsw_classes, schema_of_type};
-use super::rows::Rows;
-use crate::catalog::{CatalogSnapshot, Collation, POSTGRES};
 
 const TEXT: &str = include_str!("types.txt");
 

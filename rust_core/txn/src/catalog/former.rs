@@ -5,7 +5,7 @@
 //! the table.
 
 use phantom_base::{Map, Result};
-use phantom_sql::catalog::Object;
+use phantom_query::catalog::Object;
 
 use super::OwnObjects;
 
@@ -53,7 +53,7 @@ impl FormerTables {
 
 #[cfg(test)]
 mod tests {
-    use phantom_sql::catalog::Table;
+    use phantom_query::catalog::Table;
 
     use super::*;
 

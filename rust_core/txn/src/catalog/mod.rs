@@ -22,11 +22,12 @@ use phantom_base::{GroupId, Map};
 use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Sight};
 use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
 use phantom_mvcc::{Overlay, Reader};
+use phantom_query::catalog::{
+    CatalogSnapshot, FIRST_DATABASE, NOBODYS, Object, STATISTICS, Statistics, Table,
+};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
-use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Table};
-use phantom_sql::statistics::{STATISTICS, Statistics};
-use phantom_sql::system::NOBODYS;
+use phantom_sql::system::SystemCatalog;
 use phantom_types::{
     Datum, Definition, Dictionary, EncodedRows, EvalContext, Label, Part, Relations, Securable,
     SequenceBounds, Sizes,
@@ -93,7 +94,7 @@ impl Sizes for Catalog {
         let Some(table) = catalog.table_by_oid(oid) else {
             let Some((table, index)) = catalog.index_by_oid(oid) else {
                 // A primary key has no storage apart from its table.
-                return catalog.name(oid).map(|_| 0);
+                return catalog.relation_name(oid).map(|_| 0);
             };
             let own = part == Part::Own;
             return Some(if own { self.stored_bytes(table, index.storage_id) } else { 0 });
@@ -116,87 +117,87 @@ impl Sizes for Catalog {
 
 impl Relations for Catalog {
     fn schema(&self, name: &str) -> Option<u32> {
-        self.seen().schema(name)
+        self.relations().schema(name)
     }
 
     fn schema_name(&self, oid: u32) -> Option<String> {
-        self.seen().schema_name(oid)
+        self.relations().schema_name(oid)
     }
 
     fn role(&self, name: &str) -> Option<u32> {
-        Relations::role(&*self.seen(), name)
+        self.relations().role(name)
     }
 
     fn role_name(&self, oid: u32) -> Option<String> {
-        self.seen().role_name(oid)
+        self.relations().role_name(oid)
     }
 
     fn is_superuser(&self, role: u32) -> bool {
-        self.seen().is_superuser(role)
+        self.relations().is_superuser(role)
     }
 
     fn database_named(&self, name: &str) -> Option<u32> {
-        self.seen().database_named(name).map(|database| database.oid)
+        self.relations().database_named(name)
     }
 
     fn may_become(&self, role: u32, other: u32) -> bool {
-        self.seen().may_become(role, other)
+        self.relations().may_become(role, other)
     }
 
     fn acts_for(&self, role: u32, other: u32) -> bool {
-        self.seen().acts_for(role, other)
+        self.relations().acts_for(role, other)
     }
 
     fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)> {
-        self.seen().rights(role, of)
+        self.relations().rights(role, of)
     }
 
     fn oid(&self, schema: &str, name: &str) -> Option<u32> {
-        self.seen().oid(schema, name)
+        self.relations().oid(schema, name)
     }
 
     fn name(&self, oid: u32) -> Option<(String, String)> {
-        self.seen().name(oid)
+        self.relations().name(oid)
     }
 
     fn kind(&self, oid: u32) -> &'static str {
-        self.seen().kind(oid)
+        self.relations().kind(oid)
     }
 
     fn definition(&self, of: Definition, names: &Dictionary) -> Option<String> {
-        self.seen().definition(of, names)
+        self.relations().definition(of, names)
     }
 
     fn has_column(&self, table: u32, column: &str) -> bool {
-        self.seen().has_column(table, column)
+        self.relations().has_column(table, column)
     }
 
     fn sequence_of(&self, table: u32, column: &str) -> Option<u32> {
-        self.seen().sequence_of(table, column)
+        self.relations().sequence_of(table, column)
     }
 
     fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
-        self.seen().comment(class, oid, column)
+        self.relations().comment(class, oid, column)
     }
 
     fn enumeration(&self, schema: &str, name: &str) -> Option<u32> {
-        Relations::enumeration(&*self.seen(), schema, name)
+        self.relations().enumeration(schema, name)
     }
 
     fn enumeration_name(&self, oid: u32) -> Option<(String, String)> {
-        self.seen().enumeration_name(oid)
+        self.relations().enumeration_name(oid)
     }
 
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>> {
-        self.seen().labels(oid)
+        self.relations().labels(oid)
     }
 
     fn brief(&self, table: u32, text: &str) -> Option<String> {
-        self.seen().brief(table, text)
+        self.relations().brief(table, text)
     }
 
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
-        self.seen().sequence(oid)
+        self.relations().sequence(oid)
     }
 
     fn rows(
@@ -205,7 +206,7 @@ impl Relations for Catalog {
         temporary: Option<&str>,
         asker: Option<u32>,
     ) -> phantom_base::Result<EncodedRows> {
-        self.seen().rows(oid, temporary, asker)
+        self.relations().rows(oid, temporary, asker)
     }
 
     fn shard_id(
@@ -214,11 +215,11 @@ impl Relations for Catalog {
         value: &Datum,
         eval: &EvalContext,
     ) -> phantom_base::Result<Option<i64>> {
-        self.seen().shard_id(table, value, eval)
+        self.relations().shard_id(table, value, eval)
     }
 
     fn fixed(&self) -> Option<Arc<dyn Relations>> {
-        Some(self.seen())
+        Some(Arc::new(self.relations()))
     }
 }
 
@@ -272,8 +273,8 @@ impl Catalog {
         Self { database, ..self.clone() }
     }
 
-    fn seen(&self) -> Arc<CatalogSnapshot> {
-        self.of_database(self.database)
+    fn relations(&self) -> SystemCatalog {
+        SystemCatalog(self.of_database(self.database))
     }
 
     /// The version of the newest snapshot.

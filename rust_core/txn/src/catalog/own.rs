@@ -7,8 +7,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_mvcc::Overlay;
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Table};
-use phantom_sql::statistics::{Known, Statistics};
+use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Statistics, Table};
+use phantom_query::statistics::Known;
 
 use super::{Catalog, KnownTables, key_number};
 

@@ -7,7 +7,7 @@ use minicbor::Encoder;
 use phantom_base::sync::Ordering;
 use phantom_base::{Error, GroupId, Map, NodeId, Result, Set};
 use phantom_mvcc::key::{FIRST_SET, RelationId, set_of_group};
-use phantom_sql::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
+use phantom_query::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
 
 use super::Catalog;
 

@@ -7,7 +7,7 @@ use phantom_base::{Map, Result, Set};
 use phantom_lsm::KeySpan;
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::{FIRST_USER_OID, Object};
+use phantom_query::catalog::{FIRST_USER_OID, Object};
 
 use super::{Catalog, number_key, schema_row};
 
@@ -109,8 +109,8 @@ mod tests {
     use phantom_base::sync::Arc;
     use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Sight};
     use phantom_mvcc::key::{DATA, value_of};
+    use phantom_query::catalog::Table;
     use phantom_runtime::real::RealClock;
-    use phantom_sql::catalog::Table;
     use phantom_vfs::SimFs;
 
     use super::super::{number_key, schema_value};

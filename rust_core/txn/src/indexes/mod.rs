@@ -21,10 +21,9 @@ use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files
 use phantom_index::search::{Documents, TextBody};
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Overlay, Reader};
+use phantom_query::catalog::{Table, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::layout_of;
 use phantom_vfs::Vfs;
 
 use self::searches::Searches;

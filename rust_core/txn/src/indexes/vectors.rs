@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Nanos, Result, Set};
+use phantom_exec::{Neighbours, VectorSearch};
 use phantom_index::derived::{
     Files, Format, Generation, Index, Notes, Part, Replacement, remove_files_except,
 };
@@ -15,10 +16,9 @@ use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
 use phantom_lsm::Sight;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Overlay, Reader, View};
+use phantom_query::catalog::{self, Table, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
-use phantom_sql::catalog::{self, Table};
-use phantom_sql::execute::{Neighbours, VectorSearch, layout_of};
 
 use super::{LOOK_EVERY_NS, RETRY_NS, Surroundings};
 

@@ -2,15 +2,16 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
+use phantom_exec::point::Touched;
+use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
+use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{StepBudget, StoredRow};
-use phantom_sql::point::Touched;
 use phantom_types::{QueryMemory, SequenceNews, Share};
 
+use super::Context;
 use super::commit::bound_to;
-use super::point::{Evaluated, PointJob};
+use super::point::{self, Evaluated, PointJob};
 use super::rows::{self, Wanted};
 use super::sequences::{Aside, Calls};
 use super::shards::{OpenChanges, OpenRead};
@@ -20,10 +21,9 @@ use super::transactions::locks::mode_of_write;
 use super::transactions::schema::SchemaLocks;
 use super::transactions::snapshots::StorageCheck;
 use super::work::{
-    Advisory, AdvisoryAsk, Expected, Origin, Query, RowPut, RowSpan, Rows, SystemRows, Work,
+    Advisory, AdvisoryAsk, Expected, Origin, Prepare, Query, RowPut, RowSpan, Rows, ShardReply,
+    ShardWork, SystemRows, Work,
 };
-use super::work::{Prepare, ShardReply, ShardWork};
-use super::{Context, point};
 
 /// The initial flow control window: bytes of rows that a flow may send before its gateway consumes
 /// any.

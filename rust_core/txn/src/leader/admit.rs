@@ -2,10 +2,10 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Term, Timestamp, sqlstate};
+use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::{Asked, Reader, Reads, View};
-use phantom_sql::bound::WhenTaken;
-use phantom_sql::execute::{StoredRow, concurrent_update};
+use phantom_query::bound::WhenTaken;
 use phantom_types::Share;
 
 use super::active::{Blocker, Fetch, Job, Stage, Task, Worked};
@@ -17,8 +17,7 @@ use super::transactions::locks::not_available;
 use super::transactions::schema::WRITER;
 use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
-use super::work::Level;
-use super::work::{Advisory, AdvisoryAsk, ShardWork};
+use super::work::{Advisory, AdvisoryAsk, Level, ShardWork};
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, point};
 
 impl GroupLeader {

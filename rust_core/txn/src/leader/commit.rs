@@ -5,23 +5,21 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
+use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_lsm::{Batch, Keyspace};
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{COVERED, Fate, Own, intents};
+use phantom_query::catalog::{FIRST_USER_OID, NOBODYS, Table};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry};
-use phantom_sql::catalog::{FIRST_USER_OID, Table};
-use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
-use phantom_sql::system::NOBODYS;
 
 use super::active::{Answer, Job, Stage};
 use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
+use super::transactions::schema::schema_key_in;
 use super::work::Grant;
 use super::{Context, Effect, GroupLeader, RequestId};
 use crate::catalog::bound_table;
-
-use super::transactions::schema::schema_key_in;
 
 /// The size limit of a transaction that commits in a single entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 4 << 20;

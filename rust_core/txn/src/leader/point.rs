@@ -7,15 +7,14 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
+use phantom_exec::point::{PointPlan, Touched};
+use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_mvcc::{Mode, Overlay, Reads};
-use phantom_sql::bound::{Command, Insert, RowLock};
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{RowWrite, Seen, StoredRow, concurrent_update};
-use phantom_sql::point::{PointPlan, Touched};
+use phantom_query::bound::{Command, Insert, RowLock};
+use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_types::{
-    Datum, Dictionary, Draws, EvalContext, Meter, NO_TYPMOD, SequenceNews, format,
-};
+use phantom_sql::system::dictionary;
+use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SequenceNews, format};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};
 use super::rows::rows_for;
@@ -296,7 +295,7 @@ pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay)
     if database.is_some() {
         eval.database = catalog.database().name.as_str().into();
     }
-    let names = Dictionary::of(catalog).along(path).asked_by(asker).in_database(database);
+    let names = dictionary(catalog).along(path).asked_by(asker).in_database(database);
     Arc::make_mut(&mut eval.format).names = names;
     Ok(())
 }

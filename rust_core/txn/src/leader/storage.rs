@@ -2,14 +2,14 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
+use phantom_exec::{
+    Fetch, KeySpan, Neighbours, RowSource, RowWrite, ScannedRow, Storage, StoredRow, VectorSearch,
+};
 use phantom_lsm::{Cached, Direction, Sight};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
-use phantom_sql::bound::LockStrength;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{
-    Fetch, KeySpan, Neighbours, RowSource, RowWrite, ScannedRow, Storage, StoredRow, VectorSearch,
-};
+use phantom_query::bound::LockStrength;
+use phantom_query::catalog::Table;
 
 use super::transactions::locks::mode_of;
 use super::transactions::schema::schema_key_in;

@@ -11,8 +11,8 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use phantom_base::sync::Arc;
+use phantom_query::catalog::{CatalogSnapshot, Collation, Column, Table};
 use phantom_sql::bind;
-use phantom_sql::catalog::{CatalogSnapshot, Collation, Column, Table};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Planned};
 use phantom_types::{EvalContext, Meter, TypeId};

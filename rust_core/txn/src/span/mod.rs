@@ -27,9 +27,9 @@ use phantom_base::{
 };
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
+use phantom_query::catalog::Table;
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Runtime};
-use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory};
 
@@ -43,9 +43,8 @@ use self::storage::ShardedStorage;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::gateway::{self, Gateway, Input, LEADER_WAIT_NS, News, Owner, Spanned, Start};
-use crate::leader::Shared;
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
-use crate::leader::{Running, Stepped};
+use crate::leader::{Running, Shared, Stepped};
 
 /// The session that a job works for.
 #[derive(Clone, Default)]

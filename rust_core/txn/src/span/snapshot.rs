@@ -12,12 +12,11 @@ use phantom_base::{
 };
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_mvcc::{Mode, Reader, View};
+use phantom_query::bound::{Command, WhenTaken};
+use phantom_query::catalog::{NOBODYS, Table};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::MEMBERS;
-use phantom_sql::bound::{Command, WhenTaken};
-use phantom_sql::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::NOBODYS;
 
 use super::remote::{Fetcher, Pages, RemoteStorage};
 use super::storage::{SetStorage, ShardedStorage};

@@ -13,8 +13,8 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
-use phantom_sql::bound::Command;
-use phantom_sql::execute::{Finished, FragmentInput, RowWrite, Seen, Storage, concurrent_update};
+use phantom_exec::{Finished, FragmentInput, RowWrite, Seen, Storage, concurrent_update};
+use phantom_query::bound::Command;
 use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};

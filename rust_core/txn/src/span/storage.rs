@@ -8,12 +8,12 @@ use std::collections::binary_heap::PeekMut;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
-use phantom_runtime::{Runtime, Steps};
-use phantom_sql::bound::LockStrength;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{
+use phantom_exec::{
     Fetch, KeySpan, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
 };
+use phantom_query::bound::LockStrength;
+use phantom_query::catalog::Table;
+use phantom_runtime::{Runtime, Steps};
 
 use super::remote::{Fetcher, RemoteStorage};
 use crate::leader::GroupStorage;

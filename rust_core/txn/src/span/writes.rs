@@ -8,12 +8,11 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map, Set};
+use phantom_exec::{LockedRow, RowWrite};
 use phantom_mvcc::key::{group_of_set, set_of_group};
+use phantom_query::bound::WhenTaken;
+use phantom_query::catalog::{NOBODYS, Table};
 use phantom_replication::entry::BoundTable;
-use phantom_sql::bound::WhenTaken;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{LockedRow, RowWrite};
-use phantom_sql::system::NOBODYS;
 
 use super::Flows;
 use crate::catalog::bound_table;

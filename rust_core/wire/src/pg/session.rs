@@ -6,7 +6,6 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Severity, SqlState};
 use phantom_sql::settings::Settings;
 use phantom_sql::system::Usage;
-
 use phantom_types::{Dictionary, EvalContext};
 
 use super::activity::{Activity, Deferred, Phase};

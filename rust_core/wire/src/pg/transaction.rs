@@ -191,7 +191,7 @@ impl PgSession {
         let may_fail_late =
             is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
         // Only a part of a transaction can leave foreign keys unchecked.
-        let is_unchecked = self.settings.skip_checks_of(&statement);
+        let is_unchecked = self.settings.skip_checks_of(statement.target_table());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
         let is_alone = is_last && !statement.has_parts() && !has_sequel;
         let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;

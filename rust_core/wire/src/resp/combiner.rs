@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Error, Map, sqlstate};
-use phantom_sql::point::ROWS_MAX;
+use phantom_exec::point::ROWS_MAX;
 
 use super::shortcut::{JOINED_BYTES_MAX, Shape};
 use super::{Shared, Store};

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use phantom_base::Map;
-use phantom_sql::point::{KEYS_MAX, ROWS_MAX};
+use phantom_exec::point::{KEYS_MAX, ROWS_MAX};
 use phantom_types::functions::cache::{integer, key_id};
 
 use super::combiner::Write;

@@ -13,9 +13,10 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::{OpKind, Ops};
 use phantom_mvcc::changes::BEFORE;
 use phantom_mvcc::key::{RelationId, row_of};
-use phantom_sql::catalog::{CatalogSnapshot, Column, Table};
+use phantom_query::catalog::{CatalogSnapshot, Column, Table};
+use phantom_sql::system::dictionary;
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{Dictionary, SessionFormat, format};
+use phantom_types::{SessionFormat, format};
 
 const WRITES: &str = "a String takes every write";
 /// The limit on a page's text. A few stored bytes can stand for a number of 100,000 digits.
@@ -74,7 +75,7 @@ impl<'a> RowWriter<'a> {
         let columns = table.columns.as_slice();
         let types: Vec<_> = columns.iter().map(|column| column.ty).collect();
         let defaults = columns.iter().map(Column::missing_value).collect();
-        let format = SessionFormat { names: Dictionary::of(catalog), ..SessionFormat::default() };
+        let format = SessionFormat { names: dictionary(catalog), ..SessionFormat::default() };
         Self { columns, layout: RowLayout::new(&types).with_defaults(defaults), format }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The change has committed by then, so a cancellation or a timeout only ends the wait.
 
-use phantom_sql::catalog::CatalogSnapshot;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_txn::catalog::OwnObjects;
 
 use super::super::{Below, SessionId, Sessions};

@@ -2,9 +2,9 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::NOBODYS;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::NOBODYS;
-use phantom_sql::system::calls::ClusterCall;
+use phantom_sql::statement::cluster_calls::ClusterCall;
 use phantom_wire::pg::Outcome;
 
 use super::WRITES;

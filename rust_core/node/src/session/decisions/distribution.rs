@@ -1,9 +1,9 @@
 //! Resolves a call of `create_distributed_table` or a sibling just before it is decided, with the newest catalog.
 
 use phantom_base::Result;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::SHARDS;
 use phantom_replication::refuse_unnamed;
-use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::schema::{CallContext, SchemaChange};
 
 use crate::session::{Below, SessionId, Sessions};

@@ -16,10 +16,9 @@ pub mod schema;
 use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Severity, SqlState, sqlstate};
-use phantom_sql::bound::Command;
-use phantom_sql::catalog::{Object, Table};
+use phantom_query::bound::Command;
+use phantom_query::catalog::{NOBODYS, Object, Table};
 use phantom_sql::statement::Planned;
-use phantom_sql::system::NOBODYS;
 use phantom_txn::catalog::OwnObjects;
 
 use self::routes::Route;

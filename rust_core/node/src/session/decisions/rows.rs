@@ -3,7 +3,7 @@
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::{Access, CatalogSnapshot, Object, Table};
+use phantom_query::catalog::{Access, CatalogSnapshot, Object, Table};
 use phantom_txn::catalog::{OwnObjects, name_key, number_key};
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_types::SCHEMAS;

@@ -15,16 +15,16 @@ use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
+use phantom_query::catalog::{
+    CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
+    Role, Table,
+};
 use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS,
 };
 use phantom_replication::refuse_unnamed;
-use phantom_sql::catalog::{
-    CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
-    Role, Table,
-};
-use phantom_sql::foreign_keys::ResolvedKey;
 use phantom_sql::schema::SchemaChange;
+use phantom_sql::schema::foreign_keys::ResolvedKey;
 use phantom_sql::statement::{Body, Planned};
 use phantom_txn::catalog::OwnObjects;
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
@@ -520,7 +520,7 @@ fn connected<'c>(
 
 #[cfg(test)]
 mod tests {
-    use phantom_sql::catalog::{Access, Deferral, Formula, Referential};
+    use phantom_query::catalog::{Access, Deferral, Formula, Referential};
 
     use super::*;
 

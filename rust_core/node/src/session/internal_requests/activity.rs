@@ -7,10 +7,10 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, sqlstate};
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::Table;
-use phantom_sql::internal_requests::AdvisoryKey;
-use phantom_sql::settings::Fact;
-use phantom_sql::statement::Planned;
+use phantom_query::catalog::Table;
+use phantom_query::catalog::system::LOCKS;
+use phantom_sql::statement::internal_requests::AdvisoryKey;
+use phantom_sql::statement::{Fact, Planned};
 use phantom_sql::system::{self, LockedBy, ShownLock};
 use phantom_txn::catalog::number_key;
 use phantom_txn::leader::work::Shown;
@@ -60,9 +60,9 @@ impl Sessions {
         let locks = internal_requests
             .and_then(|internal_requests| internal_requests.shown.as_deref())
             .unwrap_or_default();
-        if planned.tables.iter().any(|table| table.oid == system::LOCKS) {
+        if planned.tables.iter().any(|table| table.oid == LOCKS) {
             let shown: Vec<_> = locks.iter().filter_map(|lock| self.shown_lock(lock)).collect();
-            names = names.with_rows(system::LOCKS, system::locks(&shown)?);
+            names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
             let mut shown: Vec<_> =

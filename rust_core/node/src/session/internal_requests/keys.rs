@@ -10,10 +10,10 @@
 
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::NOBODYS;
 use phantom_replication::features::OUTCOMES;
 use phantom_replication::refuse_unnamed;
 use phantom_sql::statement::Body;
-use phantom_sql::system::NOBODYS;
 use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;

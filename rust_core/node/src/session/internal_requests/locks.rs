@@ -8,7 +8,7 @@ use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_replication::entry::TxnId;
-use phantom_sql::internal_requests::{AdvisoryKey, InternalRequest};
+use phantom_sql::statement::internal_requests::{AdvisoryKey, InternalRequest};
 use phantom_txn::gateway::{Input, Part, Start};
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
 use phantom_txn::span::{Caller, Request};

@@ -20,9 +20,9 @@ pub mod tables;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, Severity, sqlstate};
-use phantom_sql::internal_requests::InternalRequest;
+use phantom_query::catalog::NOBODYS;
+use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_sql::system::NOBODYS;
 use phantom_txn::leader::work::Kept;
 use phantom_types::Datum;
 

@@ -12,7 +12,7 @@ mod control;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NumberIndex, Result, sqlstate};
-use phantom_sql::catalog::{FIRST_DATABASE, POSTGRES};
+use phantom_query::catalog::{FIRST_DATABASE, POSTGRES};
 use phantom_types::Dictionary;
 use phantom_wire::caller::{Called, Caller};
 use phantom_wire::pg::Identity;

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Nanos, sqlstate};
-use phantom_sql::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role};
 use phantom_sql::settings::{LOGIN_FROM, Networks};
 use phantom_types::{Dictionary, Right};
 use phantom_wire::pg::{Login, Outcome};

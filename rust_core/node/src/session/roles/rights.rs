@@ -6,9 +6,9 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_sql::catalog::CatalogSnapshot;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::needs::{self, Need};
-use phantom_types::Dictionary;
+use phantom_sql::system::dictionary;
 
 use super::super::{SessionId, Sessions};
 
@@ -39,7 +39,7 @@ impl Sessions {
             session.almighty = Some((catalog.version(), Arc::clone(who)));
         }
         let path = Arc::clone(session.pg.settings().path());
-        needs::check(needs, &Dictionary::of(catalog).along(Some(path)).asked_by(Some(role)))
+        needs::check(needs, &dictionary(catalog).along(Some(path)).asked_by(Some(role)))
     }
 }
 

@@ -3,8 +3,8 @@
 use phantom_base::Error;
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_exec::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
 use phantom_runtime::Pool;
-use phantom_sql::execute::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
 use phantom_txn::gateway::Delivery;
 use phantom_txn::leader::cancelled;
 use phantom_types::{EvalContext, Meter};
@@ -89,35 +89,35 @@ struct NoStorage;
 impl Storage for NoStorage {
     fn get(
         &self,
-        table: &phantom_sql::catalog::Table,
+        table: &phantom_query::catalog::Table,
         _key: &[u8],
-    ) -> phantom_base::Result<Option<phantom_sql::execute::StoredRow>> {
+    ) -> phantom_base::Result<Option<phantom_exec::StoredRow>> {
         Err(Error::internal(format!("table {} is read where no rows are", table.name)))
     }
 
     fn get_cached(
         &self,
-        table: &phantom_sql::catalog::Table,
+        table: &phantom_query::catalog::Table,
         key: &[u8],
-    ) -> phantom_base::Result<phantom_sql::execute::Fetch> {
-        self.get(table, key).map(phantom_sql::execute::Fetch::Found)
+    ) -> phantom_base::Result<phantom_exec::Fetch> {
+        self.get(table, key).map(phantom_exec::Fetch::Found)
     }
 
     fn scan(
         &self,
-        table: &phantom_sql::catalog::Table,
+        table: &phantom_query::catalog::Table,
         _start: Option<&[u8]>,
         _end: Option<&[u8]>,
-    ) -> phantom_base::Result<Box<dyn phantom_sql::execute::RowSource>> {
+    ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
         Err(Error::internal(format!("table {} is read where no rows are", table.name)))
     }
 
     fn scan_back(
         &self,
-        table: &phantom_sql::catalog::Table,
+        table: &phantom_query::catalog::Table,
         start: Option<&[u8]>,
         end: Option<&[u8]>,
-    ) -> phantom_base::Result<Box<dyn phantom_sql::execute::RowSource>> {
+    ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
         self.scan(table, start, end)
     }
 }

@@ -4,10 +4,10 @@
 //! local one. A query of local tables uses its plan only to run on several workers.
 
 use phantom_base::sync::Arc;
+use phantom_query::catalog::NOBODYS;
 use phantom_replication::features::FRAGMENTS;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::NOBODYS;
 use phantom_txn::span::{Plan, encode_facts};
 
 use super::placing::is_distributed;

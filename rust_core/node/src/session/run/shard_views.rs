@@ -2,8 +2,8 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
-use phantom_sql::catalog::{CatalogSnapshot, Table};
-use phantom_sql::execute::FragmentInput;
+use phantom_exec::FragmentInput;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::Planned;
 use phantom_sql::system::shards::{Cluster, LIVE};
 use phantom_txn::catalog::Catalog;

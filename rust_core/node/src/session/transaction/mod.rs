@@ -14,15 +14,16 @@ mod writes;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp};
-use phantom_sql::bound::Command;
-use phantom_sql::catalog::{CatalogSnapshot, FIRST_DATABASE};
+use phantom_query::bound::Command;
+use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
+use phantom_sql::system::dictionary;
 use phantom_txn::catalog::{own_objects, own_statistics, seen_from};
 use phantom_txn::gateway::{Input, Part, Spanned};
 use phantom_txn::leader::work::{Kept, Level};
-use phantom_types::{Dictionary, Relations};
+use phantom_types::Dictionary;
 use phantom_wire::pg::Outcome;
 
 pub use self::writes::{Snapshot, Transaction};
@@ -180,7 +181,7 @@ impl Sessions {
         let catalog = applied.with(self.own_catalogs, own);
         let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
         transaction.catalog = Some((basis, Arc::clone(&catalog)));
-        pg.see(Dictionary::of(Arc::clone(&catalog) as Arc<dyn Relations>));
+        pg.see(dictionary(Arc::clone(&catalog)));
         catalog
     }
 

@@ -1,8 +1,8 @@
 //! A transfer between two shards, stopped at the steps of its commit that drawn faults seldom hit.
 
 use phantom_base::{GroupId, NodeId, marks};
+use phantom_query::catalog::{Index, IndexKey, Table};
 use phantom_reactor::traffic::Command;
-use phantom_sql::catalog::{Index, IndexKey, Table};
 use phantom_types::{Datum, TypeId};
 use phantom_vfs::Crash;
 

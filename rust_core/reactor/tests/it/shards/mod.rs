@@ -11,7 +11,7 @@ pub mod transactions;
 use std::ops::Range;
 
 use phantom_base::{GroupId, marks};
-use phantom_sql::catalog::{Distribution, FIRST_SHARD_SET, Sharding};
+use phantom_query::catalog::{Distribution, FIRST_SHARD_SET, Sharding};
 
 use crate::seeds;
 use crate::statements::scenario;

@@ -1,8 +1,8 @@
 //! What a test asks of a cluster in one call, while there is no trouble.
 
 use phantom_base::GroupId;
+use phantom_query::catalog::Table;
 use phantom_reactor::traffic::Command;
-use phantom_sql::catalog::Table;
 
 use super::client::{Answer, Client, Progress};
 use super::control;

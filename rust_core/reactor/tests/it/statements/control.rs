@@ -1,7 +1,7 @@
 //! The rows that make a table and remove it, as the control plane writes them.
 
 use minicbor::Encoder;
-use phantom_sql::catalog::{Column, Table};
+use phantom_query::catalog::{Column, Table};
 use phantom_types::TypeId;
 
 pub use crate::control::{counter, is_ok};
@@ -19,7 +19,7 @@ pub fn table(n: u32, name: &str, columns: &[(&str, TypeId, i32)]) -> Table {
         ty: *ty,
         typmod: *typmod,
         not_null: i == 0,
-        collation: phantom_sql::catalog::Collation::Default,
+        collation: phantom_query::catalog::Collation::Default,
         default: None,
         missing: None,
         is_dropped: false,

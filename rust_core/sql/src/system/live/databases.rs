@@ -3,10 +3,10 @@
 use std::ops::AddAssign;
 
 use phantom_base::{Map, Result};
+use phantom_query::catalog::CatalogSnapshot;
+use phantom_query::catalog::system::relation;
+use phantom_query::catalog::system::rows::Rows;
 use phantom_types::EncodedRows;
-
-use super::{Rows, relation};
-use crate::catalog::CatalogSnapshot;
 
 /// The OID of `pg_stat_database`.
 pub const DATABASES: u32 = 12_266;

@@ -1,25 +1,21 @@
 //! System views of live state. The component that owns the state supplies their rows for each
 //! statement.
 
-pub mod calls;
 pub mod databases;
 pub(crate) mod labels;
 pub mod replicas;
 pub mod shards;
 
 use phantom_base::Result;
+use phantom_query::catalog::Table;
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::system::{LOCKS, relation};
 use phantom_types::EncodedRows;
 
-use super::relations::relation;
-use super::rows::Rows;
-use crate::catalog::Table;
-use crate::internal_requests::AdvisoryKey;
+use crate::statement::internal_requests::AdvisoryKey;
 
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;
-
-/// The OID of `pg_locks`.
-pub const LOCKS: u32 = 12_073;
 
 /// A lock, or somebody who waits for one.
 pub struct ShownLock {

@@ -1,9 +1,9 @@
 //! `pg_stat_replication` and `pg_replication_slots`: the other nodes, as a primary of PostgreSQL shows its standbys.
 
 use phantom_base::Result;
+use phantom_query::catalog::system::relation;
+use phantom_query::catalog::system::rows::Rows;
 use phantom_types::EncodedRows;
-
-use super::{Rows, relation};
 
 /// The OID of `pg_stat_replication`.
 pub const REPLICATION: u32 = 12_227;

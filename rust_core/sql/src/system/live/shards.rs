@@ -6,18 +6,15 @@
 use std::ops::RangeInclusive;
 
 use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::catalog::system::relation;
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
-
-use super::{Rows, relation};
-use crate::catalog::{CatalogSnapshot, Distribution, Table};
 
 /// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
 pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
 /// The OIDs of the live ones.
 pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
-/// Relations that Citus has as functions without arguments.
-pub const FUNCTIONS: [&str; 3] =
-    ["citus_shard_sizes", "citus_get_active_worker_nodes", "citus_check_cluster_node_health"];
 
 /// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node,
 /// a first set and a shard count.

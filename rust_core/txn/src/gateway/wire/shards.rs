@@ -30,7 +30,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::Own;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
-use phantom_sql::bound::WhenTaken;
+use phantom_query::bound::WhenTaken;
 use phantom_types::SequenceValues;
 
 use super::part::{read_grant, write_grant};

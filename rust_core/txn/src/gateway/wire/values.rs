@@ -5,7 +5,7 @@ use minicbor::data::Type;
 use minicbor::decode::Error as Wrong;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
-use phantom_sql::catalog::Database;
+use phantom_query::catalog::Database;
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, DateOrder, DateOutput, Dictionary, EvalContext, IntervalOutput, SessionFormat,

@@ -7,9 +7,9 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, sqlstate};
+use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::key::RelationId;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{StepBudget, StoredRow};
+use phantom_query::catalog::Table;
 use phantom_types::{SequenceValues, Share};
 
 use super::{Calls, Lacking, see_sequences, used_up};
@@ -17,8 +17,7 @@ use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
 use crate::leader::transactions::Scope;
-use crate::leader::work::{Finish, Level, Origin, Reply};
-use crate::leader::work::{ShardReply, ShardWork};
+use crate::leader::work::{Finish, Level, Origin, Reply, ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
 /// A reservation of sequence values in progress.

@@ -14,8 +14,7 @@ mod aside;
 
 use phantom_base::{Error, Map};
 use phantom_mvcc::Overlay;
-use phantom_sql::catalog::Table;
-
+use phantom_query::catalog::Table;
 use phantom_types::{Draws, SequenceValues};
 
 use super::active::Blocker;

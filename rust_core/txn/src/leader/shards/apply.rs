@@ -2,9 +2,9 @@
 
 use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
+use phantom_exec::StoredRow;
 use phantom_mvcc::COVERED;
-use phantom_sql::bound::WhenTaken;
-use phantom_sql::execute::StoredRow;
+use phantom_query::bound::WhenTaken;
 
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::transactions::locks::not_available;

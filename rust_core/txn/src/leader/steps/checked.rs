@@ -1,7 +1,7 @@
 //! Validation of a query's writes against the versions that it read. On a mismatch the query restarts.
 
 use phantom_base::Set;
-use phantom_sql::execute::{Seen, StoredRow, concurrent_update};
+use phantom_exec::{Seen, StoredRow, concurrent_update};
 
 use super::{Held, Tables, compared};
 use crate::leader::active::{Answer, Job, Stage};

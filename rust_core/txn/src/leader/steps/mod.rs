@@ -15,10 +15,10 @@ use std::cell::LazyCell;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
+use phantom_exec::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_mvcc::{Mode, Reader, Reads, View};
-use phantom_sql::bound::Command;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
+use phantom_query::bound::Command;
+use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceNews, SequenceValues, has_used_up_values};
 

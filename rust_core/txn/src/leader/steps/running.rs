@@ -3,9 +3,10 @@
 use phantom_base::Result;
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_exec::{
+    Exchange, Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget, Storage,
+};
 use phantom_mvcc::Reader;
-use phantom_sql::execute::{Exchange, Storage};
-use phantom_sql::execute::{Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget};
 
 use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;

@@ -13,20 +13,18 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Set, Timestamp, mutant};
+use phantom_exec::{RowWrite, concurrent_update};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{Asked, Fate, Mode, Own};
+use phantom_query::bound::WhenTaken;
 use phantom_raft::Outcome;
-use phantom_sql::bound::WhenTaken;
-
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
-use phantom_sql::execute::{RowWrite, concurrent_update};
 
 use super::locks::not_available;
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::admit::deadlock;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
-
 use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, ShardWork, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};

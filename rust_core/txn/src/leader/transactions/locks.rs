@@ -3,8 +3,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, sqlstate};
 use phantom_mvcc::Mode;
-use phantom_sql::bound::{LockStrength, WhenTaken};
-use phantom_sql::catalog::Table;
+use phantom_query::bound::{LockStrength, WhenTaken};
+use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
 use crate::leader::active::{Job, Stage};

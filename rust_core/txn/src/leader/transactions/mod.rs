@@ -21,9 +21,9 @@ pub mod snapshots;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant};
+use phantom_exec::StoredRow;
 use phantom_mvcc::{Mode, OWN, Overlay, Own, Owner, Reading, Reads};
 use phantom_replication::entry::TxnId;
-use phantom_sql::execute::StoredRow;
 use phantom_types::Share;
 
 use super::active::Active;

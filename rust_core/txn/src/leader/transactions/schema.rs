@@ -9,11 +9,10 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_mvcc::Overlay;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Admissions, Mode, Owner, Reads};
+use phantom_mvcc::{Admissions, Mode, Overlay, Owner, Reads};
+use phantom_query::catalog::Table;
 use phantom_replication::entry::{BoundTable, TxnId};
-use phantom_sql::catalog::Table;
 
 use crate::catalog::number_key;
 use crate::leader::active::Job;

@@ -10,8 +10,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
-use phantom_sql::catalog::{Object, Table};
-use phantom_sql::system::NOBODYS;
+use phantom_query::catalog::{NOBODYS, Object, Table};
 
 use super::schema::schema_key;
 use crate::catalog::{number_key, schema_value};

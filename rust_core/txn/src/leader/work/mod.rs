@@ -12,9 +12,9 @@ mod shards;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
+use phantom_exec::StepBudget;
 use phantom_mvcc::{Mode, Overlay};
 use phantom_replication::entry::{BoundTable, TxnId};
-use phantom_sql::execute::StepBudget;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext};
 

@@ -4,8 +4,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::{COVERED, Mode, Own};
+use phantom_query::bound::WhenTaken;
 use phantom_replication::entry::{BoundTable, TxnId};
-use phantom_sql::bound::WhenTaken;
 use phantom_types::SequenceValues;
 
 use super::Grant;

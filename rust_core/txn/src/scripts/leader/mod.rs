@@ -46,11 +46,11 @@ use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp
 use phantom_lsm::{Engine, EngineOptions};
 use phantom_mvcc::Overlay;
 use phantom_mvcc::intents::RECORDS;
+use phantom_query::catalog::Table;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BatchBody, Decoded, NewEntry, decode_entry};
 use phantom_replication::{Applied, Observer as _};
 use phantom_runtime::real::RealClock;
-use phantom_sql::catalog::Table;
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::SimFs;
 

@@ -4,8 +4,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
-use phantom_sql::catalog::Table;
 
 use super::{GROUP, OWN, Open};
 use crate::catalog::{number_key, schema_value};

@@ -6,12 +6,12 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
+use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
+use phantom_query::bound::AnalysisMode;
+use phantom_query::catalog::Table;
 use phantom_replication::features::FRAGMENTS;
 use phantom_replication::frame::Section;
 use phantom_runtime::Mailbox;
-use phantom_sql::bound::AnalysisMode;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
 use phantom_types::{Datum, EvalContext, Meter};
 
 use super::inbox::{Inbox, Parcel};

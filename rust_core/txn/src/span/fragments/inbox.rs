@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Error, Result};
-use phantom_sql::execute::{Gathered, PlanReport};
+use phantom_exec::{Gathered, PlanReport};
 use phantom_types::{Share, TypeId};
 
 use crate::columns;

@@ -7,8 +7,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, Result, sqlstate};
 use phantom_mvcc::Overlay;
+use phantom_query::bound::{self, DERIVED, Derived, Expr, ExprKind, JoinTree, Rows, Target, codec};
 use phantom_replication::frame::Section;
-use phantom_sql::bound::{self, DERIVED, Derived, Expr, ExprKind, JoinTree, Rows, Target, codec};
 use phantom_sql::statement::Planned;
 
 use super::plan::{FragmentPlan, Plan};

@@ -6,8 +6,8 @@
 use phantom_base::{Map, Nanos, NodeId, Set};
 use phantom_lsm::{Engine, Keyspace};
 use phantom_mvcc::key::{DATA, RelationId, group_of_set};
+use phantom_query::catalog::Table;
 use phantom_replication::Replication;
-use phantom_sql::catalog::Table;
 use phantom_types::codec::key::column_len;
 
 use super::storage::KeyRange;

@@ -18,12 +18,12 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_sql::bound::{
+use phantom_query::bound::{
     AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, listing_aggregates,
 };
-use phantom_sql::catalog::{Index, Table};
-use phantom_sql::execute::same_keys;
-use phantom_sql::execute::scalar::{NoColumns, Scope};
+use phantom_query::catalog::{Index, Table};
+use phantom_query::equality::same_keys;
+use phantom_query::scalar::{NoColumns, Scope};
 use phantom_sql::statement::Planned;
 use phantom_types::catalog::{self, Volatility};
 use phantom_types::{Datum, EvalContext, Meter};

@@ -2,9 +2,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{NodeId, Set};
-use phantom_sql::bound::Query;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{FragmentReport, NodeReport, Placement, PlanReport};
+use phantom_exec::{FragmentReport, NodeReport, Placement, PlanReport};
+use phantom_query::bound::Query;
+use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
 use super::plan::{FragmentPlan, Plan, relations_read};

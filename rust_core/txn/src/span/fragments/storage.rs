@@ -6,11 +6,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{
+use phantom_exec::{
     Exchange, Fetch, Gathered, KeySpan, Neighbours, PlanReport, RowSource, ScannedRow, Storage,
     StoredRow, VectorSearch,
 };
+use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
 use super::inbox::Inbox;

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
+use phantom_exec::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{OWN, Overlay};
-use phantom_sql::bound::LockStrength;
-use phantom_sql::catalog::Table;
-use phantom_sql::execute::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
+use phantom_query::bound::LockStrength;
+use phantom_query::catalog::Table;
 
 use super::pages::{Page, Pages, Wanted, key_after};
 use super::{Fetcher, unexpected_reply};

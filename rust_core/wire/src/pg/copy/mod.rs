@@ -14,9 +14,10 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith, Forced, Header};
+use phantom_sql::needs;
+use phantom_sql::schema::foreign_keys;
 use phantom_sql::settings::{Constraints, Encoding};
 use phantom_sql::statement::Prepared;
-use phantom_sql::{foreign_keys, needs};
 use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::activity::{Activity, After};

@@ -1,8 +1,8 @@
 //! Tests of a session, and sessions for the tests of its parts.
 
 use phantom_base::sqlstate;
+use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{Context, prepare};
-use phantom_sql::catalog::CatalogSnapshot;
 use phantom_sql::settings::Encoding;
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Column, Datum, TypeId};

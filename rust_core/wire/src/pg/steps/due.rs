@@ -3,9 +3,9 @@
 //! The session records only which keys may need a check; the driver holds the writes. Keys stay
 //! recorded until commit, because ROLLBACK TO can make them pending again.
 
-use phantom_sql::catalog::ForeignKey;
-use phantom_sql::foreign_keys::due;
+use phantom_query::catalog::ForeignKey;
 use phantom_sql::schema::Step;
+use phantom_sql::schema::foreign_keys::due;
 use phantom_sql::statement::{Body, Prepared, Utility};
 
 use super::super::session::PgSession;

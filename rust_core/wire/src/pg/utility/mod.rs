@@ -7,8 +7,7 @@ pub use notifications::Notified;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
-use phantom_sql::settings::{Fact, Wish};
-use phantom_sql::statement::{Discard, Utility};
+use phantom_sql::statement::{Discard, Fact, Utility, Wish};
 use phantom_types::{Notification, SequenceNews};
 
 use super::message::Request;

@@ -8,7 +8,7 @@
 //! that is looked at, is drawn with the tables.
 
 use phantom_base::{Random, SeededRandom, Set};
-use phantom_sql::catalog::{Deferral, ForeignKey, Index, IndexKey, Referential, Table};
+use phantom_query::catalog::{Deferral, ForeignKey, Index, IndexKey, Referential, Table};
 use phantom_types::TypeId;
 
 use super::checker::{Failure, failure};

@@ -7,7 +7,7 @@
 mod processes;
 
 use phantom_base::{Random, SeededRandom};
-use phantom_sql::catalog::Table;
+use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
 use super::client::{Answer, Client, Progress};

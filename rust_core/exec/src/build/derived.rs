@@ -1,0 +1,171 @@
+//! Builds the operators for subqueries and for FROM items other than tables.
+
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::bound::{Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
+use phantom_query::equality::same_form;
+use phantom_types::{Batch, TypeId};
+
+use super::each::push_columns;
+use super::lock::exported_by;
+use super::{Builder, Built, Inputs};
+use crate::build::rerun::{Recursive, RecursiveParts};
+use crate::op::{Append, Combine, CommonReader, CommonRows, Distinct, GatheredRows, ValueRows};
+use crate::operator::Operator;
+use crate::program::{Shape, Source};
+
+impl Builder<'_> {
+    /// The inputs of a query, those of its WITH among them.
+    pub(super) fn with_common(&self) -> Result<Inputs> {
+        let mut inputs = self.inputs.clone();
+        for common in &self.query.with {
+            let types = visible_types(&common.query);
+            if common.query.is_write() {
+                let rows = CommonRows::empty(&types, &inputs.memory);
+                inputs.common.insert(common.number, (rows, types));
+                continue;
+            }
+            let builder = Builder { query: &common.query, inputs: &inputs, eval: self.eval };
+            let mut input: Box<dyn Operator> =
+                Box::new(Append::new(vec![builder.select()?], types.clone()));
+            if let Some(recursion) = &common.recursion {
+                check_types(&visible_types(&recursion.query), &types)?;
+                input = Box::new(Recursive::new(RecursiveParts {
+                    first: input,
+                    number: common.number,
+                    all: recursion.all,
+                    query: recursion.query.clone(),
+                    inputs: inputs.clone(),
+                    types: types.clone(),
+                }));
+            }
+            let rows = CommonRows::new(input, &types, &inputs.memory);
+            inputs.common.insert(common.number, (rows, types));
+        }
+        Ok(inputs)
+    }
+
+    /// The rows of a derived relation.
+    pub(super) fn derived(&self, derived: &Derived, needed: &Set<Source>) -> Result<Built> {
+        let types = &derived.types;
+        let mut shape = Shape::default();
+        let exported = exported_by(derived, needed);
+        push_columns(derived, &exported, &mut shape);
+        let operator: Box<dyn Operator> = match &derived.rows {
+            Rows::Query(nested) => {
+                check_types(&visible_types(&nested.query), types)?;
+                let rows = self.nested(nested, &exported)?;
+                Box::new(Append::new(vec![rows], shape.types().to_vec()))
+            }
+            Rows::Values(rows) => {
+                for row in rows {
+                    check_types(&row.iter().map(|value| value.ty).collect::<Vec<_>>(), types)?;
+                }
+                let parameters = self.inputs.parameters.clone();
+                Box::new(ValueRows::new(rows.clone(), parameters, types.clone()))
+            }
+            Rows::Set { operation, all, of } => self.set(*operation, *all, of, types)?,
+            Rows::Common(number) => {
+                let common = self.inputs.common.get(number);
+                let (rows, own) = common.ok_or_else(|| {
+                    Error::internal(format!("query {number} of WITH is read where it is not"))
+                })?;
+                check_types(own, types)?;
+                Box::new(CommonReader::new(rows.clone()))
+            }
+            &Rows::Gathered(fragment) => Box::new(GatheredRows { fragment, types: types.clone() }),
+            Rows::Calls { .. } => return self.calls(derived),
+        };
+        Ok((operator, shape))
+    }
+
+    /// Queries that a set operation joins.
+    fn set(
+        &self,
+        operation: SetOperation,
+        all: bool,
+        of: &[Query],
+        types: &[TypeId],
+    ) -> Result<Box<dyn Operator>> {
+        let mut arms = Vec::with_capacity(of.len());
+        for query in of {
+            arms.push(self.visible_rows(query, self.inputs, types)?);
+        }
+        if operation == SetOperation::Union {
+            let appended = Box::new(Append::new(arms, types.to_vec()));
+            let columns = (0..types.len()).collect();
+            return Ok(if all { appended } else { Box::new(Distinct::new(appended, columns)) });
+        }
+        let combine = |left, right| -> Box<dyn Operator> {
+            Box::new(Combine::new(operation, all, (left, right)))
+        };
+        arms.into_iter().reduce(combine).ok_or_else(|| Error::internal("a set of no queries"))
+    }
+
+    /// The rows of a query that is handed values which are known now.
+    fn nested(&self, nested: &Nested, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        if nested.outer.is_empty() {
+            return Builder { query: &nested.query, ..*self }.subquery_rows(exported);
+        }
+        let one = Batch::new(Vec::new(), 1);
+        let mut values = Vec::with_capacity(nested.outer.len());
+        for outer in &nested.outer {
+            let mut program = self.compiler().compile(&outer.value, &Shape::default())?;
+            values.push(program.run(one.columns(), one.selection(), self.eval)?.datum(0));
+        }
+        let query = parameterized(nested, self.inputs.parameters.len())?;
+        let inputs = self.inputs.with_values(values);
+        Builder { query: &query, inputs: &inputs, eval: self.eval }.subquery_rows(exported)
+    }
+
+    /// The visible columns of a query.
+    pub(super) fn visible_rows(
+        &self,
+        query: &Query,
+        inputs: &Inputs,
+        types: &[TypeId],
+    ) -> Result<Box<dyn Operator>> {
+        check_types(&visible_types(query), types)?;
+        let operator = Builder { query, inputs, eval: self.eval }.select()?;
+        Ok(Box::new(Append::new(vec![operator], types.to_vec())))
+    }
+}
+
+/// The types of the targets that are seen.
+fn visible_types(query: &Query) -> Vec<TypeId> {
+    query.visible_targets().map(|target| target.expr.ty).collect()
+}
+
+fn check_types(found: &[TypeId], wanted: &[TypeId]) -> Result<()> {
+    let fits = found.len() == wanted.len()
+        && found.iter().zip(wanted).all(|(found, wanted)| same_form(*found, *wanted));
+    if fits { Ok(()) } else { Err(Error::internal(format!("{found:?} where {wanted:?} belong"))) }
+}
+
+/// A query with parameters, from `first` on, for what it is handed.
+pub(crate) fn parameterized(nested: &Nested, first: usize) -> Result<Query> {
+    let mut numbers = Map::new();
+    for (at, outer) in nested.outer.iter().enumerate() {
+        let number = u16::try_from(first + at).map_err(|_| {
+            let message = "a query inside another reads too many values";
+            Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+        })?;
+        numbers.insert((outer.relation, outer.attnum), number);
+    }
+    let mut query = nested.query.clone();
+    replace_columns(&mut query, &numbers);
+    Ok(query)
+}
+
+fn replace_columns(query: &mut Query, numbers: &Map<(u16, u16), u16>) {
+    query.for_each_expr_mut(&mut |expr| replace_column(expr, numbers));
+    query.for_each_part_mut(&mut |part| replace_columns(part, numbers));
+}
+
+fn replace_column(expr: &mut Expr, numbers: &Map<(u16, u16), u16>) {
+    if let ExprKind::Column { relation, attnum } = expr.kind
+        && let Some(number) = numbers.get(&(relation, attnum))
+    {
+        expr.kind = ExprKind::Param(*number);
+    }
+    expr.for_each_operand_mut(&mut |operand| replace_column(operand, numbers));
+}

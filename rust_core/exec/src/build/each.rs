@@ -1,0 +1,121 @@
+//! Builds the operators for functions in FROM and for LATERAL subqueries.
+
+use phantom_base::{Error, Result, Set};
+use phantom_query::bound::{Derived, Expr, Rows, SetCall};
+use phantom_query::equality::same_form;
+use phantom_types::TypeId;
+use phantom_types::catalog::{self, Meaning};
+
+use super::derived::parameterized;
+use super::lock::{exported_by, identity_type};
+use super::{Builder, Built, First};
+use crate::build::rerun::{Each, EachCall, EachParts, Maker};
+use crate::memory::Memory;
+use crate::op::OneRow;
+use crate::plan::Plan;
+use crate::program::{Shape, Source};
+
+impl Builder<'_> {
+    /// Each row of an input with the rows that are made for it.
+    pub(super) fn each(
+        &self,
+        (input, derived): (&Plan<'_>, &Derived),
+        (conditions, keeps_lonely): (&[&Expr], bool),
+        needed: &Set<Source>,
+    ) -> Result<Built> {
+        let mut below = Source::of_all(conditions.iter().copied());
+        below.extend(Source::of_all(read_by(derived)));
+        below.extend(needed);
+        let built = self.rows(input, &below, First::ALL)?;
+        self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_lonely))
+    }
+
+    /// The rows of functions that read nothing beside them.
+    pub(super) fn calls(&self, derived: &Derived) -> Result<Built> {
+        let one_row: Built = (Box::new(OneRow::default()), Shape::default());
+        self.each_of(one_row, (derived, &[]), (&[], false))
+    }
+
+    fn each_of(
+        &self,
+        built: Built,
+        (derived, exported): (&Derived, &[Source]),
+        (conditions, keeps_lonely): (&[&Expr], bool),
+    ) -> Result<Built> {
+        let (input, mut shape) = self.with_subqueries(read_by(derived), built)?;
+        let left_types = shape.types().to_vec();
+        let maker = self.maker(derived, exported, &shape)?;
+        push_columns(derived, exported, &mut shape);
+        let types = shape.types().iter().skip(left_types.len()).copied().collect();
+        let conditions = self.conditions(conditions, &shape)?;
+        let parts = EachParts { input, maker, left_types, types, conditions, keeps_lonely };
+        Ok((Box::new(Each::new(parts, Memory::new(&self.inputs.memory))), shape))
+    }
+
+    fn maker(&self, derived: &Derived, exported: &[Source], shape: &Shape) -> Result<Maker> {
+        match &derived.rows {
+            Rows::Calls { of, counted } => {
+                let types = of.iter().flat_map(|call| &call.types).copied();
+                let types = types.chain(counted.then_some(TypeId::INT8));
+                if of.is_empty() || !types.eq(derived.types.iter().copied()) {
+                    return Err(Error::internal("functions that return other columns"));
+                }
+                let calls = of.iter().map(|call| self.set_call(call, shape));
+                Ok(Maker::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
+            }
+            Rows::Query(nested) => {
+                let outer = nested.outer.iter().map(|outer| &outer.value);
+                let query = parameterized(nested, self.inputs.parameters.len())?;
+                let types: Vec<TypeId> = query.visible_targets().map(|of| of.expr.ty).collect();
+                if !types.iter().zip(&derived.types).all(|(a, b)| same_form(*a, *b)) {
+                    return Err(Error::internal("a subquery that returns other columns"));
+                }
+                let outer = self.compiler().compile_all(outer, shape)?;
+                let (inputs, exported) = (self.inputs.clone(), exported.to_vec());
+                Ok(Maker::Query { query: Box::new(query), inputs, outer, exported })
+            }
+            _ => Err(Error::internal("rows that are made for none")),
+        }
+    }
+
+    fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<EachCall> {
+        let procedure = catalog::set_procedure(call.procedure).filter(|row| {
+            let given: Vec<TypeId> = call.arguments.iter().map(|of| of.ty).collect();
+            let Some(meaning) = Meaning::of(row.args, &given) else { return false };
+            let fits = |(wanted, given): (&TypeId, TypeId)| {
+                meaning.type_of(*wanted).is_some_and(|wanted| same_form(wanted, given))
+            };
+            let columns = row.columns.iter().map(|(_, ty)| ty);
+            let defined = if row.columns.is_empty() { call.types.as_slice() } else { &[] };
+            given.len() == row.args.len() + 2 * defined.len()
+                && call.types.len() == row.columns.len() + defined.len()
+                && !defined.iter().any(|ty| ty.is_pseudo())
+                && row.args.iter().zip(given).all(fits)
+                && columns.zip(call.types.iter().copied()).all(fits)
+        });
+        let procedure = procedure.ok_or_else(|| {
+            Error::internal(format!("function {} is not called so", call.procedure))
+        })?;
+        let arguments = self.compiler().compile_all(&call.arguments, shape)?;
+        Ok(EachCall { procedure, arguments, types: call.types.clone() })
+    }
+}
+
+/// What is read of the rows beside a relation, to make its own.
+fn read_by(derived: &Derived) -> Vec<&Expr> {
+    match &derived.rows {
+        Rows::Calls { of, .. } => of.iter().flat_map(|call| &call.arguments).collect(),
+        Rows::Query(nested) => nested.outer.iter().map(|outer| &outer.value).collect(),
+        Rows::Values(_) | Rows::Set { .. } | Rows::Common(_) | Rows::Gathered(_) => Vec::new(),
+    }
+}
+
+/// Adds the columns of a derived relation, then the row identities that it exports.
+pub(super) fn push_columns(derived: &Derived, exported: &[Source], shape: &mut Shape) {
+    for (attnum, ty) in (1..).zip(&derived.types) {
+        shape.push(Source::Column(derived.relation, attnum), *ty);
+    }
+    for source in exported {
+        shape.push(*source, identity_type(*source));
+    }
+}

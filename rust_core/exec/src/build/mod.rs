@@ -1,0 +1,471 @@
+//! From a bound query to its operators.
+//!
+//! SELECT: scans and joins (`plan`), grouping and HAVING, the select list, DISTINCT, ORDER BY,
+//! LIMIT. Where nothing sorts, LIMIT comes before the select list, so that rows which are not
+//! returned are not computed. Columns are pruned from above: an operator returns those that one
+//! above it reads.
+
+mod derived;
+mod each;
+mod lock;
+mod rerun;
+mod scan;
+mod several;
+mod subquery;
+mod window;
+mod write;
+
+pub(crate) use derived::parameterized;
+use phantom_agg::{Phase, States};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::bound::{Aggregate, Expr, Grouping, IndexFormulas, Query, SortKey, Window};
+use phantom_query::catalog::Table;
+use phantom_query::equality::same_form;
+use phantom_query::statistics::Known;
+use phantom_types::catalog::Meaning;
+use phantom_types::{BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, TypeId};
+
+use crate::estimate::Estimator;
+use crate::op::{
+    Aggregator, CommonRows, Counts, Distinct, Filter, HashAggregate, HashJoin, JoinParts, Limit,
+    LockedRows, OneRow, Order, Probe, Project, Side, Sort, TransientIndexes, Watch,
+};
+use crate::operator::Operator;
+use crate::plan::{Join, Plan, Role, plan};
+use crate::program::{Compiler, Failures, Program, Shape, Source};
+use lock::identity_type;
+
+/// Makes the operators of one query.
+pub(crate) struct Builder<'a> {
+    pub query: &'a Query,
+    pub inputs: &'a Inputs,
+    pub eval: &'a EvalContext,
+}
+
+/// What the queries of a statement have in common. Cheap to clone: operators that make others keep it.
+#[derive(Clone)]
+pub(crate) struct Inputs {
+    /// The tables of the statement.
+    pub tables: Arc<[Arc<Table>]>,
+    /// What their indexes are over that is no column.
+    pub formulas: Arc<[IndexFormulas]>,
+    /// The statement's parameters, then what queries around this one hand in.
+    pub parameters: Arc<[Datum]>,
+    /// What the statement may hold.
+    pub memory: QueryMemory,
+    /// The rows of queries of WITH, and the types of their columns.
+    pub common: Map<u16, (Arc<CommonRows>, Vec<TypeId>)>,
+    /// The errors that queries in expressions have ended with.
+    pub failures: Failures,
+    /// The rows that its queries lock.
+    pub locked: LockedRows,
+    /// See `FragmentInput::defers`.
+    pub defers: bool,
+    /// Where operators are counted, if they are.
+    pub counts: Option<Counts>,
+    /// What is known of the tables.
+    pub known: Arc<[Option<Known>]>,
+    /// The position from which parameters are values of rows around the query, if there are any. Its
+    /// plan is the same for all of them.
+    pub first_outer: Option<usize>,
+    /// Indexes that the runs of its subqueries share.
+    pub transient: TransientIndexes,
+    /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
+    pub locks_row_by_row: bool,
+}
+
+impl Inputs {
+    /// With more parameters.
+    pub fn with_values(&self, values: Vec<Datum>) -> Self {
+        let first_outer = self.first_outer.or((!values.is_empty()).then(|| self.parameters.len()));
+        let parameters = self.parameters.iter().cloned().chain(values).collect();
+        Self { parameters, first_outer, ..self.clone() }
+    }
+}
+
+type Built = (Box<dyn Operator>, Shape);
+
+/// What is wanted first of rows.
+#[derive(Clone, Copy)]
+struct First<'a> {
+    /// How many: a batch where all are.
+    rows: usize,
+    /// In which order, if an operator above can do with those.
+    order: Option<&'a Order<'a>>,
+}
+
+impl First<'_> {
+    const ALL: Self = Self { rows: BATCH_ROWS, order: None };
+}
+
+impl Builder<'_> {
+    fn compiler(&self) -> Compiler<'_> {
+        let Inputs { parameters, failures, .. } = self.inputs;
+        Compiler { parameters, eval: self.eval, failures: Some(failures) }
+    }
+
+    /// What says how many rows there are.
+    fn estimator(&self) -> Estimator<'_> {
+        let Inputs { tables, known, first_outer, .. } = self.inputs;
+        Estimator { tables, known, compiler: self.compiler(), has_values: first_outer.is_none() }
+    }
+
+    /// An operator, counted if that is asked for.
+    fn counted(&self, role: Role, operator: Box<dyn Operator>) -> Box<dyn Operator> {
+        match &self.inputs.counts {
+            None => operator,
+            Some(counts) => {
+                let watch = Watch::new((self.query.number, role), counts.clone());
+                Box::new(Probe { input: operator, watch })
+            }
+        }
+    }
+
+    /// The operators of a SELECT; their columns are the targets, hidden ones too.
+    ///
+    /// # Errors
+    /// `XX000` for what the binder would not make; `2201W` and `2201X`; what LIMIT answers.
+    pub fn select(&self) -> Result<Box<dyn Operator>> {
+        self.select_exporting(&[])
+    }
+
+    /// Like `select`, with row identities as extra columns behind the targets.
+    fn select_exporting(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        if self.query.with.is_empty() {
+            return self.select_rows(exported);
+        }
+        let inputs = self.with_common()?;
+        Builder { inputs: &inputs, ..*self }.select_rows(exported)
+    }
+
+    /// The operators of a subquery in FROM: its visible targets, then the exported row identities.
+    ///
+    /// # Errors
+    /// As `select`.
+    pub fn subquery_rows(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        let operator = self.select_exporting(exported)?;
+        let targets = &self.query.targets;
+        if exported.is_empty() || !targets.iter().any(|target| target.hidden) {
+            return Ok(operator);
+        }
+        let visible = targets.iter().enumerate().filter(|(_, target)| !target.hidden);
+        let visible = visible.map(|(at, target)| Program::column(at, target.expr.ty));
+        let identities = (targets.len()..).zip(exported);
+        let identities = identities.map(|(at, source)| Program::column(at, identity_type(*source)));
+        Ok(Box::new(Project::new(operator, visible.chain(identities).collect())))
+    }
+
+    fn select_rows(&self, exported: &[Source]) -> Result<Box<dyn Operator>> {
+        let query = self.query;
+        let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?.unwrap_or(0);
+        let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
+        let is_ordered = !query.sort.is_empty();
+        let is_streaming =
+            !is_ordered && !query.distinct && query.grouping.is_none() && query.windows.is_empty();
+        let wanted = limit.filter(|_| !query.with_ties).map(|limit| limit.saturating_add(offset));
+        let rows = wanted.and_then(|wanted| usize::try_from(wanted).ok());
+        let rows = rows.filter(|rows| *rows < BATCH_ROWS);
+        let order = Order::of(query).filter(|_| rows.is_some());
+        let first = match rows {
+            Some(rows) if is_streaming || order.is_some() => First { rows, order: order.as_ref() },
+            _ => First::ALL,
+        };
+        let plan = plan(query, &self.estimator())?;
+        let mut needed = self.needed();
+        needed.extend(self.identities().chain(exported.iter().copied()));
+        let mut built = self.without_taken(self.rows(&plan, &needed, first)?)?;
+        if let Some(grouping) = &query.grouping {
+            built = self.group(grouping, built)?;
+        }
+        for (at, window) in query.windows.iter().enumerate() {
+            built = self.window(window, built)?;
+            built.0 = self.counted(Role::Window(at), built.0);
+        }
+        let cuts_late = is_ordered || query.distinct;
+        if !cuts_late {
+            built.0 = self.limited(built.0, offset, limit);
+        }
+        let exprs = || query.targets.iter().map(|target| &target.expr);
+        let (input, shape) = self.with_subqueries(exprs(), built)?;
+        let mut targets = self.compiler().compile_all(exprs(), &shape)?;
+        targets.extend(self.shown_identities(exported, &shape)?);
+        let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();
+        let mut operator: Box<dyn Operator> = Box::new(Project::new(input, targets));
+        let has_on = !query.distinct_on.is_empty();
+        if query.distinct && !has_on {
+            operator = Box::new(Distinct::new(operator, self.visible()));
+            operator = self.counted(Role::Distinct, operator);
+        }
+        if is_ordered {
+            if query.sort.iter().any(|key| usize::from(key.target) >= query.targets.len()) {
+                return Err(Error::internal("a sort key is no target"));
+            }
+            let bound = wanted.filter(|_| !has_on).and_then(|wanted| usize::try_from(wanted).ok());
+            let how = (bound, order.map(|order| order.presorted));
+            operator = Box::new(Sort::new(operator, &types, query.sort.clone(), how));
+            operator = self.counted(Role::Sort, operator);
+        }
+        if has_on {
+            let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
+            if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
+                return Err(Error::internal("DISTINCT ON is over no target"));
+            }
+            operator = self.counted(Role::Unique, Box::new(Distinct::in_order(operator, on)));
+        }
+        if cuts_late {
+            operator = self.limited(operator, offset, limit);
+        }
+        Ok(self.counted(Role::Locks, self.locking(operator, query.targets.len() + exported.len())?))
+    }
+
+    fn limited(
+        &self,
+        input: Box<dyn Operator>,
+        offset: u64,
+        limit: Option<u64>,
+    ) -> Box<dyn Operator> {
+        let is_all = offset == 0 && limit.is_none();
+        let ties = if self.query.with_ties { self.query.sort.clone() } else { Vec::new() };
+        let cut = if is_all { input } else { Box::new(Limit::new(input, offset, limit, ties)) };
+        self.counted(Role::Limit, cut)
+    }
+
+    /// The targets that are sent.
+    pub fn visible(&self) -> Vec<usize> {
+        let targets = self.query.targets.iter().enumerate();
+        targets.filter(|(_, target)| !target.hidden).map(|(at, _)| at).collect()
+    }
+
+    /// What grouping, or else the targets, read.
+    fn needed(&self) -> Set<Source> {
+        match &self.query.grouping {
+            None => {
+                let windows = self.query.windows.iter().flat_map(Window::operands);
+                let targets = self.query.targets.iter().map(|target| &target.expr);
+                Source::of_all(targets.chain(windows))
+            }
+            Some(grouping) => Source::of_all(grouped(grouping)),
+        }
+    }
+
+    /// FROM and WHERE, or a part of them.
+    fn rows(&self, plan: &Plan<'_>, needed: &Set<Source>, first: First<'_>) -> Result<Built> {
+        let (operator, shape) = self.rows_of(plan, needed, first)?;
+        Ok((self.counted(plan.role(), operator), shape))
+    }
+
+    fn rows_of(&self, plan: &Plan<'_>, needed: &Set<Source>, first: First<'_>) -> Result<Built> {
+        match plan {
+            Plan::OneRow => Ok((Box::new(OneRow::default()), Shape::default())),
+            Plan::Scan { relation, conditions, feeds } => {
+                self.scan((*relation, conditions), feeds, needed, first)
+            }
+            Plan::Derived(derived) => self.derived(derived, needed),
+            Plan::Each { keeps_lonely, input, derived, conditions } => {
+                self.each((input, derived), (conditions, *keeps_lonely), needed)
+            }
+            Plan::Filter { input, conditions } => {
+                let mut below = Source::of_all(conditions.iter().copied());
+                below.extend(needed);
+                let built = self.rows(input, &below, first)?;
+                self.filtered(built, conditions)
+            }
+            Plan::Join(join) => self.join(join, needed),
+        }
+    }
+
+    /// Rows under conditions, those with queries inside after all others and one after the other.
+    fn filtered(&self, mut built: Built, conditions: &[&Expr]) -> Result<Built> {
+        let (nested, plain): (Vec<&Expr>, Vec<&Expr>) =
+            conditions.iter().copied().partition(|condition| condition.has_subquery());
+        if !plain.is_empty() {
+            let conditions = self.conditions(&plain, &built.1)?;
+            built.0 = Box::new(Filter::new(built.0, conditions));
+        }
+        for condition in nested {
+            let (input, shape) = self.with_subqueries([condition], built)?;
+            let condition = self.compiler().condition(condition, &shape)?;
+            built = (Box::new(Filter::new(input, vec![condition])), shape);
+        }
+        Ok(built)
+    }
+
+    fn conditions(&self, conditions: &[&Expr], shape: &Shape) -> Result<Vec<Program>> {
+        conditions.iter().map(|condition| self.compiler().condition(condition, shape)).collect()
+    }
+
+    fn join(&self, join: &Join<'_>, needed: &Set<Source>) -> Result<Built> {
+        let Join { left, right, keys, residual, .. } = join;
+        let of_pairs = Source::of_all(residual.iter().copied());
+        let mut below = Source::of_all(keys.iter().flat_map(|(left, right)| [*left, *right]));
+        below.extend(&of_pairs);
+        below.extend(needed);
+        let (left, left_shape) = self.rows(left, &below, First::ALL)?;
+        let (right, right_shape) = self.rows(right, &below, First::ALL)?;
+        let sides = Sides { left: &left_shape, right: &right_shape };
+        let (residual_shape, residual_columns) = sides.of(&of_pairs);
+        let (shape, output) = sides.of(needed);
+        let (nested, residual): (Vec<&Expr>, Vec<&Expr>) =
+            residual.iter().copied().partition(|condition| condition.has_subquery());
+        let (subqueries, nested_shape) = self.subquery_values(&nested, residual_shape.clone())?;
+        let left_keys = keys.iter().map(|(left, _)| *left);
+        let right_keys = keys.iter().map(|(_, right)| *right);
+        let join = HashJoin::new(JoinParts {
+            kind: join.kind,
+            is_turned: join.is_turned,
+            // Keys are evaluated again after a spill.
+            can_spill: !keys.is_empty() && !keys.iter().any(|(a, b)| a.draws() || b.draws()),
+            feeds: join.feeds.clone(),
+            left_keys: self.compiler().compile_all(left_keys, &left_shape)?,
+            right_keys: self.compiler().compile_all(right_keys, &right_shape)?,
+            left,
+            right,
+            left_types: left_shape.types().to_vec(),
+            right_types: right_shape.types().to_vec(),
+            residual: self.conditions(&residual, &residual_shape)?,
+            nested: self.conditions(&nested, &nested_shape)?,
+            subqueries,
+            residual_columns,
+            output,
+        });
+        Ok((Box::new(join), shape))
+    }
+
+    fn group(&self, grouping: &Grouping, built: Built) -> Result<Built> {
+        let (input, shape) = self.with_subqueries(grouped(grouping), built)?;
+        let shape = &shape;
+        let keys = self.compiler().compile_all(&grouping.keys, shape)?;
+        let mut groups = Shape::default();
+        for (at, key) in (0..).zip(&grouping.keys) {
+            groups.push(Source::GroupKey(at), key.ty);
+        }
+        let mut aggregates = Vec::with_capacity(grouping.aggregates.len());
+        for (at, aggregate) in (0..).zip(&grouping.aggregates) {
+            let is_state = aggregate.phase == Phase::Partial;
+            groups.push(Source::Aggregate(at), if is_state { TypeId::BYTEA } else { aggregate.ty });
+            aggregates.push(self.aggregate(aggregate, shape)?);
+        }
+        let operator = Box::new(HashAggregate::new(input, keys, aggregates));
+        let operator = self.counted(Role::Groups, operator);
+        let having: Vec<&Expr> = grouping.having.iter().collect();
+        let (operator, groups) = self.filtered((operator, groups), &having)?;
+        Ok((self.counted(Role::KeptGroups, operator), groups))
+    }
+
+    fn aggregate(&self, aggregate: &Aggregate, shape: &Shape) -> Result<Aggregator> {
+        let row = match (aggregate.phase, aggregate.arguments.as_slice()) {
+            (Phase::Final, [Expr { ty: TypeId::BYTEA, .. }]) => {
+                let row = phantom_agg::aggregate(aggregate.procedure);
+                row.ok_or_else(|| Error::internal("states are combined by no aggregate"))?
+            }
+            (Phase::Final, _) => return Err(Error::internal("a final aggregate takes one state")),
+            _ => aggregate_row(aggregate.procedure, &aggregate.arguments, aggregate.ty)?,
+        };
+        let operands = aggregate.arguments.iter().chain(&aggregate.keys);
+        let operands = self.compiler().compile_all(operands, shape)?;
+        let filter = match &aggregate.filter {
+            None => None,
+            Some(filter) => Some(self.compiler().condition(filter, shape)?),
+        };
+        let sort = taken_order(aggregate, row.function.shows_order());
+        if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
+            return Err(Error::internal("a sort key is no operand"));
+        }
+        let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
+        let distinct = aggregate.distinct;
+        Ok(Aggregator::new(states, (operands, aggregate.arguments.len()), filter, (distinct, sort)))
+    }
+
+    /// The value of LIMIT or OFFSET; NULL is none.
+    fn row_count(&self, expr: Option<&Expr>, clause: Clause) -> Result<Option<u64>> {
+        let Some(expr) = expr else { return Ok(None) };
+        if expr.ty != TypeId::INT8 {
+            return Err(Error::internal("a row count is bigint"));
+        }
+        let mut program = self.compiler().compile(expr, &Shape::default())?;
+        let one = Batch::new(Vec::new(), 1);
+        let value = program.run(one.columns(), one.selection(), self.eval)?.datum(0);
+        let Some(count) = value.as_i64() else { return Ok(None) };
+        u64::try_from(count).map(Some).map_err(|_| match clause {
+            Clause::Limit => Error::new(
+                sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
+                "LIMIT must not be negative",
+            ),
+            Clause::Offset => Error::new(
+                sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE,
+                "OFFSET must not be negative",
+            ),
+        })
+    }
+}
+
+/// The aggregate of an OID, if it takes such arguments and has values of such a type.
+fn aggregate_row(
+    procedure: u32,
+    arguments: &[Expr],
+    ty: TypeId,
+) -> Result<&'static phantom_agg::Aggregate> {
+    let row = phantom_agg::aggregate(procedure).filter(|row| {
+        let takes =
+            |(wanted, given): (&TypeId, &Expr)| wanted.is_pseudo() || same_form(*wanted, given.ty);
+        let given: Vec<TypeId> = arguments.iter().map(|of| of.ty).collect();
+        let returned = Meaning::of(row.args, &given).and_then(|meaning| meaning.type_of(row.ret));
+        row.args.len() == arguments.len()
+            && row.args.iter().zip(arguments).all(takes)
+            && returned.is_some_and(|returned| same_form(returned, ty))
+    });
+    row.ok_or_else(|| Error::internal(format!("aggregate {procedure} is not called so")))
+}
+
+/// The order in which an aggregate takes its rows; empty where any will do. Distinct arguments come in
+/// their own order, as far as ORDER BY does not say another, for that is how PostgreSQL finds them.
+fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
+    let mut sort = aggregate.sort.clone();
+    if aggregate.distinct && shows_order {
+        for target in (0..).take(aggregate.arguments.len()) {
+            if !sort.iter().any(|key| key.target == target) {
+                sort.push(SortKey { target, descending: false, nulls_first: false });
+            }
+        }
+    }
+    sort
+}
+
+/// What a grouping computes over the rows below it.
+fn grouped(grouping: &Grouping) -> impl Iterator<Item = &Expr> {
+    let of_aggregates = grouping
+        .aggregates
+        .iter()
+        .flat_map(|of| of.arguments.iter().chain(&of.keys).chain(&of.filter));
+    grouping.keys.iter().chain(of_aggregates)
+}
+
+#[derive(Clone, Copy)]
+enum Clause {
+    Limit,
+    Offset,
+}
+
+/// The two shapes of a join.
+struct Sides<'a> {
+    left: &'a Shape,
+    right: &'a Shape,
+}
+
+impl Sides<'_> {
+    /// The columns of a set of sources; what neither side has is left to the compiler to refuse.
+    fn of(&self, wanted: &Set<Source>) -> (Shape, Vec<Side>) {
+        let (mut shape, mut columns) = (Shape::default(), Vec::new());
+        for source in wanted {
+            if let Ok((at, ty)) = self.left.find(*source) {
+                shape.push(*source, ty);
+                columns.push(Side::Left(at));
+            } else if let Ok((at, ty)) = self.right.find(*source) {
+                shape.push(*source, ty);
+                columns.push(Side::Right(at));
+            }
+        }
+        (shape, columns)
+    }
+}

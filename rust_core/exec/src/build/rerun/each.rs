@@ -1,0 +1,285 @@
+//! Joins each input row with the rows that set-returning functions or a LATERAL query produce for
+//! it.
+
+use phantom_base::Result;
+use phantom_query::bound::Query;
+use phantom_types::catalog::SetProcedure;
+use phantom_types::functions::sets;
+use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
+
+use crate::build::{Builder, Inputs};
+use crate::memory::{Memory, Reservation};
+use crate::operator::{Operator, Progress, StepContext};
+use crate::program::{Program, Source, narrow};
+use crate::row_store::RowStore;
+
+/// What makes the rows for a row.
+#[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
+pub(crate) enum Maker {
+    /// Functions, side by side; counted, if there is a column for that.
+    Calls { of: Vec<EachCall>, counted: bool },
+    /// A query; what it is handed are its last parameters. `exported` row identities follow its columns.
+    Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
+}
+
+/// A call of a function that returns rows.
+pub(crate) struct EachCall {
+    pub procedure: &'static SetProcedure,
+    /// Over the rows of the input.
+    pub arguments: Vec<Program>,
+    pub types: Vec<TypeId>,
+}
+
+/// See the module.
+pub(crate) struct EachParts {
+    pub input: Box<dyn Operator>,
+    pub maker: Maker,
+    /// The types of the input's columns.
+    pub left_types: Vec<TypeId>,
+    /// Those of the rows that are made.
+    pub types: Vec<TypeId>,
+    /// What holds of the pairs.
+    pub conditions: Vec<Program>,
+    /// Whether a row without any is kept, with NULLs.
+    pub keeps_lonely: bool,
+}
+
+/// See the module.
+pub(crate) struct Each {
+    parts: EachParts,
+    left: Option<Left>,
+    run: Option<Run>,
+    /// For what runs, whose operators come and go.
+    memory: Memory,
+    /// Pairs that are not returned yet.
+    pairs: RowStore,
+    held: Reservation,
+}
+
+/// A batch whose rows have their turn one after the other.
+struct Left {
+    batch: Batch,
+    /// What the maker reads of it.
+    arguments: Vec<Column>,
+    row: usize,
+}
+
+/// The rows for one row.
+struct Run {
+    operator: Box<dyn Operator>,
+    has_found: bool,
+}
+
+impl EachParts {
+    /// Whether what is made is what is returned.
+    fn is_alone(&self) -> bool {
+        let is_called = matches!(self.maker, Maker::Calls { .. });
+        is_called && self.left_types.is_empty() && self.conditions.is_empty() && !self.keeps_lonely
+    }
+}
+
+impl Each {
+    /// See `EachParts`.
+    pub fn new(parts: EachParts, memory: Memory) -> Self {
+        let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
+        Self {
+            parts,
+            left: None,
+            run: None,
+            memory,
+            pairs: RowStore::new(&types),
+            held: Reservation::new("Rows of each row"),
+        }
+    }
+
+    fn begin(&mut self, batch: Batch, cx: &StepContext<'_>) -> Result<()> {
+        let programs: Vec<&mut Program> = match &mut self.parts.maker {
+            Maker::Calls { of, .. } => of.iter_mut().flat_map(|call| &mut call.arguments).collect(),
+            Maker::Query { outer, .. } => outer.iter_mut().collect(),
+        };
+        let mut arguments = Vec::with_capacity(programs.len());
+        for program in programs {
+            arguments.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
+        }
+        self.left = Some(Left { batch, arguments, row: 0 });
+        Ok(())
+    }
+
+    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        let left = self.left.as_ref().map_or(0, |left| {
+            left.batch.size_bytes() + left.arguments.iter().map(Column::size_bytes).sum::<usize>()
+        });
+        cx.memory.resize(&mut self.held, left + self.pairs.size_bytes())
+    }
+
+    /// What makes the rows for a row.
+    fn made(&self, left: &Left, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
+        let mut values = left.arguments.iter().map(|column| column.datum(left.row));
+        match &self.parts.maker {
+            Maker::Calls { of, counted } => {
+                let mut calls = Vec::with_capacity(of.len());
+                for call in of {
+                    let values: Vec<Datum> = values.by_ref().take(call.arguments.len()).collect();
+                    let is_empty = call.procedure.strict && values.iter().any(Datum::is_null);
+                    let rows = if is_empty {
+                        None
+                    } else {
+                        Some((call.procedure.rows)(&call.types, &values, cx.eval)?)
+                    };
+                    calls.push((rows, call.types.clone()));
+                }
+                let held = Reservation::new("A function in FROM");
+                Ok(Box::new(CallRows { calls, counted: counted.then_some(0), held }))
+            }
+            Maker::Query { query, inputs, exported, .. } => {
+                let inputs = inputs.with_values(values.collect());
+                Builder { query, inputs: &inputs, eval: cx.eval }.subquery_rows(exported)
+            }
+        }
+    }
+
+    /// Keeps the pairs of a row with rows that were made for it.
+    fn pair(&mut self, made: Batch, cx: &StepContext<'_>) -> Result<()> {
+        let left = self.left.as_ref().expect("they are made for a row of it");
+        let rows = made.rows();
+        let same = vec![left.row as u32; rows];
+        let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
+        let made = made.into_columns().into_iter().zip(&self.parts.types);
+        let made = made.map(|(column, ty)| column.relabel(*ty));
+        let mut pairs = Batch::new(of_left.chain(made).collect(), rows);
+        if let Some(kept) = narrow(&mut self.parts.conditions, pairs.columns(), rows, cx.eval)? {
+            pairs.select(kept);
+            pairs = pairs.compact();
+        }
+        if pairs.rows() > 0 {
+            self.pairs.push(&pairs);
+            self.run.as_mut().expect("it has made them").has_found = true;
+        }
+        Ok(())
+    }
+
+    /// The row has had its turn.
+    fn end_row(&mut self) {
+        let run = self.run.take().expect("it has begun");
+        let left = self.left.as_mut().expect("it is one of its rows");
+        if self.parts.keeps_lonely && !run.has_found {
+            let same = [left.row as u32];
+            let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
+            let nothing = self.parts.types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));
+            self.pairs.push(&Batch::new(of_left.chain(nothing).collect(), 1));
+        }
+        left.row += 1;
+        if left.row == left.batch.rows() {
+            self.left = None;
+        }
+    }
+
+    /// The pairs that wait.
+    fn take(&mut self) -> Batch {
+        let pairs = self.pairs.slice(0..self.pairs.len());
+        self.pairs.retain(&[]);
+        pairs
+    }
+}
+
+impl Operator for Each {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let held = cx.eval.meter.held();
+        loop {
+            if self.pairs.len() >= BATCH_ROWS {
+                return Ok(Progress::Batch(self.take()));
+            }
+            let Some(left) = &self.left else {
+                cx.eval.meter.settle(held);
+                match self.parts.input.step(cx)? {
+                    Progress::Batch(batch) => self.begin(batch, cx)?,
+                    Progress::Done if self.pairs.len() > 0 => {
+                        return Ok(Progress::Batch(self.take()));
+                    }
+                    other => return Ok(other),
+                }
+                self.reserve(cx)?;
+                continue;
+            };
+            if self.run.is_none() {
+                if cx.take(1) == 0 {
+                    return Ok(Progress::Yield);
+                }
+                let operator = self.made(left, cx)?;
+                self.run = Some(Run { operator, has_found: false });
+            }
+            let run = self.run.as_mut().expect("it has begun");
+            match cx.within(&mut self.memory, |cx| run.operator.step(cx))? {
+                Progress::Batch(made) if self.parts.is_alone() && self.pairs.len() == 0 => {
+                    return Ok(Progress::Batch(made));
+                }
+                Progress::Batch(made) => {
+                    self.pair(made, cx)?;
+                    self.reserve(cx)?;
+                }
+                Progress::Yield => return Ok(Progress::Yield),
+                Progress::Done => {
+                    self.end_row();
+                    self.memory.forget();
+                }
+            }
+        }
+    }
+}
+
+/// The rows of one function, until it has ended, and the types of its columns.
+type Called = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
+
+/// The rows of functions side by side, until all have ended.
+struct CallRows {
+    calls: Vec<Called>,
+    /// How many rows there were, if they are counted.
+    counted: Option<i64>,
+    held: Reservation,
+}
+
+impl Operator for CallRows {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let waiting = self.calls.iter().flat_map(|(rows, _)| rows).map(|rows| rows.size_bytes());
+        cx.memory.resize(&mut self.held, waiting.sum())?;
+        let most = cx.take(BATCH_ROWS);
+        if most == 0 {
+            return Ok(Progress::Yield);
+        }
+        let mut made = Vec::with_capacity(self.calls.len());
+        for (rows, types) in &mut self.calls {
+            let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
+            while let Some(some) = rows {
+                let have = columns.first().map_or(0, Column::len);
+                let more = if have < most { some.next(most - have, cx.eval)? } else { break };
+                if more.is_empty() {
+                    *rows = None;
+                }
+                for (column, more) in columns.iter_mut().zip(&more) {
+                    column.append(more);
+                }
+            }
+            made.push(columns);
+        }
+        let count = made.iter().flatten().map(Column::len).max().unwrap_or(0);
+        cx.give_back(most - count);
+        if count == 0 {
+            return Ok(Progress::Done);
+        }
+        let mut columns: Vec<Column> = made.into_iter().flatten().collect();
+        for column in &mut columns {
+            while column.len() < count {
+                column.push_null();
+            }
+        }
+        if let Some(counted) = &mut self.counted {
+            let mut numbers = Vec::with_capacity(count);
+            for _ in 0..count {
+                *counted += 1;
+                numbers.push(Datum::Int8(*counted));
+            }
+            columns.push(Column::from_datums(TypeId::INT8, &numbers));
+        }
+        Ok(Progress::Batch(Batch::new(columns, count)))
+    }
+}

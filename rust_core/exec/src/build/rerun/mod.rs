@@ -1,0 +1,10 @@
+//! Operators that build a nested query anew for each of its runs: LATERAL, WITH RECURSIVE, and
+//! subqueries in expressions. They call the builder, so they cannot be part of `op`.
+
+mod each;
+mod recursive;
+mod subquery;
+
+pub(super) use each::{Each, EachCall, EachParts, Maker};
+pub(super) use recursive::{Recursive, RecursiveParts};
+pub(super) use subquery::{SubqueryColumn, SubqueryParts};

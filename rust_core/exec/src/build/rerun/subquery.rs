@@ -1,0 +1,262 @@
+//! Evaluates an expression's subquery for each input row, and adds the result as a column.
+//!
+//! Results are memoised by the values of the outer references, up to `MEMO_BYTES`, so an
+//! uncorrelated subquery runs once. Operators are rebuilt for each run, because those values
+//! determine the keys to scan.
+//!
+//! An error is stored with the row in a separate column, and raised only if an expression reads the
+//! value. A CASE branch that is not taken never raises it.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Query, SubqueryKind};
+use phantom_types::{Batch, Column, Datum, TypeId};
+
+use crate::build::{Builder, Inputs};
+use crate::key_table::{KeyTable, row_key};
+use crate::memory::{Memory, Reservation};
+use crate::operator::{Operator, Progress, StepContext};
+use crate::program::Program;
+
+/// Bytes of remembered values after which all are forgotten.
+const MEMO_BYTES: usize = 1 << 20;
+
+/// What a value is made by.
+pub(crate) struct SubqueryParts {
+    pub input: Box<dyn Operator>,
+    pub kind: SubqueryKind,
+    /// The type of the value.
+    pub ty: TypeId,
+    /// The query; what it is handed are its last parameters.
+    pub query: Query,
+    pub inputs: Inputs,
+    /// What it is handed, over the rows of `input`.
+    pub outer: Vec<Program>,
+}
+
+/// The rows of an input with two columns more: the value, and the number of the error.
+pub(crate) struct SubqueryColumn {
+    parts: SubqueryParts,
+    /// Whether equal rows may have different values.
+    draws: bool,
+    asking: Option<Asking>,
+    run: Option<Run>,
+    /// For what runs, whose operators come and go.
+    memory: Memory,
+    known: KeyTable,
+    answers: Vec<Answer>,
+    answer_bytes: usize,
+    /// Of its errors, which are kept until the statement ends.
+    failure_bytes: usize,
+    held: Reservation,
+}
+
+/// What the query came to: a value, or the number of an error.
+type Answer = std::result::Result<Datum, i32>;
+
+/// A batch whose values are found one after the other.
+struct Asking {
+    batch: Batch,
+    outer: Vec<Column>,
+    values: Column,
+    errors: Column,
+}
+
+/// The query for one row.
+struct Run {
+    operator: Box<dyn Operator>,
+    /// Of a scalar query, its row; of others, whether one was NULL.
+    found: Option<Datum>,
+}
+
+impl SubqueryColumn {
+    /// See `SubqueryParts`.
+    pub fn new(parts: SubqueryParts) -> Self {
+        Self {
+            // Without values from outside it is one value for the whole statement.
+            draws: !parts.outer.is_empty() && parts.query.draws(),
+            asking: None,
+            run: None,
+            memory: Memory::new(&parts.inputs.memory),
+            known: KeyTable::default(),
+            answers: Vec::new(),
+            answer_bytes: 0,
+            failure_bytes: 0,
+            held: Reservation::new("Subquery"),
+            parts,
+        }
+    }
+
+    fn begin(&mut self, batch: Batch, cx: &mut StepContext<'_>) -> Result<()> {
+        let mut outer = Vec::with_capacity(self.parts.outer.len());
+        for program in &mut self.parts.outer {
+            outer.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
+        }
+        let values = Column::with_capacity(self.parts.ty, batch.rows());
+        let errors = Column::with_capacity(TypeId::INT4, batch.rows());
+        self.asking = Some(Asking { batch, outer, values, errors });
+        self.reserve(cx)
+    }
+
+    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        let asking = self.asking.as_ref().map_or(0, |asking| {
+            asking.batch.size_bytes() + asking.outer.iter().map(Column::size_bytes).sum::<usize>()
+        });
+        let known = self.known.size_bytes() + self.answers.len() * size_of::<Answer>();
+        cx.memory.resize(&mut self.held, asking + known + self.answer_bytes + self.failure_bytes)
+    }
+
+    /// Finds values on; whether the batch has all.
+    fn ask(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let mut key = Vec::with_capacity(32);
+        while let Some(asking) = &mut self.asking {
+            let row = asking.values.len();
+            if row == asking.batch.rows() {
+                return Ok(true);
+            }
+            row_key(&asking.outer, row, &mut key);
+            let known = if self.run.is_some() { None } else { self.known.find(&key) };
+            let answer = match known.and_then(|at| self.answers.get(at as usize)) {
+                Some(answer) => answer.clone(),
+                None => match self.answer(row, cx)? {
+                    Some(answer) => {
+                        self.remember(&key, &answer, cx)?;
+                        answer
+                    }
+                    None => return Ok(false),
+                },
+            };
+            let asking = self.asking.as_mut().expect("it is asked for");
+            asking.values.push(answer.as_ref().unwrap_or(&Datum::Null));
+            asking.errors.push(&answer.err().map_or(Datum::Null, Datum::Int4));
+        }
+        Ok(false)
+    }
+
+    fn remember(&mut self, key: &[u8], answer: &Answer, cx: &mut StepContext<'_>) -> Result<()> {
+        if self.draws {
+            return Ok(());
+        }
+        if self.known.size_bytes() + self.answer_bytes > MEMO_BYTES {
+            self.known = KeyTable::default();
+            self.answers.clear();
+            self.answer_bytes = 0;
+        }
+        self.known.insert(key);
+        self.answer_bytes += answer.as_ref().map_or(0, Datum::heap_bytes);
+        self.answers.push(answer.clone());
+        self.reserve(cx)
+    }
+
+    /// Runs the query for a row; `None` if the step is over before it is.
+    fn answer(&mut self, row: usize, cx: &mut StepContext<'_>) -> Result<Option<Answer>> {
+        let held = cx.eval.meter.held();
+        let answer = self.run(row, cx);
+        if matches!(answer, Ok(None)) {
+            return Ok(None);
+        }
+        self.run = None;
+        self.memory.forget();
+        cx.eval.meter.settle(held);
+        Ok(Some(match answer {
+            Ok(answer) => Ok(answer.expect("matched above")),
+            // What ends the statement is no row's.
+            Err(error) if is_of_statement(&error) => return Err(error),
+            Err(error) => {
+                self.failure_bytes += size_of::<Error>() + error.message.len();
+                self.reserve(cx)?;
+                let mut failures = self.parts.inputs.failures.lock();
+                failures.push(error);
+                Err(i32::try_from(failures.len() - 1).expect("memory ends before numbers do"))
+            }
+        }))
+    }
+
+    fn run(&mut self, row: usize, cx: &mut StepContext<'_>) -> Result<Option<Datum>> {
+        if self.run.is_none() {
+            if cx.take(1) == 0 {
+                return Ok(None);
+            }
+            let asking = self.asking.as_ref().expect("it is asked for");
+            let values = asking.outer.iter().map(|column| column.datum(row)).collect();
+            let inputs = self.parts.inputs.with_values(values);
+            let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
+            self.run = Some(Run { operator: builder.select()?, found: None });
+        }
+        let run = self.run.as_mut().expect("it has begun");
+        loop {
+            let progress = cx.within(&mut self.memory, |cx| run.operator.step(cx))?;
+            let batch = match progress {
+                Progress::Batch(batch) => batch,
+                Progress::Yield => return Ok(None),
+                Progress::Done => return Ok(Some(run.end(self.parts.kind))),
+            };
+            if let Some(value) = run.take(self.parts.kind, &batch)? {
+                return Ok(Some(value));
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Looks at rows of the query; its value, if they decide it.
+    fn take(&mut self, kind: SubqueryKind, batch: &Batch) -> Result<Option<Datum>> {
+        let decides = match kind {
+            SubqueryKind::Exists => return Ok(Some(Datum::Bool(true))),
+            SubqueryKind::Scalar => {
+                if self.found.is_some() || batch.rows() > 1 {
+                    let message = "more than one row returned by a subquery used as an expression";
+                    return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message));
+                }
+                self.found = Some(batch.column(0).datum(0));
+                return Ok(None);
+            }
+            SubqueryKind::Any => true,
+            SubqueryKind::All => false,
+        };
+        for row in 0..batch.rows() {
+            match batch.column(0).datum(row).as_bool() {
+                Some(value) if value == decides => return Ok(Some(Datum::Bool(decides))),
+                Some(_) => {}
+                None => self.found = Some(Datum::Null),
+            }
+        }
+        Ok(None)
+    }
+
+    /// The value of a query whose rows have not decided it.
+    fn end(&mut self, kind: SubqueryKind) -> Datum {
+        let otherwise = match kind {
+            SubqueryKind::Scalar => Datum::Null,
+            SubqueryKind::Exists | SubqueryKind::Any => Datum::Bool(false),
+            SubqueryKind::All => Datum::Bool(true),
+        };
+        self.found.take().unwrap_or(otherwise)
+    }
+}
+
+/// Whether an error is no answer of an expression: memory, cancelling, damage, bugs.
+fn is_of_statement(error: &Error) -> bool {
+    ["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class))
+}
+
+impl Operator for SubqueryColumn {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        loop {
+            if self.asking.is_none() {
+                match self.parts.input.step(cx)? {
+                    Progress::Batch(batch) => self.begin(batch, cx)?,
+                    other => return Ok(other),
+                }
+            }
+            if !self.ask(cx)? {
+                return Ok(Progress::Yield);
+            }
+            if let Some(Asking { batch, values, errors, .. }) = self.asking.take() {
+                let rows = batch.rows();
+                let mut columns = batch.into_columns();
+                columns.extend([values, errors]);
+                return Ok(Progress::Batch(Batch::new(columns, rows)));
+            }
+        }
+    }
+}

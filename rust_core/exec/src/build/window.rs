@@ -1,0 +1,119 @@
+//! The operators of OVER: each window adds a column for each of its calls.
+
+use phantom_agg::States;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, FrameEnd, SortKey, Window, WindowCall};
+use phantom_query::equality::same_form;
+use phantom_query::window_functions::WINDOW_FUNCTIONS;
+use phantom_types::{Batch, TypeId};
+
+use super::{Builder, Built, aggregate_row};
+use crate::op::{Over, OverCall, RowFrame, WindowParts, WindowRows};
+use crate::program::{Program, Shape, Source};
+
+impl Builder<'_> {
+    /// Adds the values of a window to the rows that it is over.
+    pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
+        let (input, mut shape) = self.with_subqueries(window.operands(), built)?;
+        let width = shape.types().len();
+        let mut programs = self.compiler().compile_all(window.partition.iter(), &shape)?;
+        programs.extend(self.compiler().compile_all(window.order.iter(), &shape)?);
+        let first = |count: usize| width + count;
+        let key = |at: usize| SortKey {
+            target: u16::try_from(first(at)).unwrap_or(u16::MAX),
+            descending: false,
+            nulls_first: false,
+        };
+        let partition: Vec<SortKey> = (0..window.partition.len()).map(key).collect();
+        let mut order = Vec::with_capacity(window.sort.len());
+        for sort in &window.sort {
+            let at = usize::from(sort.target);
+            if at >= window.order.len() {
+                return Err(Error::internal("a window is sorted by what it has not"));
+            }
+            order.push(SortKey { target: key(partition.len() + at).target, ..*sort });
+        }
+        let mut calls = Vec::with_capacity(window.calls.len());
+        for call in &window.calls {
+            let start = first(programs.len());
+            programs.extend(self.compiler().compile_all(call.arguments.iter(), &shape)?);
+            let arguments = start..first(programs.len());
+            let mut filter = None;
+            if let Some(condition) = &call.filter {
+                filter = Some(first(programs.len()));
+                programs.push(self.compiler().condition(condition, &shape)?);
+            }
+            calls.push(OverCall { over: over(call)?, arguments, filter, ty: call.ty });
+        }
+        if first(programs.len()) > usize::from(u16::MAX) {
+            return Err(Error::internal("a window over too many columns"));
+        }
+        let frame = self.row_frame(window)?;
+        let own = programs.iter().map(Program::ty);
+        let types: Vec<TypeId> = shape.types().iter().copied().chain(own).collect();
+        for (attnum, call) in (1..).zip(&window.calls) {
+            shape.push(Source::Column(window.relation, attnum), call.ty);
+        }
+        let parts = WindowParts { input, width, programs, types, partition, order, frame, calls };
+        Ok((Box::new(WindowRows::new(parts)), shape))
+    }
+
+    fn row_frame(&self, window: &Window) -> Result<RowFrame> {
+        let frame = &window.frame;
+        let offset = |end: &FrameEnd, which| {
+            Ok(match end {
+                FrameEnd::First | FrameEnd::Last => None,
+                FrameEnd::Current => Some(0),
+                FrameEnd::Before(offset) => Some(-self.frame_offset(offset, which)?),
+                FrameEnd::Behind(offset) => Some(self.frame_offset(offset, which)?),
+            })
+        };
+        let (start, end) = (offset(&frame.start, "starting")?, offset(&frame.end, "ending")?);
+        let is_known = frame.start != FrameEnd::Last
+            && frame.end != FrameEnd::First
+            && (frame.by_rows || [start, end].iter().flatten().all(|offset| *offset == 0));
+        if !is_known {
+            return Err(Error::internal("a frame of this form is not made"));
+        }
+        Ok(RowFrame { by_rows: frame.by_rows, start, end })
+    }
+
+    fn frame_offset(&self, offset: &Expr, which: &str) -> Result<i64> {
+        let mut program = self.compiler().compile(offset, &Shape::default())?;
+        let one = Batch::new(Vec::new(), 1);
+        let value = program.run(one.columns(), one.selection(), self.eval)?.datum(0);
+        let wrong =
+            |code, what| Err(Error::new(code, format!("frame {which} offset must not be {what}")));
+        match value.as_i64() {
+            None => wrong(sqlstate::NULL_VALUE_NOT_ALLOWED, "null"),
+            Some(offset) if offset < 0 => wrong(INVALID_PRECEDING_OR_FOLLOWING_SIZE, "negative"),
+            Some(offset) => Ok(offset),
+        }
+    }
+}
+
+/// `22013`
+const INVALID_PRECEDING_OR_FOLLOWING_SIZE: phantom_base::SqlState =
+    phantom_base::SqlState(*b"22013");
+
+/// What a call computes, if it is called so.
+fn over(call: &WindowCall) -> Result<Over> {
+    if phantom_agg::aggregate(call.procedure).is_some() {
+        let row = aggregate_row(call.procedure, &call.arguments, call.ty)?;
+        return Ok(Over::Rows(States::returning(row, call.ty)));
+    }
+    let row = WINDOW_FUNCTIONS.iter().find(|row| row.oid == call.procedure);
+    let row = row.filter(|row| {
+        let value = call.arguments.first().map_or(row.ret, |value| value.ty);
+        let fits = |(wanted, given): (&TypeId, &Expr)| {
+            same_form(if wanted.is_pseudo() { value } else { *wanted }, given.ty)
+        };
+        row.args.len() == call.arguments.len()
+            && row.args.iter().zip(&call.arguments).all(fits)
+            && same_form(if row.ret.is_pseudo() { value } else { row.ret }, call.ty)
+    });
+    let row = row.ok_or_else(|| {
+        Error::internal(format!("window function {} is not called so", call.procedure))
+    })?;
+    Ok(Over::Place(row.function))
+}

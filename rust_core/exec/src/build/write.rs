@@ -1,0 +1,274 @@
+//! The operators of INSERT, UPDATE and DELETE.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query, Upsert};
+use phantom_query::catalog::Table;
+use phantom_query::equality::same_form;
+
+use super::{Builder, Built, First, Inputs};
+use crate::entries::{EarlierWrites, Indexes};
+use crate::foreign::{Concerns, ParentKey};
+use crate::op::{
+    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, Modify, ModifyParts, NewRows,
+    References, Returning, Taken,
+};
+use crate::operator::Writer;
+use crate::plan::plan;
+use crate::program::{Program, Shape, Source};
+
+/// A writer, and the shape of the rows that its RETURNING is over.
+type ShapedWriter = (Box<dyn Writer>, Shape);
+
+impl Builder<'_> {
+    /// The operators of a write; their columns are those of RETURNING.
+    ///
+    /// # Errors
+    /// `XX000` for what the binder would not make.
+    pub fn write(&self, query: &Arc<Query>, hidden_keys: Vec<[u8; 12]>) -> Result<Box<dyn Writer>> {
+        let inputs = self.with_common()?;
+        let builder = Builder { inputs: &inputs, ..*self };
+        let Inputs { tables, formulas, locked, defers, .. } = self.inputs;
+        let writer = match &query.command {
+            _ if query.has_writes_in_with() => builder.several_writes(query, hidden_keys)?,
+            Command::Enforce(rules) => builder.enforce(self.target()?, rules)?,
+            Command::Analyze(columns) => Box::new(Analyze::new(self.target()?, columns)),
+            Command::Settle(_) => {
+                Box::new(References::settling(query, (tables, formulas), locked.clone()))
+            }
+            _ => builder.one_write(query, hidden_keys, &EarlierWrites::default())?,
+        };
+        if !Concerns::of_statement(query, tables).any() {
+            return Ok(writer);
+        }
+        let how = (locked.clone(), *defers);
+        Ok(Box::new(References::new(Some(writer), query, (tables, formulas), how)))
+    }
+
+    /// The table that the query writes.
+    fn target(&self) -> Result<&Arc<Table>> {
+        let query = self.query;
+        let is_plain = query.grouping.is_none()
+            && !query.distinct
+            && query.sort.is_empty()
+            && query.limit.is_none()
+            && query.offset.is_none()
+            && query.targets.iter().all(|target| !target.hidden);
+        let table = self.inputs.tables.get(usize::from(query.target)).filter(|_| is_plain);
+        table.ok_or_else(|| Error::internal("a write of this form is not made"))
+    }
+
+    /// An INSERT, UPDATE or DELETE, without its foreign keys.
+    pub(super) fn one_write(
+        &self,
+        query: &Arc<Query>,
+        hidden_keys: Vec<[u8; 12]>,
+        earlier: &EarlierWrites,
+    ) -> Result<Box<dyn Writer>> {
+        let table = self.target()?;
+        let (writer, shape) = match &query.command {
+            Command::Insert(insert) => self.insert(table, insert, (query, hidden_keys), earlier)?,
+            Command::Update { assignments } => self.modify(table, Some(assignments), earlier)?,
+            Command::Delete => self.modify(table, None, earlier)?,
+            _ => return Err(Error::internal("a command of this kind writes no rows")),
+        };
+        let targets: Vec<&Expr> = query.targets.iter().map(|target| &target.expr).collect();
+        let (Some(subqueries), shape) = self.subquery_values(&targets, shape)? else {
+            return Ok(writer);
+        };
+        let targets = self.compiler().compile_all(targets, &shape)?;
+        Ok(Box::new(Returning::new(writer, subqueries, targets)))
+    }
+
+    fn insert(
+        &self,
+        table: &Arc<Table>,
+        insert: &Insert,
+        (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
+        earlier: &EarlierWrites,
+    ) -> Result<ShapedWriter> {
+        for row in &insert.rows {
+            check_row(table, row)?;
+        }
+        let rows = match insert.rows.as_slice() {
+            [row] if !query.from.is_empty() => {
+                let plan = plan(query, &self.estimator())?;
+                let built = self.rows(&plan, &Source::of_all(row), First::ALL)?;
+                let (input, shape) = self.with_subqueries(row, built)?;
+                NewRows::Found { input, row: self.compiler().compile_all(row, &shape)? }
+            }
+            _ if query.from.is_empty() && query.filter.is_none() => {
+                let (query, parameters) = (query.clone(), self.inputs.parameters.clone());
+                NewRows::Written { query, parameters, next: 0 }
+            }
+            _ => return Err(Error::internal("an INSERT of this form is not made")),
+        };
+        let all: Vec<u16> = (1..).take(table.columns.len()).collect();
+        let taken = match &insert.update {
+            None if insert.skip_conflicts => Taken::Skip,
+            None => Taken::Refuse,
+            Some(update) => self.upsert(table, update, &all)?,
+        };
+        let shape = self.scan_shape(query.target, &all)?;
+        let returning = self.returning(&shape)?;
+        let (table, arbiters) = (table.clone(), insert.arbiters.clone());
+        let checks = query.checks.clone();
+        let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);
+        let writer = InsertRows::new(InsertParts {
+            table,
+            indexes,
+            rows,
+            taken,
+            arbiters,
+            hidden_keys,
+            checks,
+            generated: query.generated.clone(),
+            earlier: earlier.clone(),
+            returning,
+        });
+        Ok((Box::new(writer), shape))
+    }
+
+    /// DO UPDATE: over the columns of the row that is there, then over those of the new one.
+    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<Taken> {
+        let mut shape = self.scan_shape(self.query.target, all)?;
+        for (attnum, column) in (1..).zip(&table.columns) {
+            shape.push(Source::Column(update.excluded, attnum), column.ty);
+        }
+        let filter: Vec<&Expr> = update.filter.iter().collect();
+        let exprs: Vec<&Expr> =
+            update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
+        let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
+        Ok(Taken::Update {
+            subqueries,
+            assignments: self.assignments(table, &update.assignments, &shape)?,
+            filter: self.conditions(&filter, &shape)?,
+        })
+    }
+
+    /// UPDATE, with its assignments, or DELETE.
+    fn modify(
+        &self,
+        table: &Arc<Table>,
+        assignments: Option<&Vec<(u16, Expr)>>,
+        earlier: &EarlierWrites,
+    ) -> Result<ShapedWriter> {
+        let (query, target) = (self.query, self.query.target);
+        let values = || assignments.into_iter().flatten().map(|(_, value)| value);
+        let mut needed = Source::of_all(query.targets.iter().map(|target| &target.expr));
+        needed.extend(Source::of_all(values()));
+        needed.extend([Source::Key(target), Source::Version(target)]);
+        let all: Vec<u16> = match assignments {
+            None if table.indexes.is_empty() => Vec::new(),
+            _ => (1..).take(table.columns.len()).collect(),
+        };
+        needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
+        let built = self.rows(&plan(query, &self.estimator())?, &needed, First::ALL)?;
+        let (input, shape): Built = self.with_subqueries(values(), built)?;
+        let place = |source| shape.find(source).map(|(at, _)| at);
+        let formulas = &self.inputs.formulas;
+        let is_assigned = |attnum| assignments.into_iter().flatten().any(|it| it.0 == attnum);
+        let generated = query.generated.iter().filter(|(attnum, _)| is_assigned(*attnum));
+        let generated: Vec<_> =
+            generated.map(|(at, value)| (*at, over_relation(value.clone(), target))).collect();
+        let (change, indexes) = match assignments {
+            None => (Change::Delete, Indexes::of(table, formulas, |_| true)),
+            Some(of) => {
+                let change = Change::Update(self.assignments(table, of, &shape)?);
+                (change, Indexes::changed_by(table, formulas, is_assigned))
+            }
+        };
+        let writer = Modify::new(ModifyParts {
+            table: table.clone(),
+            indexes,
+            input,
+            key: place(Source::Key(target))?,
+            version: place(Source::Version(target))?,
+            columns: all
+                .iter()
+                .map(|at| place(Source::Column(target, *at)))
+                .collect::<Result<_>>()?,
+            change,
+            checks: query.checks.clone(),
+            generated: self.assignments(table, &generated, &shape)?,
+            earlier: earlier.clone(),
+            returning: self.returning(&shape)?,
+        });
+        Ok((Box::new(writer), shape))
+    }
+
+    /// Rules that the rows of a table have got.
+    fn enforce(&self, table: &Arc<Table>, rules: &[u32]) -> Result<Box<dyn Writer>> {
+        let indexes = Indexes::of(table, &self.inputs.formulas, |index| rules.contains(&index.oid));
+        let mut parents = Vec::new();
+        for key in table.foreign_keys.iter().filter(|key| rules.contains(&key.oid)) {
+            let parent = self.inputs.tables.iter().find(|table| table.oid == key.parent);
+            let place = parent.and_then(|parent| ParentKey::of(key, parent));
+            let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
+            parents.push((key.clone(), Arc::clone(parent.expect("it has a key")), place));
+        }
+        if indexes.iter().count() + parents.len() != rules.len() {
+            return Err(Error::internal("a rule is enforced that the table has not"));
+        }
+        let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
+        read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
+        let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
+        needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
+        let built = self.rows(&plan(self.query, &self.estimator())?, &needed, First::ALL)?;
+        let (input, shape): Built = built;
+        let place = |source| shape.find(source).map(|(at, _)| at);
+        let column = |at: &u16| Ok((usize::from(*at) - 1, place(Source::Column(0, *at))?));
+        let columns = read.iter().map(column).collect::<Result<_>>()?;
+        let (table, key) = (table.clone(), place(Source::Key(0))?);
+        Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
+    }
+
+    /// What a writer returns of rows of this shape: RETURNING, or all columns if that has subqueries.
+    fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
+        if self.query.targets.iter().any(|target| target.expr.has_subquery()) {
+            return Ok(shape
+                .types()
+                .iter()
+                .enumerate()
+                .map(|(at, ty)| Program::column(at, *ty))
+                .collect());
+        }
+        self.compiler().compile_all(self.query.targets.iter().map(|target| &target.expr), shape)
+    }
+
+    fn assignments(
+        &self,
+        table: &Table,
+        assignments: &[(u16, Expr)],
+        shape: &Shape,
+    ) -> Result<Vec<(usize, Program)>> {
+        let mut seen = Set::new();
+        let mut programs = Vec::with_capacity(assignments.len());
+        for (attnum, value) in assignments {
+            let column = table.column(*attnum).filter(|_| seen.insert(*attnum));
+            if !column.is_some_and(|column| same_form(column.ty, value.ty)) {
+                return Err(Error::internal(format!("an assignment to column {attnum}")));
+            }
+            programs.push((usize::from(*attnum) - 1, self.compiler().compile(value, shape)?));
+        }
+        Ok(programs)
+    }
+}
+
+/// An expression over one table's row, with that row as the given relation.
+fn over_relation(mut expr: Expr, target: u16) -> Expr {
+    fn renumber(expr: &mut Expr, target: u16) {
+        if let ExprKind::Column { relation, .. } = &mut expr.kind {
+            *relation = target;
+        }
+        expr.for_each_operand_mut(&mut |operand| renumber(operand, target));
+    }
+    renumber(&mut expr, target);
+    expr
+}
+
+fn check_row(table: &Table, row: &[Expr]) -> Result<()> {
+    let fits = row.len() == table.columns.len()
+        && row.iter().zip(&table.columns).all(|(expr, column)| same_form(expr.ty, column.ty));
+    if fits { Ok(()) } else { Err(Error::internal("a row of INSERT does not fit its table")) }
+}

@@ -1,0 +1,94 @@
+//! Completes a new row: computes its generated columns, then checks NOT NULL and CHECK.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Checked, Expr};
+use phantom_query::catalog::Table;
+use phantom_query::scalar::Scope;
+use phantom_types::{Datum, EvalContext, SessionFormat};
+
+use crate::errors::shown_row;
+
+/// Computes the generated columns of a row from its other columns.
+///
+/// # Errors
+/// What their expressions answer.
+pub(crate) fn generate(
+    generated: &[(u16, Expr)],
+    row: &mut [Datum],
+    eval: &EvalContext,
+) -> Result<()> {
+    for (attnum, expr) in generated {
+        let value = Scope::new(&[], eval).value(expr, &*row)?;
+        let slot = usize::from(*attnum).checked_sub(1).and_then(|at| row.get_mut(at));
+        *slot.ok_or_else(|| Error::internal("a generated column is not in the row"))? = value;
+    }
+    Ok(())
+}
+
+/// Refuses a row that its table does not let in, as PostgreSQL does.
+///
+/// # Errors
+/// `23502` and `23514` with the row in DETAIL; what a condition answers.
+pub(crate) fn check_row(
+    table: &Table,
+    checks: &[Checked],
+    row: &[Datum],
+    eval: &EvalContext,
+) -> Result<()> {
+    check_not_null(table, row, &eval.format)?;
+    check_distribution_value(table, row, eval)?;
+    let held = eval.meter.held();
+    for Checked { name, condition } in checks {
+        let value = Scope::new(&[], eval).value(condition, row)?;
+        // NULL lets it in.
+        if value.as_bool() == Some(false) {
+            let message = format!(
+                "new row for relation \"{}\" violates check constraint \"{name}\"",
+                table.name
+            );
+            let shown = shown_row(table, row, &eval.format);
+            return Err(Error::new(sqlstate::CHECK_VIOLATION, message)
+                .with_detail(format!("Failing row contains ({shown})."))
+                .with_table(&table.schema, &table.name)
+                .with_constraint(name));
+        }
+    }
+    eval.meter.settle(held);
+    Ok(())
+}
+
+/// Refuses NULL in the distribution column, whether or not that is declared NOT NULL.
+fn check_distribution_value(table: &Table, row: &[Datum], eval: &EvalContext) -> Result<()> {
+    let is_null = |attnum: &u16| row.get(usize::from(*attnum) - 1).is_some_and(Datum::is_null);
+    let attnum = table.sharding().map(|sharding| sharding.column).filter(is_null);
+    let Some(column) = attnum.and_then(|attnum| table.column(attnum)) else { return Ok(()) };
+    let message = format!(
+        "null value in distribution column \"{}\" of relation \"{}\"",
+        column.name, table.name
+    );
+    Err(Error::new(sqlstate::NOT_NULL_VIOLATION, message)
+        .with_detail(format!("Failing row contains ({}).", shown_row(table, row, &eval.format)))
+        .with_hint("The distribution column chooses the shard of a row, so it needs a value.")
+        .with_table(&table.schema, &table.name)
+        .with_column(&column.name))
+}
+
+/// Refuses NULL in a column that does not take it, as PostgreSQL does.
+///
+/// # Errors
+/// `23502` with the row in DETAIL.
+fn check_not_null(table: &Table, row: &[Datum], format: &SessionFormat) -> Result<()> {
+    for (column, value) in table.columns.iter().zip(row) {
+        if column.not_null && value.is_null() {
+            let message = format!(
+                "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
+                column.name, table.name
+            );
+            return Err(Error::new(sqlstate::NOT_NULL_VIOLATION, message)
+                .with_detail(format!("Failing row contains ({}).", shown_row(table, row, format)))
+                .with_table(&table.schema, &table.name)
+                .with_column(&column.name));
+        }
+    }
+    Ok(())
+}

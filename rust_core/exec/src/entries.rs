@@ -1,0 +1,374 @@
+//! Index entries: their keys, and their maintenance when rows change.
+//!
+//! - A key holds the indexed values. Where those may repeat (a non-unique index, or a NULL), the
+//!   row's key is appended, so only that row's writer touches the entry. Other entries are
+//!   contended, and are checked for conflicts.
+//! - An entry's value is the row's key.
+//! - A row that fails a partial index's predicate has no entry.
+//! - A statement removes the old entries of all changed rows before it adds new ones.
+
+use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::bound::{Expr, IndexFormulas};
+use phantom_query::catalog::{Index, Table};
+use phantom_query::scalar::Scope;
+use phantom_types::{Datum, EvalContext, codec};
+
+use crate::errors::{duplicate_value, shown_value};
+use crate::storage::{RowWrite, Seen, Storage};
+
+/// What an entry costs beside its bytes: a node of the map, and the write that it becomes.
+const ENTRY_BYTES: usize = 192;
+
+/// An index whose entries a statement writes.
+#[derive(Debug)]
+pub(crate) struct KeptIndex {
+    pub index: Index,
+    /// Where its entries are.
+    pub relation: Arc<Table>,
+    /// What it is over that is no column; that of a plain index is never asked for.
+    formulas: Option<IndexFormulas>,
+}
+
+/// Indexes of a table.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Indexes(Arc<[KeptIndex]>);
+
+/// Where the entry of a row is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub key: Vec<u8>,
+    /// Whether another row may want the same place.
+    pub is_compared: bool,
+}
+
+impl KeptIndex {
+    /// Its condition, and what stands in place of columns, in key order.
+    fn formulas(&self) -> Result<(Option<&Expr>, impl Iterator<Item = &Expr>)> {
+        let formulas = self.formulas.as_ref();
+        let (condition, expressions) = formulas.map_or((None, &[][..]), |formulas| {
+            (formulas.condition.as_ref(), formulas.expressions.as_slice())
+        });
+        let is_known = condition.is_some() == self.index.condition.is_some()
+            && expressions.len() == self.index.expressions.len();
+        if is_known {
+            return Ok((condition, expressions.iter()));
+        }
+        Err(Error::internal(format!(
+            "index \"{}\" is written without its formulas",
+            self.index.name
+        )))
+    }
+
+    /// Where the entry of a row is, if it has one.
+    ///
+    /// # Errors
+    /// `54000` for a key over 8 KiB; what the index's expressions answer.
+    pub fn entry(
+        &self,
+        row: &[Datum],
+        row_key: &[u8],
+        eval: &EvalContext,
+    ) -> Result<Option<Entry>> {
+        let held = eval.meter.held();
+        let scope = Scope::new(&[], eval);
+        let (condition, mut expressions) = self.formulas()?;
+        if let Some(condition) = condition
+            && !scope.is_true(condition, row)?
+        {
+            eval.meter.settle(held);
+            return Ok(None);
+        }
+        let (mut key, mut has_null) = (Vec::new(), false);
+        for attnum in self.index.columns() {
+            let made;
+            let value = if attnum == 0 {
+                made = scope.value(expressions.next().expect("there is one for each"), row)?;
+                &made
+            } else {
+                row.get(usize::from(attnum) - 1).expect("a row has all columns of its table")
+            };
+            has_null |= value.is_null();
+            codec::key::encode_column(value, &mut key);
+        }
+        eval.meter.settle(held);
+        let is_compared = self.index.is_unique && (!has_null || self.index.nulls_are_equal);
+        if !is_compared {
+            key.extend_from_slice(row_key);
+        }
+        if key.len() > codec::key::KEY_BYTES_MAX {
+            let message = format!(
+                "index row size {} exceeds maximum {} for index \"{}\"",
+                key.len(),
+                codec::key::KEY_BYTES_MAX,
+                self.index.name
+            );
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_hint("Index a hash of the value instead, or use shorter ones."));
+        }
+        Ok(Some(Entry { key, is_compared }))
+    }
+
+    /// What it is over, and what a row has there: `(a, lower(b))=(1, x)`.
+    pub fn shown_key(&self, table: &Table, row: &[Datum], eval: &EvalContext) -> String {
+        let show = |value: &Datum| shown_value(value, &eval.format);
+        let (mut names, mut values) = (Vec::new(), Vec::new());
+        let mut formulas = self.formulas.iter().flat_map(|formulas| &formulas.expressions);
+        for (key, expression) in self.index.parts() {
+            let Some(expression) = expression else {
+                names.push(table.column(key.column).map_or("", |column| &column.name).to_owned());
+                values.push(row.get(usize::from(key.column) - 1).map_or_else(String::new, show));
+                continue;
+            };
+            names.push(eval.format.names.named(&expression.text(table, true)));
+            let value = formulas.next().map(|formula| Scope::new(&[], eval).value(formula, row));
+            // It had a value when its entry was made.
+            values.push(value.and_then(Result::ok).as_ref().map_or_else(String::new, show));
+        }
+        format!("({})=({})", names.join(", "), values.join(", "))
+    }
+
+    /// The error for a row whose place another one has.
+    pub fn duplicate(&self, table: &Table, row: &[Datum], eval: &EvalContext) -> Error {
+        duplicate_value(table, &self.index.name, &self.shown_key(table, row, eval))
+    }
+}
+
+impl Indexes {
+    /// Those of a table that are meant, given what is over no column.
+    pub fn of(
+        table: &Table,
+        formulas: &[IndexFormulas],
+        is_meant: impl Fn(&Index) -> bool,
+    ) -> Self {
+        let meant = table.indexes.iter().filter(|index| index.hnsw.is_none() && is_meant(index));
+        let kept = meant.map(|index| KeptIndex {
+            index: index.clone(),
+            relation: index.relation(table).into(),
+            formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
+        });
+        Self(kept.collect())
+    }
+
+    /// Those that an UPDATE of some columns may write.
+    pub fn changed_by(
+        table: &Table,
+        formulas: &[IndexFormulas],
+        assigned: impl Fn(u16) -> bool,
+    ) -> Self {
+        // The row's key is in all of them.
+        let distribution_column = table.sharding().map(|sharding| sharding.column);
+        let changes_key =
+            table.primary_key.iter().copied().chain(distribution_column).any(&assigned);
+        Self::of(table, formulas, |index| changes_key || index.reads().into_iter().any(&assigned))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &KeptIndex> {
+        self.0.iter()
+    }
+
+    pub fn get(&self, at: usize) -> &KeptIndex {
+        self.0.get(at).expect("an index is named by its place")
+    }
+
+    /// Where the entries of a row are, in the order of the indexes.
+    ///
+    /// # Errors
+    /// As `KeptIndex::entry`.
+    pub fn entries(
+        &self,
+        row: &[Datum],
+        row_key: &[u8],
+        eval: &EvalContext,
+    ) -> Result<Vec<Option<Entry>>> {
+        self.iter().map(|index| index.entry(row, row_key, eval)).collect()
+    }
+}
+
+/// The row that has a place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Holder {
+    /// One that this statement has written.
+    Own,
+    /// The row of this key.
+    Stored(Vec<u8>),
+}
+
+/// What is to stand under a key, and what was seen there.
+type Written = (Option<Arc<[u8]>>, Seen);
+
+/// Writes by the OID of their table or index, and by key.
+type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
+
+/// The rows and entries that the finished writes of a statement with several have left. The default stays empty.
+#[derive(Clone, Default)]
+pub(crate) struct EarlierWrites(Option<Arc<JobMutex<WritesByKey>>>);
+
+impl EarlierWrites {
+    /// An empty set, which its clones share.
+    pub fn shared() -> Self {
+        Self(Some(Arc::default()))
+    }
+
+    /// Whether they have left a row under a key; `None` if they have not written there.
+    pub fn has_row(&self, table: &Table, key: &[u8]) -> Option<bool> {
+        Some(self.0.as_ref()?.lock().get(&table.oid)?.get(key)?.row.is_some())
+    }
+
+    /// Adds a write. What was seen under its key is what the first write there saw.
+    pub fn add(&self, mut write: RowWrite) {
+        let mut all = self.0.as_ref().expect("only a shared set is added to").lock();
+        let of_table = all.entry(write.table.oid).or_default();
+        write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
+        of_table.insert(write.key.clone(), write);
+    }
+
+    /// Removes and returns all writes.
+    pub fn take(&self) -> Vec<RowWrite> {
+        let all = self.0.iter().flat_map(|all| std::mem::take(&mut *all.lock()).into_values());
+        all.flat_map(Map::into_values).collect()
+    }
+}
+
+/// What a statement writes into the indexes of a table, each key once.
+pub(crate) struct EntryWrites {
+    pub indexes: Indexes,
+    earlier: EarlierWrites,
+    writes: Map<(usize, Vec<u8>), Written>,
+    bytes: usize,
+}
+
+impl EntryWrites {
+    pub fn new(indexes: Indexes) -> Self {
+        Self::after(EarlierWrites::default(), indexes)
+    }
+
+    /// For a write that follows others of its statement.
+    pub fn after(earlier: EarlierWrites, indexes: Indexes) -> Self {
+        Self { indexes, earlier, writes: Map::new(), bytes: 0 }
+    }
+
+    /// Bytes that it takes, for accounts.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes + self.writes.len() * ENTRY_BYTES
+    }
+
+    /// Bytes of what is to be written.
+    pub fn written_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    fn set(&mut self, at: usize, key: Vec<u8>, row: Option<Arc<[u8]>>, seen: Seen) {
+        self.bytes += key.len() + row.as_ref().map_or(0, |row| row.len());
+        self.writes.insert((at, key), (row, seen));
+    }
+
+    /// The row that has the place of an entry, if there is one that is compared and taken.
+    ///
+    /// # Errors
+    /// Those of storage.
+    pub fn holder(
+        &self,
+        at: usize,
+        entry: Option<&Entry>,
+        storage: &dyn Storage,
+    ) -> Result<Option<Holder>> {
+        let Some(entry) = entry.filter(|entry| entry.is_compared) else { return Ok(None) };
+        match self.writes.get(&(at, entry.key.clone())) {
+            Some((Some(_), _)) => Ok(Some(Holder::Own)),
+            Some((None, _)) => Ok(None),
+            None => {
+                let relation = &self.indexes.get(at).relation;
+                if let Some(is_taken) = self.earlier.has_row(relation, &entry.key) {
+                    return Ok(is_taken.then_some(Holder::Own));
+                }
+                let stored = storage.get(relation, &entry.key)?;
+                Ok(stored.map(|stored| Holder::Stored(stored.bytes)))
+            }
+        }
+    }
+
+    /// The entry of a row goes, if it has one.
+    ///
+    /// # Errors
+    /// Those of storage; `40001` where the index is newer than the snapshot, `XX002` where it lacks the row.
+    pub fn leave(
+        &mut self,
+        at: usize,
+        entry: Option<Entry>,
+        (table, storage): (&Table, &dyn Storage),
+    ) -> Result<()> {
+        let Some(entry) = entry else { return Ok(()) };
+        if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
+            *row = None;
+            return Ok(());
+        }
+        if !entry.is_compared {
+            self.set(at, entry.key, None, Seen::Covered);
+            return Ok(());
+        }
+        let kept = self.indexes.get(at);
+        let Some(stored) = storage.get(&kept.relation, &entry.key)? else {
+            return Err(lacks_entry(&kept.index, storage.is_as_new_as(table)?));
+        };
+        self.set(at, entry.key, None, Seen::Version(stored.version));
+        Ok(())
+    }
+
+    /// The entry of a row, if it has one, comes where nobody is: the caller has looked.
+    pub fn arrive(&mut self, at: usize, entry: Option<Entry>, row_key: Arc<[u8]>) {
+        let Some(entry) = entry else { return };
+        if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
+            *row = Some(row_key);
+            return;
+        }
+        let seen = if entry.is_compared { Seen::Nothing } else { Seen::Covered };
+        self.set(at, entry.key, Some(row_key), seen);
+    }
+
+    /// Takes over what another part of the statement writes.
+    ///
+    /// # Errors
+    /// `XX000` for what is in none of the indexes.
+    pub fn adopt(&mut self, write: RowWrite) -> Result<()> {
+        let at = self.indexes.iter().position(|index| index.relation.oid == write.table.oid);
+        let at = at.ok_or_else(|| Error::internal("an entry of no index"))?;
+        self.set(at, write.key, write.row.map(Arc::from), write.seen);
+        Ok(())
+    }
+
+    /// All of them.
+    pub fn finish(&mut self) -> impl Iterator<Item = RowWrite> {
+        let indexes = self.indexes.clone();
+        std::mem::take(&mut self.writes).into_iter().map(move |((at, key), (row, seen))| RowWrite {
+            table: Arc::clone(&indexes.get(at).relation),
+            key,
+            row: row.map(|row| row.to_vec()),
+            seen,
+        })
+    }
+}
+
+/// The error for an entry that outlived its row.
+pub(crate) fn names_no_row(table: &Table) -> Error {
+    let message = format!("an index of table \"{}\" names a row that is not there", table.name);
+    Error::new(sqlstate::INDEX_CORRUPTED, message)
+        .with_hint("Drop the indexes of the table and create them anew.")
+}
+
+fn lacks_entry(index: &Index, is_new: bool) -> Error {
+    if is_new {
+        let message = format!("index \"{}\" lacks an entry of a row", index.name);
+        return Error::new(sqlstate::INDEX_CORRUPTED, message)
+            .with_hint("Drop the index and create it anew.");
+    }
+    let message = format!(
+        "could not serialize access: index \"{}\" is newer than the transaction's snapshot",
+        index.name
+    );
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
+}

@@ -1,0 +1,419 @@
+//! Cardinality estimates for plan steps, from the statistics of ANALYZE.
+//!
+//! - A condition's selectivity comes from its column's statistics. Conditions count as independent,
+//!   except for the two ends of a range. Values are compared by their key encoding.
+//! - An equi-join matches the values of the side with fewer distinct ones (Selinger et al., "Access
+//!   Path Selection in a Relational Database Management System", 1979).
+//! - Other conditions on one column, such as LIKE, are evaluated on the values of its statistics.
+//! - Where that fails too, a fixed selectivity is assumed. EXPLAIN does not show such guesses.
+#![expect(
+    clippy::cast_precision_loss,
+    clippy::cast_sign_loss,
+    reason = "rows are counted as far as a number has digits, and estimates are no more exact"
+)]
+
+use phantom_base::Map;
+use phantom_base::sync::Arc;
+use phantom_query::bound::{Expr, ExprKind, JoinKind, Query, Test};
+use phantom_query::catalog::{ColumnStatistics, Table};
+use phantom_query::equality::is_equality;
+use phantom_query::statistics::Known;
+use phantom_types::{Column, Datum};
+
+use crate::implied::{Comparison, Premises, Span};
+use crate::program::{Compiler, Shape, Source, narrow};
+
+/// The assumed selectivity of a condition about which nothing is known.
+pub(crate) const UNKNOWN_PART: f64 = 1.0 / 3.0;
+/// The same for an equality.
+const UNKNOWN_EQUAL_PART: f64 = 0.005;
+/// The assumed number of rows in a group.
+const UNKNOWN_GROUP_ROWS: f64 = 10.0;
+
+/// How many rows there are.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Estimate {
+    pub rows: f64,
+    /// Whether that rests on more than statistics.
+    pub is_guess: bool,
+}
+
+impl Estimate {
+    /// As it is shown: where there are rows, there is one at least.
+    pub fn shown(self) -> Option<u64> {
+        let rows = if self.rows > 0.0 { self.rows.round().max(1.0) } else { 0.0 };
+        (!self.is_guess).then_some(rows as u64)
+    }
+
+    fn times(self, part: f64) -> Self {
+        Self { rows: self.rows * part, ..self }
+    }
+
+    fn times_guess(self, part: f64) -> Self {
+        Self { rows: self.rows * part, is_guess: true }
+    }
+}
+
+/// What estimates rest on.
+#[derive(Clone, Copy)]
+pub(crate) struct Estimator<'a> {
+    /// The tables of the statement.
+    pub tables: &'a [Arc<Table>],
+    /// What is known of each; it may be empty.
+    pub known: &'a [Option<Known>],
+    /// What knows the values of constants.
+    pub compiler: Compiler<'a>,
+    /// Whether parameters have their values, and not samples of such.
+    pub has_values: bool,
+}
+
+/// What is left of a column by the ends of a range.
+#[derive(Clone, Copy, Default)]
+struct Ends {
+    from: Option<f64>,
+    to: Option<f64>,
+}
+
+impl Estimator<'_> {
+    fn of(&self, relation: u16) -> Option<(&Table, &Known)> {
+        let at = usize::from(relation);
+        Some((self.tables.get(at)?, self.known.get(at)?.as_ref()?))
+    }
+
+    /// What is known of the column that an expression is.
+    fn column(&self, expr: &Expr) -> Option<(&ColumnStatistics, f64)> {
+        match &expr.kind {
+            ExprKind::Column { relation, attnum } => {
+                let (table, known) = self.of(*relation)?;
+                Some((known.of.column(table, *attnum)?, known.rows))
+            }
+            ExprKind::Relabel(of) => self.column(of),
+            _ => None,
+        }
+    }
+
+    fn constant(&self, expr: &Expr) -> Option<Datum> {
+        if !self.has_values && has_parameter(expr) {
+            return None;
+        }
+        self.compiler.compile(expr, &Shape::default()).ok()?.constant().cloned()
+    }
+
+    /// The rows of a table.
+    pub fn table_rows(&self, relation: u16) -> Option<f64> {
+        self.of(relation).map(|(_, known)| known.rows)
+    }
+
+    /// The number of distinct combinations in columns of a table.
+    fn distinct(&self, relation: u16, columns: &[u16]) -> Option<f64> {
+        let (table, known) = self.of(relation)?;
+        let has_key = !table.primary_key.is_empty()
+            && table.primary_key.iter().all(|attnum| columns.contains(attnum));
+        let mut unique = table.indexes.iter().filter(|index| index.keeps_columns());
+        if has_key || unique.any(|index| index.columns().all(|it| columns.contains(&it))) {
+            return Some(known.rows.max(1.0));
+        }
+        let each = columns.iter().map(|it| known.of.column(table, *it)?.distinct_in(known.rows));
+        Some(each.product::<Option<f64>>()?.min(known.rows).max(1.0))
+    }
+
+    /// The average number of rows with the same values in columns of a table.
+    pub fn rows_per_value(&self, relation: u16, columns: &[u16]) -> Option<f64> {
+        Some(self.table_rows(relation)? / self.distinct(relation, columns)?)
+    }
+
+    /// Whether a condition compares a column with values, so that an index could serve it.
+    pub fn is_bound(&self, condition: &Expr) -> bool {
+        let constant = |expr: &Expr| self.constant(expr);
+        let span = Premises { conditions: &[], constant: &constant }.span(condition);
+        let compared = span.map(|(expr, _)| expr).or_else(|| equated_column(condition));
+        compared.and_then(plain_column).is_some()
+    }
+
+    /// Rows of a table under conditions that all hold.
+    pub fn scan(&self, relation: u16, conditions: &[&Expr]) -> Option<Estimate> {
+        let (_, known) = self.of(relation)?;
+        let mut estimate = Estimate { rows: known.rows, is_guess: known.of.rows.is_none() };
+        let mut by_columns: Map<Vec<Source>, Vec<&Expr>> = Map::new();
+        for condition in conditions {
+            let read = Source::of_all([*condition]).into_iter().collect();
+            by_columns.entry(read).or_default().push(condition);
+        }
+        for (read, conditions) in by_columns {
+            estimate = if let Some(part) = self.part_of_all(&conditions) {
+                estimate.times(part)
+            } else if let [Source::Column(_, attnum)] = read.as_slice()
+                && let Some(part) = self.sampled((relation, *attnum), &conditions)
+            {
+                estimate.times_guess(part)
+            } else {
+                estimate.times_guess(conditions.iter().map(|it| self.guess(it)).product())
+            };
+        }
+        Some(estimate)
+    }
+
+    /// The selectivity of conditions on the same columns.
+    fn part_of_all(&self, conditions: &[&Expr]) -> Option<f64> {
+        let (mut part, mut there, mut all) = (1.0, 1.0, Ends::default());
+        for condition in conditions {
+            let Some((not_null, ends)) = self.end_of(condition) else {
+                part *= self.part(condition)?;
+                continue;
+            };
+            let tighter = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::min);
+            all = Ends { from: tighter(all.from, ends.from), to: tighter(all.to, ends.to) };
+            there = not_null;
+        }
+        Some(match (all.from, all.to) {
+            // What both leave out is neither before the one nor behind the other.
+            (Some(from), Some(to)) => part * (from + to - there).max(0.0),
+            (from, to) => part * from.or(to).unwrap_or(1.0),
+        })
+    }
+
+    /// The selectivity of conditions on one column, among its common values and histogram bounds.
+    fn sampled(&self, (relation, attnum): (u16, u16), conditions: &[&Expr]) -> Option<f64> {
+        let (table, known) = self.of(relation)?;
+        let of = known.of.column(table, attnum)?;
+        let is_fit = |it: &&Expr| !it.draws() && (self.has_values || !has_parameter(it));
+        if !conditions.iter().all(is_fit) {
+            return None;
+        }
+        let mut shape = Shape::default();
+        shape.push(Source::Column(relation, attnum), of.ty.0);
+        let mut programs = self.compiler.compile_all(conditions.iter().copied(), &shape).ok()?;
+        let values = of.common.iter().map(|(value, _)| value).chain(&of.bounds);
+        let values = values.map(|it| &it.value).filter(|value| value.fits(of.ty.0));
+        let values = [Column::from_datums(of.ty.0, values)];
+        let count = of.common.len() + of.bounds.len();
+        if count == 0 || values[0].len() != count {
+            return None;
+        }
+        let held = self.compiler.eval.meter.held();
+        let kept = narrow(&mut programs, &values, count, self.compiler.eval);
+        self.compiler.eval.meter.settle(held);
+        let kept = kept.ok()?.unwrap_or_else(|| (0..count as u32).collect());
+        let of_bound = of.others() / of.bounds.len().max(1) as f64;
+        let part = |at: u32| of.common.get(at as usize).map_or(of_bound, |(_, it)| f64::from(*it));
+        Some(kept.into_iter().map(part).sum::<f64>().max(of_bound / 4.0))
+    }
+
+    /// The selectivity of a condition, assumed where statistics do not give it.
+    fn guess(&self, condition: &Expr) -> f64 {
+        let equal = |expr: &Expr| {
+            let distinct = plain_column(expr).and_then(|(of, at)| self.distinct(of, &[at]));
+            distinct.map_or(UNKNOWN_EQUAL_PART, f64::recip)
+        };
+        self.part(condition).unwrap_or_else(|| match &condition.kind {
+            ExprKind::And(of) => of.iter().map(|it| self.guess(it)).product(),
+            ExprKind::Or(of) => 1.0 - of.iter().map(|it| 1.0 - self.guess(it)).product::<f64>(),
+            ExprKind::Not(of) => 1.0 - self.guess(of),
+            ExprKind::In { needle, list, .. } => (equal(needle) * list.len() as f64).min(1.0),
+            _ => equated_column(condition).map_or(UNKNOWN_PART, equal),
+        })
+    }
+
+    /// If a condition is one end of a range: the part of its column that is not NULL, and the part
+    /// that is left.
+    fn end_of(&self, condition: &Expr) -> Option<(f64, Ends)> {
+        let constant = |expr: &Expr| self.constant(expr);
+        let premises = Premises { conditions: &[], constant: &constant };
+        let (expr, span) = premises.span(condition)?;
+        let (column, rows) = self.column(expr)?;
+        let Span::Compared(comparison, _) = &span else { return None };
+        let part = part_of(column, &span, rows)?;
+        let ends = match comparison {
+            Comparison::Less | Comparison::LessOrEqual => Ends { from: None, to: Some(part) },
+            Comparison::Greater | Comparison::GreaterOrEqual => Ends { from: Some(part), to: None },
+            Comparison::Equal | Comparison::NotEqual => return None,
+        };
+        Some((1.0 - f64::from(column.nulls), ends))
+    }
+
+    /// For which part of the rows a condition is true.
+    fn part(&self, condition: &Expr) -> Option<f64> {
+        let nulls = |of: &Expr| self.column(of).map(|(column, _)| f64::from(column.nulls));
+        match &condition.kind {
+            ExprKind::And(of) => of.iter().map(|condition| self.part(condition)).product(),
+            ExprKind::Or(of) => {
+                let none = of.iter().map(|condition| Some(1.0 - self.part(condition)?));
+                none.product::<Option<f64>>().map(|none| 1.0 - none)
+            }
+            ExprKind::Is(Test::Null, of) => nulls(of),
+            ExprKind::Not(of) if matches!(&of.kind, ExprKind::Is(Test::Null, _)) => {
+                let ExprKind::Is(_, of) = &of.kind else { return None };
+                nulls(of).map(|nulls| 1.0 - nulls)
+            }
+            _ => {
+                if let Some(value) = self.constant(condition) {
+                    return Some(if value.as_bool() == Some(true) { 1.0 } else { 0.0 });
+                }
+                let constant = |expr: &Expr| self.constant(expr);
+                let premises = Premises { conditions: &[], constant: &constant };
+                match premises.span(condition) {
+                    Some((expr, span)) => {
+                        let (column, rows) = self.column(expr)?;
+                        part_of(column, &span, rows)
+                    }
+                    None => self.part_with_unknown(condition),
+                }
+            }
+        }
+    }
+
+    /// For which part of the rows a column has a value that is known only when the statement runs: as many as have
+    /// any one on average.
+    fn part_with_unknown(&self, condition: &Expr) -> Option<f64> {
+        let (column, rows) = self.column(equated_column(condition)?)?;
+        Some((1.0 - f64::from(column.nulls)) / column.distinct_in(rows)?.max(1.0))
+    }
+
+    /// The distinct values and the non-NULL part of one side's join keys, if they are columns of one
+    /// table.
+    fn key_values<'e>(&self, keys: impl Iterator<Item = &'e Expr> + Clone) -> Option<(f64, f64)> {
+        let columns: Vec<(u16, u16)> = keys.clone().map(plain_column).collect::<Option<_>>()?;
+        let (relation, _) = *columns.first()?;
+        let own = |(of, attnum): &(u16, u16)| (*of == relation).then_some(*attnum);
+        let columns: Vec<u16> = columns.iter().map(own).collect::<Option<_>>()?;
+        let there =
+            keys.filter_map(|key| self.column(key)).map(|(of, _)| 1.0 - f64::from(of.nulls));
+        Some((self.distinct(relation, &columns)?, there.product()))
+    }
+
+    /// The part of all pairs whose keys are equal, and whether that is a guess. The keys of each side
+    /// belong to one relation, which has so many rows.
+    pub fn matching(&self, keys: &[(&Expr, &Expr)], (left, right): (f64, f64)) -> (f64, bool) {
+        let a = self.key_values(keys.iter().map(|(key, _)| *key));
+        let b = self.key_values(keys.iter().map(|(_, key)| *key));
+        let whole = |key: Option<&Expr>, rows: f64| {
+            key.and_then(plain_column).and_then(|(of, _)| self.table_rows(of)).unwrap_or(rows)
+        };
+        let left = whole(keys.first().map(|(key, _)| *key), left).max(1.0);
+        let right = whole(keys.first().map(|(_, key)| *key), right).max(1.0);
+        match (a, b) {
+            // Several columns are seldom independent: they are one foreign key.
+            (Some((a, of_a)), Some((b, of_b))) if keys.len() > 1 => {
+                (of_a * of_b / a.max(b).min(left.min(right)).max(a.min(b)), false)
+            }
+            (Some((a, of_a)), Some((b, of_b))) => (of_a * of_b / a.max(b), false),
+            (Some((distinct, there)), None) | (None, Some((distinct, there))) => {
+                (there / distinct, true)
+            }
+            (None, None) => (left.min(right).recip(), true),
+        }
+    }
+
+    /// The part of the left rows that have a partner among so many right rows.
+    pub fn partnered(&self, keys: &[(&Expr, &Expr)], right: f64, has_conditions: bool) -> f64 {
+        let Some((of_left, there)) = self.key_values(keys.iter().map(|(key, _)| *key)) else {
+            return UNKNOWN_PART;
+        };
+        let of_right = self.key_values(keys.iter().map(|(_, key)| *key));
+        let of_right = of_right.map_or(right, |(distinct, _)| distinct.min(right)).max(1.0);
+        there * (of_right / of_left).min(1.0) * if has_conditions { 0.5 } else { 1.0 }
+    }
+
+    /// Pairs of rows, or the rows that a join keeps of its left side.
+    pub fn join(
+        &self,
+        kind: JoinKind,
+        (left, right): (Option<Estimate>, Option<Estimate>),
+        keys: &[(&Expr, &Expr)],
+        has_conditions: bool,
+    ) -> Option<Estimate> {
+        let (left, right) = (left?, right?);
+        let is_guess = left.is_guess || right.is_guess;
+        let mut pairs = Estimate { rows: left.rows * right.rows, is_guess };
+        let mut by_relations: Map<_, Vec<(&Expr, &Expr)>> = Map::new();
+        for (a, b) in keys {
+            let relations = [a, b].map(|key| plain_column(key).map(|(relation, _)| relation));
+            by_relations.entry(relations).or_default().push((a, b));
+        }
+        for keys in by_relations.values() {
+            let (part, is_guess) = self.matching(keys, (left.rows, right.rows));
+            pairs = if is_guess { pairs.times_guess(part) } else { pairs.times(part) };
+        }
+        if has_conditions {
+            pairs = pairs.times_guess(UNKNOWN_PART);
+        }
+        let partnered = self.partnered(keys, right.rows, has_conditions);
+        let is_guess = pairs.is_guess || by_relations.len() != 1;
+        Some(match kind {
+            JoinKind::Inner => pairs,
+            JoinKind::Left => Estimate { rows: pairs.rows.max(left.rows), ..pairs },
+            JoinKind::Full => Estimate { rows: pairs.rows.max(left.rows).max(right.rows), ..pairs },
+            JoinKind::Semi => Estimate { rows: left.rows * partnered, is_guess },
+            JoinKind::Anti => Estimate { rows: left.rows * (1.0 - partnered), is_guess },
+        })
+    }
+
+    /// The rows that a query returns, if its FROM and WHERE find so many.
+    pub fn returned(&self, query: &Query, found: Estimate) -> f64 {
+        let mut rows = found.rows;
+        if let Some(grouping) = &query.grouping {
+            let groups = self.groups(Some(found), &grouping.keys);
+            rows = groups.map_or(rows / UNKNOWN_GROUP_ROWS, |groups| groups.rows);
+            rows *= grouping.having.as_ref().map_or(1.0, |having| self.guess(having));
+        }
+        let limit = query.limit.as_ref().and_then(|limit| self.constant(limit)?.as_i64());
+        limit.map_or(rows, |limit| rows.min(limit as f64)).max(1.0)
+    }
+
+    /// How many groups rows make that are equal in these.
+    pub fn groups(&self, rows: Option<Estimate>, keys: &[Expr]) -> Option<Estimate> {
+        let rows = rows?;
+        if keys.is_empty() {
+            return Some(Estimate { rows: 1.0, is_guess: false });
+        }
+        let mut groups = 1.0;
+        for key in keys {
+            let (column, all) = self.column(key)?;
+            let null = if column.nulls > 0.0 { 1.0 } else { 0.0 };
+            groups *= column.distinct_in(all)? + null;
+        }
+        Some(Estimate { rows: groups.min(rows.rows), ..rows })
+    }
+}
+
+fn has_parameter(expr: &Expr) -> bool {
+    expr.any(&mut |expr| matches!(expr.kind, ExprKind::Param(_)))
+}
+
+/// The relation and number of the column that an expression is.
+pub(crate) fn plain_column(expr: &Expr) -> Option<(u16, u16)> {
+    match &expr.kind {
+        ExprKind::Column { relation, attnum } => Some((*relation, *attnum)),
+        ExprKind::Relabel(of) => plain_column(of),
+        _ => None,
+    }
+}
+
+/// The side of an equality that reads columns, if the other side is the same for all rows.
+fn equated_column(condition: &Expr) -> Option<&Expr> {
+    let ExprKind::Call(procedure, sides) = &condition.kind else { return None };
+    let [left, right] = sides.as_slice() else { return None };
+    let of = match (left.reads_columns(), right.reads_columns()) {
+        (true, false) => left,
+        (false, true) => right,
+        _ => return None,
+    };
+    (is_equality(*procedure) && !condition.has_subquery()).then_some(of)
+}
+
+/// The part of all rows whose value is among these.
+fn part_of(column: &ColumnStatistics, span: &Span, rows: f64) -> Option<f64> {
+    let there = 1.0 - f64::from(column.nulls);
+    let part = match span {
+        Span::OneOf(keys) => {
+            keys.iter().map(|key| column.equal_to(key, rows)).sum::<Option<f64>>()?.min(there)
+        }
+        Span::Compared(Comparison::Equal, key) => column.equal_to(key, rows)?,
+        Span::Compared(Comparison::NotEqual, key) => there - column.equal_to(key, rows)?,
+        Span::Compared(Comparison::Less, key) => column.before(key, false),
+        Span::Compared(Comparison::LessOrEqual, key) => column.before(key, true),
+        Span::Compared(Comparison::Greater, key) => there - column.before(key, true),
+        Span::Compared(Comparison::GreaterOrEqual, key) => there - column.before(key, false),
+    };
+    Some(part.clamp(0.0, 1.0))
+}

@@ -1,0 +1,131 @@
+//! The output of EXPLAIN ANALYZE: the plan's steps with their measurements.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Nanos, Result};
+use phantom_query::bound::{Analysis, AnalysisMode, Query};
+use phantom_query::catalog::Table;
+use phantom_query::statistics::Known;
+use phantom_types::{Batch, Column, Datum, EvalContext};
+
+use super::{Explainer, Step, Total};
+use crate::op::{Counts, Watch};
+use crate::operator::{Operator, Progress, StepContext};
+use crate::plan::Role;
+use crate::report::PlanReport;
+use crate::storage::Exchange;
+
+/// The tables of a statement, and what is known of them.
+type KnownTables = (Arc<[Arc<Table>]>, Arc<[Option<Known>]>);
+
+/// A query that runs and is counted.
+pub(crate) struct Analyzed {
+    /// With numbers.
+    pub query: Arc<Query>,
+    pub counts: Counts,
+    tables: Arc<[Arc<Table>]>,
+    known: Arc<[Option<Known>]>,
+    parameters: Arc<[Datum]>,
+    /// Of all of it.
+    watch: Watch,
+    began_ns: Nanos,
+    planned_ns: Nanos,
+    /// Whether it has returned its plan.
+    pub is_told: bool,
+}
+
+impl Analyzed {
+    /// Of a query that wants it, about to be planned.
+    pub fn new(
+        query: &Query,
+        (tables, known): KnownTables,
+        parameters: Arc<[Datum]>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        let mut query = query.clone();
+        query.give_numbers();
+        let counts = Counts::new(clock);
+        let began_ns = counts.now_ns();
+        let watch = Watch::new((query.number, Role::Write), counts.clone());
+        let (query, planned_ns, is_told) = (Arc::new(query), began_ns, false);
+        Self { query, counts, tables, known, parameters, watch, began_ns, planned_ns, is_told }
+    }
+
+    /// Its operators are made.
+    pub fn is_planned(&mut self) {
+        self.planned_ns = self.counts.now_ns();
+    }
+
+    /// Has the query work on. Its rows are counted and let go; at its end there are those that tell of it.
+    ///
+    /// # Errors
+    /// Those of the query.
+    pub fn step(&mut self, root: &mut dyn Operator, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if self.is_told {
+            return Ok(Progress::Done);
+        }
+        let query = Arc::clone(&self.query);
+        let analysis = query.analysis.as_ref().expect("only such a query is analyzed");
+        let progress = match analysis.mode {
+            AnalysisMode::PlanOnly => Progress::Done,
+            AnalysisMode::Run | AnalysisMode::Task => self.watch.step(root, cx)?,
+        };
+        let exchange = cx.storage.exchange();
+        Ok(match (progress, analysis.mode) {
+            (Progress::Done, AnalysisMode::Task) => {
+                let step = self.plan(analysis, &PlanReport::default(), cx.eval)?;
+                let Analysis { is_json, has_times, .. } = *analysis;
+                let lines =
+                    if is_json { step.plan(None, has_times) } else { step.lines(has_times, None) };
+                if let Some(exchange) = exchange {
+                    exchange.keep_task_plan(lines);
+                }
+                Progress::Done
+            }
+            (progress, AnalysisMode::Task) => progress,
+            (Progress::Batch(_) | Progress::Yield, _) => Progress::Yield,
+            (Progress::Done, _) => {
+                self.is_told = true;
+                let unplanned = || PlanReport::unplanned(&self.tables, false);
+                let report = exchange.map_or_else(unplanned, Exchange::report);
+                Progress::Batch(self.told(analysis, &report, cx.eval)?)
+            }
+        })
+    }
+
+    fn plan(&self, analysis: &Analysis, report: &PlanReport, eval: &EvalContext) -> Result<Step> {
+        let explainer = Explainer {
+            tables: &self.tables,
+            formulas: &self.query.indexes,
+            parameters: &self.parameters,
+            eval,
+            outer: &[],
+            names: &analysis.names,
+            known: &self.known,
+            shows_rows: analysis.has_costs,
+            counts: (analysis.mode != AnalysisMode::PlanOnly).then_some(&self.counts),
+            report,
+        };
+        explainer.statement(&self.query)
+    }
+
+    fn told(&self, analysis: &Analysis, report: &PlanReport, eval: &EvalContext) -> Result<Batch> {
+        let now_ns = self.counts.now_ns();
+        let step = self.plan(analysis, report, eval)?;
+        let total = analysis.has_summary.then_some(Total {
+            planning_ns: self.planned_ns - self.began_ns,
+            execution_ns: now_ns - self.planned_ns,
+        });
+        let lines = if analysis.is_json {
+            vec![step.json(analysis.has_times, total)]
+        } else {
+            step.lines(analysis.has_times, total)
+        };
+        let mut column = Column::new(analysis.ty());
+        for line in &lines {
+            let line = eval.format.names.named(line);
+            let is_json = analysis.is_json;
+            column.push(&if is_json { Datum::Json(line.into()) } else { Datum::Text(line.into()) });
+        }
+        Ok(Batch::new(vec![column], lines.len()))
+    }
+}

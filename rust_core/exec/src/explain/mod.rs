@@ -1,0 +1,560 @@
+//! EXPLAIN: a query's plan as a tree of steps, under PostgreSQL's names.
+//!
+//! It uses the same plan and access path selection as the builder (`build`), so the output matches
+//! execution. It shows no costs, and row estimates only where statistics exist.
+
+mod analyzed;
+mod gather;
+mod step;
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_query::bound::{
+    Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
+    RelationNames, Rows, SetOperation, SortKey, shown,
+};
+use phantom_query::catalog::{Index, Table};
+use phantom_query::statistics::Known;
+use phantom_types::{BATCH_ROWS, Datum, EvalContext, NO_TYPMOD, TypeId, format};
+
+use crate::build::parameterized;
+use crate::estimate::Estimator;
+use crate::op::{Access, Count, Counts, Nearest, Order, Sorted, access};
+use crate::plan::{Join, KeyFeed, Plan, Role, plan};
+use crate::program::{Compiler, Shape, Source};
+use crate::report::PlanReport;
+pub(crate) use analyzed::Analyzed;
+pub(crate) use step::{Step, Total};
+
+/// EXPLAIN without ANALYZE, for a statement that has no distributed plan.
+pub struct PlainExplain<'a> {
+    /// The statement.
+    pub query: &'a Query,
+    /// The tables of the statement.
+    pub tables: &'a [Arc<Table>],
+    /// The size estimates of those tables.
+    pub known: &'a [Option<Known>],
+    /// The names of the statement's relations.
+    pub names: &'a RelationNames,
+    /// The parameter types. The plan is made for a sample value of each.
+    pub parameters: &'a [TypeId],
+    /// The statement's time and session.
+    pub eval: &'a EvalContext,
+    /// Whether the statement has a point plan.
+    pub is_by_key: bool,
+    /// Whether to show row estimates.
+    pub shows_rows: bool,
+    /// Whether to return one JSON document instead of lines of text.
+    pub is_json: bool,
+}
+
+impl PlainExplain<'_> {
+    /// Plans the statement, and returns the rows of the result.
+    ///
+    /// # Errors
+    /// Those of planning.
+    pub fn lines(&self) -> Result<Vec<String>> {
+        let Self { query, tables, known, names, eval, shows_rows, .. } = *self;
+        let parameters: Vec<Datum> = self.parameters.iter().map(|ty| sample(*ty, eval)).collect();
+        let explainer = Explainer {
+            tables,
+            formulas: &query.indexes,
+            parameters: &parameters,
+            eval,
+            outer: &[],
+            names,
+            counts: None,
+            known,
+            shows_rows,
+            report: &PlanReport::unplanned(tables, self.is_by_key),
+        };
+        let step = explainer.statement(query)?;
+        Ok(if self.is_json { vec![step.json(false, None)] } else { step.lines(false, None) })
+    }
+}
+
+/// What explaining rests on.
+pub(crate) struct Explainer<'a> {
+    /// The tables of the statement.
+    pub tables: &'a [Arc<Table>],
+    /// What their indexes are over that is no column.
+    pub formulas: &'a [IndexFormulas],
+    /// A value for each parameter.
+    pub parameters: &'a [Datum],
+    /// The statement's time and session.
+    pub eval: &'a EvalContext,
+    /// What stands in place of the last parameters: columns of the queries around this one.
+    pub outer: &'a [String],
+    /// What its relations are called.
+    pub names: &'a RelationNames,
+    /// What its operators have come to, if it has run.
+    pub counts: Option<&'a Counts>,
+    /// What is known of the tables.
+    pub known: &'a [Option<Known>],
+    /// Whether it is told how many rows there are by that.
+    pub shows_rows: bool,
+    /// Where the statement and its fragments run.
+    pub report: &'a PlanReport,
+}
+
+impl Explainer<'_> {
+    /// How a statement is run.
+    ///
+    /// # Errors
+    /// What planning answers.
+    pub fn statement(&self, query: &Query) -> Result<Step> {
+        let mut step = self.done(query)?;
+        if let Some(placement) = &self.report.gateway {
+            let count = step.count.map(|count| Count { removed: 0, ..count });
+            step = Step { placement: Some(placement.clone()), count, ..Step::over("Span", step) };
+        }
+        step.show_spills();
+        if !self.shows_rows {
+            step.forget_rows();
+        }
+        Ok(step)
+    }
+
+    fn done(&self, query: &Query) -> Result<Step> {
+        let verb = match &query.command {
+            Command::Select => return self.query(query),
+            Command::Insert(_) => "Insert",
+            Command::Update { .. } => "Update",
+            Command::Delete | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
+                "Delete"
+            }
+        };
+        let rows = match &query.command {
+            Command::Insert(insert) if query.from.is_empty() => {
+                let rows = if insert.rows.len() > 1 { "Values Scan" } else { "Result" };
+                Step::new(rows)
+            }
+            _ => self.found(query)?,
+        };
+        let count = self.count(query, Role::Write);
+        let written = Step { relation: self.table(query.target), count, ..Step::over(verb, rows) };
+        let mut written = self.with_queries(query, written)?;
+        if let Command::Insert(insert) = &query.command {
+            written = self.on_conflict(query, insert, written)?;
+        }
+        Ok(written)
+    }
+
+    fn on_conflict(&self, query: &Query, insert: &Insert, step: Step) -> Result<Step> {
+        let how = match &insert.update {
+            Some(_) => "UPDATE",
+            None if insert.skip_conflicts => "NOTHING",
+            None => return Ok(step),
+        };
+        let mut step = step.detail("Conflict Resolution", how.to_owned());
+        if let Some(filter) = insert.update.as_ref().and_then(|update| update.filter.as_ref()) {
+            let filter = self.all_of(query, [filter], &mut step)?;
+            step = step.detail("Conflict Filter", filter);
+        }
+        Ok(step)
+    }
+
+    /// What a step has come to.
+    fn count(&self, query: &Query, role: Role) -> Option<Count> {
+        self.counts.map(|counts| counts.get(query.number, role))
+    }
+
+    /// A step above another.
+    fn over(&self, query: &Query, (node, role): (&str, Role), input: Step) -> Step {
+        let rows = input.rows;
+        Step { count: self.count(query, role), rows, ..Step::over(node, input) }
+    }
+
+    fn estimator(&self) -> Estimator<'_> {
+        let Self { parameters, eval, tables, known, .. } = *self;
+        let compiler = Compiler { parameters, eval, failures: None };
+        // Before it runs parameters are samples of their types; values of rows around a query are so always.
+        let has_values = self.counts.is_some() && self.outer.is_empty();
+        Estimator { tables, known, compiler, has_values }
+    }
+
+    fn table(&self, relation: u16) -> Option<(String, String)> {
+        let table = self.tables.get(usize::from(relation))?;
+        Some((table.name.clone(), self.names.relation(relation)))
+    }
+
+    fn with_queries(&self, query: &Query, mut step: Step) -> Result<Step> {
+        for common in &query.with {
+            let mut made = self.done(&common.query)?;
+            if let Some(recursion) = &common.recursion {
+                let again = self.query(&recursion.query)?;
+                made = Step { inputs: vec![made, again], ..Step::new("Recursive Union") };
+            }
+            step.queries.push((format!("CTE {}", common.number + 1), made));
+        }
+        Ok(step)
+    }
+
+    /// FROM and WHERE.
+    fn found(&self, query: &Query) -> Result<Step> {
+        self.rows(query, &plan(query, &self.estimator())?)
+    }
+
+    fn query(&self, query: &Query) -> Result<Step> {
+        let mut step = self.found(query)?;
+        if let Some(grouping) = &query.grouping {
+            let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
+            let node = &match grouping.aggregates.first().map(|it| it.phase) {
+                Some(Phase::Partial) => format!("Partial {node}"),
+                Some(Phase::Final) => format!("Finalize {node}"),
+                Some(Phase::Whole) | None => node.to_owned(),
+            };
+            let rows = self.estimator().groups(step.rows, &grouping.keys);
+            step = self.over(query, (node, Role::Groups), step);
+            step.rows = rows.filter(|_| grouping.having.is_none());
+            step.keep(self.count(query, Role::KeptGroups));
+            let keys = self.list(query, &grouping.keys, &mut step)?;
+            let having = self.all_of(query, &grouping.having, &mut step)?;
+            step = step.detail("Group Key", keys).detail("Filter", having);
+        }
+        for (at, window) in query.windows.iter().enumerate() {
+            step = self.over(query, ("WindowAgg", Role::Window(at)), step);
+            let partition = self.list(query, &window.partition, &mut step)?;
+            let order = self.sorted(query, &window.sort, |at| window.order.get(at), &mut step)?;
+            step = step.detail("Partition Key", partition).detail("Sort Key", order);
+        }
+        let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
+        for target in &query.targets {
+            self.text(query, &target.expr, &mut step)?;
+        }
+        if query.distinct && query.distinct_on.is_empty() {
+            step = self.over(query, ("HashAggregate", Role::Distinct), step);
+            step.rows = None;
+            let keys = query.visible_targets().map(|target| &target.expr);
+            let keys = self.list(query, keys, &mut Step::default())?;
+            step = step.detail("Group Key", keys);
+        }
+        if !query.sort.is_empty() {
+            let first = query.sort.get(..step.presorted).unwrap_or_default();
+            let node = if first.is_empty() { "Sort" } else { "Incremental Sort" };
+            let first = self.sorted(query, first, target, &mut Step::default())?;
+            let keys = self.sorted(query, &query.sort, target, &mut Step::default())?;
+            step = self.over(query, (node, Role::Sort), step);
+            step = step.detail("Sort Key", keys).detail("Presorted Key", first);
+        }
+        if !query.distinct_on.is_empty() {
+            step = self.over(query, ("Unique", Role::Unique), step);
+            step.rows = None;
+        }
+        if query.limit.is_some() || query.offset.is_some() {
+            step = self.over(query, ("Limit", Role::Limit), step);
+            step.rows = None;
+        }
+        if !query.locks.is_empty() {
+            step = self.over(query, ("LockRows", Role::Locks), step);
+        }
+        self.with_queries(query, step)
+    }
+
+    /// A query that is handed values of the rows around it: like parameters, they are known when it runs.
+    fn nested(&self, nested: &Nested) -> Result<Step> {
+        let query = parameterized(nested, self.parameters.len())?;
+        let values = nested.outer.iter().map(|outer| sample(outer.value.ty, self.eval));
+        let parameters: Vec<Datum> = self.parameters.iter().cloned().chain(values).collect();
+        let names = nested.outer.iter().map(|of| self.names.column(of.relation, of.attnum));
+        let outer: Vec<String> = self.outer.iter().cloned().chain(names).collect();
+        Explainer { parameters: &parameters, outer: &outer, ..*self }.query(&query)
+    }
+
+    fn rows(&self, query: &Query, plan: &Plan<'_>) -> Result<Step> {
+        let mut step = self.rows_of(query, plan)?;
+        let count = self.count(query, plan.role());
+        match plan {
+            Plan::Filter { .. } => step.keep(count),
+            _ => step.count = count,
+        }
+        Ok(step)
+    }
+
+    fn rows_of(&self, query: &Query, plan: &Plan<'_>) -> Result<Step> {
+        Ok(match plan {
+            Plan::OneRow => Step::new("Result"),
+            Plan::Scan { relation, conditions, feeds } => {
+                let step = self.scan(query, *relation, conditions)?;
+                self.fed(step, *relation, feeds, self.count(query, plan.role()))
+            }
+            Plan::Derived(derived) => self.derived(query, derived)?,
+            Plan::Filter { input, conditions } => {
+                let mut step = self.rows(query, input)?;
+                step.rows = None;
+                let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
+                step.detail("Filter", filter)
+            }
+            Plan::Each { keeps_lonely, input, derived, conditions } => {
+                let node = if *keeps_lonely { "Nested Loop Left Join" } else { "Nested Loop" };
+                let inputs = vec![self.rows(query, input)?, self.derived(query, derived)?];
+                let mut step = Step { inputs, ..Step::new(node) };
+                let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
+                step.detail("Join Filter", filter)
+            }
+            Plan::Join(join) => self.join(query, join)?,
+        })
+    }
+
+    fn join(&self, query: &Query, join: &Join<'_>) -> Result<Step> {
+        let Join { kind, keys, residual, is_turned, rows, .. } = join;
+        let (left, mut right) = (self.rows(query, &join.left)?, self.rows(query, &join.right)?);
+        let way = match kind {
+            JoinKind::Inner => "",
+            JoinKind::Left if *is_turned => " Right",
+            JoinKind::Semi if *is_turned => " Right Semi",
+            JoinKind::Anti if *is_turned => " Right Anti",
+            JoinKind::Left => " Left",
+            JoinKind::Full => " Full",
+            JoinKind::Semi => " Semi",
+            JoinKind::Anti => " Anti",
+        };
+        let node = match (keys.is_empty(), kind) {
+            (true, JoinKind::Inner) => "Nested Loop".to_owned(),
+            (true, _) => format!("Nested Loop{way} Join"),
+            (false, _) => {
+                let count = right.count.map(|count| Count { removed: 0, ..count });
+                right = Step { count, rows: right.rows, ..Step::over("Hash", right) };
+                format!("Hash{way} Join")
+            }
+        };
+        let mut step = Step { inputs: vec![left, right], rows: *rows, ..Step::new(node) };
+        let mut equal = Vec::with_capacity(keys.len());
+        for (left, right) in keys {
+            let (left, right) =
+                (self.text(query, left, &mut step)?, self.text(query, right, &mut step)?);
+            equal.push(format!("({left} = {right})"));
+        }
+        let filter = self.all_of(query, residual.iter().copied(), &mut step)?;
+        Ok(step.detail("Hash Cond", joined(&equal)).detail("Join Filter", filter))
+    }
+
+    /// Adds to a scan how it uses the keys of joins: as it did if it has run, else as expected.
+    fn fed(&self, mut step: Step, of: u16, feeds: &[Arc<KeyFeed>], count: Option<Count>) -> Step {
+        let used = count.filter(|count| count.loops > 0).map(|count| count.key_use);
+        let costs = feeds.iter().filter_map(|feed| Some((feed.expected_cost()?, feed)));
+        let feed = match used {
+            Some(used) => used.feed.and_then(|at| feeds.get(at)),
+            None => costs.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, feed)| feed),
+        };
+        if let Some((feed, lookup)) = feed.and_then(|feed| Some((feed, feed.lookup.as_ref()?))) {
+            let key = self.tables.get(usize::from(of)).map(|table| table.primary_key_name.clone());
+            step.index = lookup.index.as_ref().map(|index| index.name.clone()).or(key);
+            (step.node, step.rows) = ("Index Scan".to_owned(), None);
+            let columns = feed.columns.iter().map(|attnum| self.names.column(of, *attnum));
+            step = step.detail("Join Keys", columns.collect::<Vec<_>>().join(", "));
+        }
+        let used = used.unwrap_or_default();
+        let shown = |count: u64| if count > 0 { count.to_string() } else { String::new() };
+        step.detail("Search", used.search.to_owned())
+            .detail("Keys Looked Up", shown(used.keys))
+            .detail("Rows Removed by Join Keys", shown(used.filtered))
+    }
+
+    fn scan(&self, query: &Query, relation: u16, conditions: &[&Expr]) -> Result<Step> {
+        let Some(table) = self.tables.get(usize::from(relation)) else {
+            return Ok(Step::new("Result"));
+        };
+        let compiler = Compiler { parameters: self.parameters, eval: self.eval, failures: None };
+        let order = Order::of(query).filter(|_| wants_few(query, &compiler));
+        let found = access(table, relation, conditions, (self.formulas, &compiler), order.as_ref());
+        let sorted = found.sorted();
+        let key = || (Some(table.primary_key_name.clone()), table.primary_key.clone());
+        let (index, columns) = match &found {
+            Access::Keys(keys) if keys.is_empty() => {
+                return Ok(Step::new("Result").detail("One-Time Filter", "false".to_owned()));
+            }
+            Access::Range { start: None, end: None } => (None, Vec::new()),
+            Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. } | Access::Sorted(..) => {
+                key()
+            }
+            Access::Index(entries) => {
+                let (oid, name) = (entries.relation.oid, entries.relation.name.clone());
+                let index = table.indexes.iter().find(|index| index.oid == oid);
+                (Some(name), index.map(Index::looked_up).unwrap_or_default())
+            }
+        };
+        let nearest = Nearest::of((table, relation), order.as_ref(), &found, self.eval.format.hnsw);
+        let (index, other) = match nearest {
+            Some(nearest) => (Some(nearest.index.name.clone()), index),
+            None => (index, None),
+        };
+        let node = match sorted {
+            Some(Sorted { backward: true, .. }) => "Index Scan Backward",
+            _ if index.is_some() => "Index Scan",
+            _ => "Seq Scan",
+        };
+        let presorted = sorted.map_or(0, |sorted| sorted.keys);
+        let rows = self.estimator().scan(relation, conditions);
+        let relation = self.table(relation);
+        let mut step = Step { index, relation, presorted, rows, ..Step::new(node) };
+        if let Some(nearest) = nearest {
+            let distance = self.text(query, nearest.distance, &mut Step::default())?;
+            step = step.detail("Index Method", "hnsw".to_owned()).detail("Order By", distance);
+            step = step.detail("Narrowed By", other.unwrap_or_default());
+        }
+        let is_of_index = |condition: &&&Expr| {
+            let read = Source::of_all([**condition]);
+            let is_key = |source: &Source| matches!(source, Source::Column(_, attnum) if columns.contains(attnum));
+            !read.is_empty() && read.iter().all(is_key)
+        };
+        let (keys, others): (Vec<&&Expr>, Vec<&&Expr>) = conditions.iter().partition(is_of_index);
+        let keys = self.all_of(query, keys.into_iter().copied(), &mut step)?;
+        let others = self.all_of(query, others.into_iter().copied(), &mut step)?;
+        Ok(step.detail("Index Cond", keys).detail("Filter", others))
+    }
+
+    fn derived(&self, query: &Query, derived: &Derived) -> Result<Step> {
+        let name = self.names.relation(derived.relation);
+        // VALUES may have no name.
+        let relation = (!name.is_empty()).then(|| (name.clone(), name.clone()));
+        let on = |node: &str| Step { relation: relation.clone(), ..Step::new(node) };
+        Ok(match &derived.rows {
+            Rows::Query(nested) => {
+                Step { inputs: vec![self.nested(nested)?], ..on("Subquery Scan") }
+            }
+            Rows::Values(_) => on("Values Scan"),
+            Rows::Common(_) => on("CTE Scan"),
+            Rows::Gathered(fragment) => self.gather(*fragment)?,
+            Rows::Calls { of, .. } => {
+                let mut step = on("Function Scan");
+                self.list(query, of.iter().flat_map(|call| &call.arguments), &mut step)?;
+                step
+            }
+            Rows::Set { operation, all, of } => {
+                let inputs = of.iter().map(|query| self.query(query)).collect::<Result<_>>()?;
+                let (node, is_distinct) = match operation {
+                    SetOperation::Union => ("Append", !all),
+                    SetOperation::Intersect => ("HashSetOp Intersect", false),
+                    SetOperation::Except => ("HashSetOp Except", false),
+                };
+                let step = Step { inputs, ..Step::new(node) };
+                if is_distinct { Step::over("HashAggregate", step) } else { step }
+            }
+        })
+    }
+
+    /// Conditions that hold together.
+    fn all_of<'e>(
+        &self,
+        query: &Query,
+        conditions: impl IntoIterator<Item = &'e Expr>,
+        step: &mut Step,
+    ) -> Result<String> {
+        let mut texts = Vec::new();
+        for condition in conditions {
+            texts.push(self.text(query, condition, step)?);
+        }
+        Ok(joined(&texts))
+    }
+
+    fn list<'e>(
+        &self,
+        query: &Query,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        step: &mut Step,
+    ) -> Result<String> {
+        let texts = exprs.into_iter().map(|expr| self.text(query, expr, step));
+        Ok(texts.collect::<Result<Vec<_>>>()?.join(", "))
+    }
+
+    fn sorted<'e>(
+        &self,
+        query: &Query,
+        sort: &[SortKey],
+        of: impl Fn(usize) -> Option<&'e Expr>,
+        step: &mut Step,
+    ) -> Result<String> {
+        let mut keys = Vec::with_capacity(sort.len());
+        for key in sort {
+            let Some(expr) = of(usize::from(key.target)) else { continue };
+            let mut text = self.text(query, expr, step)?;
+            text += if key.descending { " DESC" } else { "" };
+            text += match (key.descending, key.nulls_first) {
+                (true, false) => " NULLS LAST",
+                (false, true) => " NULLS FIRST",
+                _ => "",
+            };
+            keys.push(text);
+        }
+        Ok(keys.join(", "))
+    }
+
+    /// The text of an expression. The queries in it are told beside the step that it belongs to.
+    fn text(&self, query: &Query, expr: &Expr, step: &mut Step) -> Result<String> {
+        let mut found = Ok(());
+        expr.any(&mut |expr| {
+            if let ExprKind::Subquery(subquery) = &expr.kind {
+                let name = plan_name(subquery.number);
+                if found.is_ok() && step.queries.iter().all(|(known, _)| *known != name) {
+                    found = self.nested(&subquery.nested).map(|it| step.queries.push((name, it)));
+                }
+            }
+            false
+        });
+        found?;
+        Ok(self.shown(query, expr))
+    }
+
+    fn shown(&self, query: &Query, expr: &Expr) -> String {
+        let grouping = query.grouping.as_ref();
+        shown(expr, false, &|expr| match &expr.kind {
+            ExprKind::Param(index) => {
+                let own = self.parameters.len() - self.outer.len();
+                let outer = usize::from(*index).checked_sub(own).and_then(|at| self.outer.get(at));
+                outer.cloned().unwrap_or_else(|| format!("${}", index + 1))
+            }
+            ExprKind::Column { relation, attnum } => self.column_name(*relation, *attnum),
+            ExprKind::GroupKey(at) => {
+                let key = grouping.and_then(|grouping| grouping.keys.get(usize::from(*at)));
+                key.map(|key| self.shown(query, key)).unwrap_or_default()
+            }
+            ExprKind::AggregateRef(at) => {
+                let of = grouping.and_then(|grouping| grouping.aggregates.get(usize::from(*at)));
+                of.map(|of| {
+                    let arguments = of.arguments.iter().map(|of| self.shown(query, of));
+                    let arguments = arguments.collect::<Vec<_>>().join(", ");
+                    if of.phase == Phase::Final {
+                        return arguments;
+                    }
+                    let name = phantom_agg::aggregate(of.procedure).map_or("", |row| row.name);
+                    let arguments = if arguments.is_empty() { "*" } else { &arguments };
+                    format!("{name}({}{arguments})", if of.distinct { "DISTINCT " } else { "" })
+                })
+                .unwrap_or_default()
+            }
+            ExprKind::Subquery(subquery) => format!("({})", plan_name(subquery.number)),
+            _ => String::new(),
+        })
+    }
+}
+
+fn plan_name(number: u16) -> String {
+    format!("SubPlan {}", number + 1)
+}
+
+/// A value that a parameter could have: which keys are looked up does not depend on it.
+fn sample(ty: TypeId, eval: &EvalContext) -> Datum {
+    let read = |text: &&str| format::read_literal(ty, NO_TYPMOD, text, eval).ok();
+    let found = ["1", "2000-01-01", "{}", "00:00"].iter().find_map(read);
+    found.map_or(Datum::Null, |(value, _)| value)
+}
+
+/// Whether a query returns so few rows that their order matters to how it is run.
+fn wants_few(query: &Query, compiler: &Compiler<'_>) -> bool {
+    let count = |expr: &Expr| {
+        let program = compiler.compile(expr, &Shape::default()).ok()?;
+        program.constant().and_then(Datum::as_i64).map(i128::from)
+    };
+    let wanted = query.limit.iter().chain(&query.offset).map(count).sum::<Option<i128>>();
+    wanted.is_some_and(|wanted| wanted < BATCH_ROWS as i128)
+}
+
+/// Conditions that hold together, in brackets if there are several.
+fn joined(texts: &[String]) -> String {
+    match texts {
+        [one] => one.clone(),
+        [] => String::new(),
+        several => format!("({})", several.join(" AND ")),
+    }
+}

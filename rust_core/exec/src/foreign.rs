@@ -1,0 +1,165 @@
+//! Foreign keys: where to look up a row's parent, and the errors for violations.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Set, sqlstate};
+use phantom_query::bound::{Command, Expr, Query};
+use phantom_query::catalog::{Deferral, ForeignKey, Table};
+use phantom_types::{Datum, SessionFormat, codec};
+
+use crate::errors::shown_values;
+
+/// Where the parents of a foreign key's rows are: under a primary key, or in a unique index.
+#[derive(Clone, Debug)]
+pub(crate) struct ParentKey {
+    /// The parent, or the relation of its index.
+    pub relation: Arc<Table>,
+    /// The place of the index among the parent's; `None` is the primary key.
+    pub index: Option<usize>,
+    /// The columns of the child that are looked up, in the order of that key.
+    columns: Vec<u16>,
+}
+
+impl ParentKey {
+    /// Of a foreign key to a table; `None` if nothing keeps the columns there unique.
+    pub fn of(key: &ForeignKey, parent: &Arc<Table>) -> Option<Self> {
+        let wanted: Set<u16> = key.parent_columns.iter().copied().collect();
+        let in_order = |columns: &[u16]| {
+            let of = |column: &u16| {
+                let at = key.parent_columns.iter().position(|of| of == column)?;
+                key.columns.get(at).copied()
+            };
+            let is_meant = columns.iter().copied().collect::<Set<u16>>() == wanted;
+            if is_meant { columns.iter().map(of).collect::<Option<Vec<u16>>>() } else { None }
+        };
+        if let Some(columns) = in_order(&parent.primary_key) {
+            return Some(Self { relation: Arc::clone(parent), index: None, columns });
+        }
+        let mut unique =
+            parent.indexes.iter().enumerate().filter(|(_, index)| index.keeps_columns());
+        unique.find_map(|(at, index)| {
+            let columns = in_order(&index.columns().collect::<Vec<u16>>())?;
+            Some(Self { relation: index.relation(parent).into(), index: Some(at), columns })
+        })
+    }
+
+    /// The key under which the parent of a row is; `None` for one that has none, as with a NULL.
+    pub fn key(&self, row: &[Datum]) -> Option<Vec<u8>> {
+        let value = |column: &u16| row.get(usize::from(*column) - 1);
+        let values: Vec<&Datum> = self.columns.iter().filter_map(value).collect();
+        if values.iter().any(|value| value.is_null()) {
+            return None;
+        }
+        let mut key = Vec::new();
+        for value in values {
+            codec::key::encode_column(value, &mut key);
+        }
+        Some(key)
+    }
+}
+
+/// The error for a row that has NULL in some columns of a foreign key, and not in all.
+pub(crate) fn mixed_nulls(child: &Table, key: &ForeignKey) -> Error {
+    violated(child, key)
+        .with_detail("MATCH FULL does not allow mixing of null and nonnull key values.")
+}
+
+fn violated(child: &Table, key: &ForeignKey) -> Error {
+    let message = format!(
+        "insert or update on table \"{}\" violates foreign key constraint \"{}\"",
+        child.name, key.name
+    );
+    Error::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
+        .with_table(&child.schema, &child.name)
+        .with_constraint(&key.name)
+}
+
+/// Whether a foreign key is left to the commit, given those that are not checked when they say.
+pub(crate) fn is_deferred(key: &ForeignKey, switched: &[u32]) -> bool {
+    (key.deferral == Deferral::Initial) != switched.contains(&key.oid)
+}
+
+/// The error for a row whose parent is not there.
+pub(crate) fn missing_parent(
+    child: &Table,
+    key: &ForeignKey,
+    parent: &Table,
+    row: &[Datum],
+    format: &SessionFormat,
+) -> Error {
+    let values = shown_values(child, &key.columns, row, format);
+    violated(child, key)
+        .with_detail(format!("Key {values} is not present in table \"{}\".", parent.name))
+}
+
+/// The error for a parent that goes, or changes, while rows refer to it.
+pub(crate) fn still_referenced(
+    parent: &Table,
+    row: &[Datum],
+    key: &ForeignKey,
+    child: &Table,
+    format: &SessionFormat,
+) -> Error {
+    let message = format!(
+        "update or delete on table \"{}\" violates foreign key constraint \"{}\" on table \"{}\"",
+        parent.name, key.name, child.name
+    );
+    let values = shown_values(parent, &key.parent_columns, row, format);
+    Error::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
+        .with_detail(format!("Key {values} is still referenced from table \"{}\".", child.name))
+        .with_table(&child.schema, &child.name)
+        .with_constraint(&key.name)
+}
+
+/// What a write means for foreign keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Concerns {
+    /// Whether rows that it writes may lack their parent.
+    pub parents: bool,
+    /// Whether others may lack theirs after it.
+    pub children: bool,
+}
+
+impl Concerns {
+    /// Of a command over a table.
+    pub fn of(table: &Table, command: &Command) -> Self {
+        let has_keys = !table.foreign_keys.is_empty();
+        let is_referenced = !table.referenced_by.is_empty();
+        match command {
+            Command::Select | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
+                Self::default()
+            }
+            Command::Delete => Self { parents: false, children: is_referenced },
+            Command::Insert(insert) => {
+                let update = insert.update.as_ref().map(|update| &update.assignments);
+                let children = update.is_some_and(|of| Self::of_update(table, of).children);
+                Self { parents: has_keys, children }
+            }
+            Command::Update { assignments } => Self::of_update(table, assignments),
+        }
+    }
+
+    /// Of all writes of a statement over its tables.
+    pub fn of_statement(query: &Query, tables: &[Arc<Table>]) -> Self {
+        let of = |it: &Query| Some(Self::of(tables.get(usize::from(it.target))?, &it.command));
+        query.writes().filter_map(of).fold(Self::default(), |all, one| Self {
+            parents: all.parents || one.parents,
+            children: all.children || one.children,
+        })
+    }
+
+    fn of_update(table: &Table, assignments: &[(u16, Expr)]) -> Self {
+        let is_assigned = |column: &u16| assignments.iter().any(|(attnum, _)| attnum == column);
+        let mut unique = table.indexes.iter().filter(|index| index.keeps_columns());
+        let changes_key = table.primary_key.iter().any(is_assigned)
+            || unique.any(|index| index.columns().any(|column| is_assigned(&column)));
+        Self {
+            parents: table.foreign_keys.iter().any(|key| key.columns.iter().any(is_assigned)),
+            children: changes_key && !table.referenced_by.is_empty(),
+        }
+    }
+
+    /// Whether there is any.
+    pub fn any(self) -> bool {
+        self.parents || self.children
+    }
+}

@@ -1,0 +1,322 @@
+//! A fragment: a bound query that runs over one snapshot in budgeted steps.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, Error, Map, Result};
+use phantom_query::bound::Query;
+use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::statistics::Known;
+use phantom_types::{
+    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceNews, SequenceValues,
+};
+
+use crate::build::{Builder, Inputs};
+use crate::explain::Analyzed;
+use crate::memory::{Memory, Reservation};
+use crate::op::LockedRows;
+use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::program::Failures;
+use crate::row_store::value_bytes;
+use crate::storage::{LockedRow, RowWrite, Storage};
+use crate::system_rows::SystemRows;
+
+/// Bytes of a batch of the result, unless one row is larger.
+const RESULT_BYTES: usize = 256 << 10;
+
+/// What a fragment is made of.
+#[derive(Clone)]
+pub struct FragmentInput {
+    /// The query.
+    pub query: Arc<Query>,
+    /// The tables of its range table, in its order.
+    pub tables: Vec<Arc<Table>>,
+    /// A value for each parameter.
+    pub parameters: Arc<[Datum]>,
+    /// What its expressions may know. Their meter gets the fragment's memory.
+    pub eval: EvalContext,
+    /// Row ids for an INSERT into a table without a primary key, one a row.
+    pub hidden_keys: Vec<[u8; 12]>,
+    /// What it may take before it is refused (53200).
+    pub memory: QueryMemory,
+    /// Whether its transaction looks at some foreign keys when it commits: it is not this statement alone.
+    pub defers: bool,
+    /// What times are told by: of EXPLAIN ANALYZE alone.
+    pub clock: Option<Arc<dyn Clock>>,
+    /// What is known of each table; it may be empty.
+    pub known: Vec<Option<Known>>,
+}
+
+/// What a step came to.
+pub enum Step {
+    /// Rows of the result (of a write: of RETURNING), visible targets only; step again.
+    Batch(Batch),
+    /// The budget is used up; step again.
+    Yield,
+    /// There is no more.
+    Done(Finished),
+}
+
+/// What a fragment did.
+#[derive(Debug)]
+pub struct Finished {
+    /// Rows returned by SELECT, else rows written.
+    pub count: u64,
+    /// Rows to be written, each key once, with what was seen under it; in no order.
+    pub writes: Vec<RowWrite>,
+    /// Rows to be locked, each once, in no order.
+    pub locks: Vec<LockedRow>,
+    /// Whether it rests on rows not being there that would refer to those which it writes: nobody may have
+    /// written any since it has looked, and before its locks are held.
+    pub looked_for_children: bool,
+    /// Values of sequences that it was given and did not draw.
+    pub unused: Vec<SequenceValues>,
+    /// What it did to sequences.
+    pub news: SequenceNews,
+}
+
+enum Root {
+    Read(Box<dyn Operator>),
+    Write(Box<dyn Writer>),
+}
+
+impl Root {
+    fn operator(&mut self) -> &mut dyn Operator {
+        match self {
+            Self::Read(root) => &mut **root,
+            Self::Write(root) => &mut **root,
+        }
+    }
+}
+
+/// A query that runs. Moves between threads between two steps.
+pub struct Fragment {
+    root: Root,
+    eval: EvalContext,
+    /// Those of the system's relations that it reads.
+    system: SystemRows,
+    memory: Memory,
+    /// The columns that are sent, if some are not.
+    visible: Option<Vec<usize>>,
+    /// A batch that is sent in parts, and how many of its rows have been.
+    pending: Option<(Batch, usize)>,
+    /// What the pending batch takes, while it outlives a step.
+    sending: Reservation,
+    locked: LockedRows,
+    /// What those take.
+    locking: Reservation,
+    returned: u64,
+    /// What it returns in place of its rows, if that is how it ran.
+    analyzed: Option<Box<Analyzed>>,
+    has_ended: bool,
+}
+
+impl Fragment {
+    /// Checks a query and makes its operators; reads nothing. It recurses as deep as the query is
+    /// nested, as decoding it does: not for a small stack.
+    ///
+    /// # Errors
+    /// `XX000` for a query that the binder would not make; `54001` for one that joins too many
+    /// tables; `2201W`, `2201X` and whatever else LIMIT and OFFSET answer. They may take long: it is
+    /// for a worker.
+    pub fn new(input: FragmentInput) -> Result<Self> {
+        let FragmentInput { mut query, tables, parameters, mut eval, .. } = input;
+        let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
+        let is_bound = tables.len() == query.relations.len()
+            && tables.iter().zip(&query.relations).all(|(table, of)| table.oid == of.table);
+        if !is_bound {
+            return Err(Error::internal("a query comes with the tables that it was bound to"));
+        }
+        let mut system = SystemRows::default();
+        if tables.iter().any(|table| table.colocation == NOBODYS) {
+            // All of them, and the functions beside them, show the same catalog.
+            let format = Arc::make_mut(&mut eval.format);
+            format.names = format.names.fixed();
+            system = SystemRows::of(&tables, &eval.format.names)?;
+        }
+        let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
+        let mut analyzed = None;
+        if query.analysis.is_some() {
+            let clock = clock.ok_or_else(|| Error::internal("times are told without a clock"))?;
+            let new =
+                Analyzed::new(&query, (tables.clone(), known.clone()), parameters.clone(), clock);
+            query = Arc::clone(&new.query);
+            analyzed = Some(Box::new(new));
+        }
+        let formulas = query.indexes.as_slice().into();
+        let (common, failures) = (Map::new(), Failures::default());
+        let locked = LockedRows::default();
+        let inputs = Inputs {
+            tables,
+            formulas,
+            parameters,
+            memory,
+            common,
+            failures,
+            locked: locked.clone(),
+            defers,
+            counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
+            known,
+            first_outer: None,
+            transient: Arc::default(),
+            locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
+        };
+        let mut memory = Memory::new(&inputs.memory);
+        memory.resize(&mut Reservation::new("The system's relations"), system.size_bytes())?;
+        eval.meter.begin(memory.free());
+        let builder = Builder { query: &query, inputs: &inputs, eval: &eval };
+        let root = if query.is_write() {
+            Root::Write(builder.write(&query, hidden_keys)?)
+        } else {
+            Root::Read(builder.select()?)
+        };
+        let visible = builder.visible();
+        let visible = (visible.len() < query.targets.len()).then_some(visible);
+        if let Some(analyzed) = &mut analyzed {
+            analyzed.is_planned();
+        }
+        // The constants of its programs live as long as it does.
+        memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
+        let (sending, locking) = (Reservation::new("The result"), Reservation::new("LockRows"));
+        Ok(Self {
+            root,
+            eval,
+            system,
+            memory,
+            visible,
+            pending: None,
+            sending,
+            locked,
+            locking,
+            returned: 0,
+            analyzed,
+            has_ended: false,
+        })
+    }
+
+    /// Runs until rows are ready, the budget is used up, or the end. After the end or an error it
+    /// is not stepped again.
+    ///
+    /// # Errors
+    /// What its expressions and the storage answer; `53200` beyond its memory.
+    pub fn step(&mut self, storage: &dyn Storage, budget: StepBudget) -> Result<Step> {
+        if let Some(batch) = self.next_part() {
+            self.reserve_pending()?;
+            return Ok(Step::Batch(batch));
+        }
+        assert!(!self.has_ended, "a fragment ends once");
+        self.eval.meter.begin(self.memory.free());
+        let before;
+        let storage = if self.system.is_empty() {
+            storage
+        } else {
+            before = self.system.before(storage);
+            &before
+        };
+        let mut cx = StepContext {
+            storage,
+            eval: &self.eval,
+            memory: &mut self.memory,
+            rows: budget.rows.max(1),
+        };
+        let progress = match (&mut self.analyzed, &mut self.root) {
+            (Some(analyzed), root) => analyzed.step(root.operator(), &mut cx),
+            (None, root) => root.operator().step(&mut cx),
+        };
+        // Whatever outlives a step has a reservation: values that expressions made do not.
+        self.eval.meter.begin(0);
+        let noted = self.locked.size_bytes();
+        self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
+        match progress.inspect_err(|_| self.has_ended = true)? {
+            Progress::Yield => Ok(Step::Yield),
+            Progress::Batch(batch) => {
+                self.returned += batch.rows() as u64;
+                let is_plan = self.analyzed.as_ref().is_some_and(|it| it.is_told);
+                let batch = if is_plan { batch } else { self.shown(batch) };
+                self.pending = Some((batch, 0));
+                let part = self.next_part();
+                self.reserve_pending().inspect_err(|_| self.has_ended = true)?;
+                Ok(part.map_or(Step::Yield, Step::Batch))
+            }
+            Progress::Done => {
+                self.has_ended = true;
+                let (count, writes) = match &mut self.root {
+                    Root::Read(_) => (self.returned, Vec::new()),
+                    Root::Write(root) => root.finish(),
+                };
+                let looked_for_children = self.locked.looked_for_children();
+                let (locks, unused) = (self.locked.take(), self.eval.draws.unused());
+                let news = self.eval.draws.news();
+                Ok(Step::Done(Finished { count, writes, locks, looked_for_children, unused, news }))
+            }
+        }
+    }
+
+    /// Bytes of what it wants to write so far: whoever bounds a write need not wait for all of it.
+    pub fn written_bytes(&self) -> usize {
+        match &self.root {
+            Root::Read(_) => 0,
+            Root::Write(root) => root.written_bytes(),
+        }
+    }
+
+    /// The values that it has drawn from sequences so far.
+    pub fn drawn(&self) -> SequenceNews {
+        self.eval.draws.news().only_drawn()
+    }
+
+    /// Takes what it wants to write so far, as far as that is certain; the rest comes with its end.
+    pub fn take_writes(&mut self) -> Vec<RowWrite> {
+        match &mut self.root {
+            Root::Read(_) => Vec::new(),
+            Root::Write(root) => root.take_writes(),
+        }
+    }
+
+    fn reserve_pending(&mut self) -> Result<()> {
+        let bytes = self.pending.as_ref().map_or(0, |(batch, _)| batch.size_bytes());
+        self.memory.resize(&mut self.sending, bytes)
+    }
+
+    /// The batch without hidden columns.
+    fn shown(&self, batch: Batch) -> Batch {
+        let Some(visible) = &self.visible else { return batch };
+        let rows = batch.rows();
+        let is_shown = |(at, column)| visible.contains(&at).then_some(column);
+        let columns = batch.into_columns().into_iter().enumerate().filter_map(is_shown).collect();
+        Batch::new(columns, rows)
+    }
+
+    /// What is sent next of the pending batch.
+    fn next_part(&mut self) -> Option<Batch> {
+        let (batch, start) = self.pending.take()?;
+        let rows = batch.rows();
+        if start == 0 && rows <= BATCH_ROWS && batch.size_bytes() <= RESULT_BYTES {
+            return Some(batch);
+        }
+        let (mut end, mut bytes) = (start, 0);
+        while end < rows && end - start < BATCH_ROWS {
+            bytes += batch.columns().iter().map(|of| value_bytes(of.value(end))).sum::<usize>();
+            if bytes > RESULT_BYTES && end > start {
+                break;
+            }
+            end += 1;
+        }
+        let columns = batch.columns().iter().map(|column| column.slice(start..end)).collect();
+        if end < rows {
+            self.pending = Some((batch, end));
+        }
+        Some(Batch::new(columns, end - start))
+    }
+}
+
+/// How many rows a step may examine before it lets others run: counted, not timed, so that a
+/// simulation replays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StepBudget {
+    /// Rows.
+    pub rows: u32,
+}
+
+impl StepBudget {
+    /// What a SQL worker gives a fragment before the next one in line.
+    pub const WORKER: Self = Self { rows: 8_192 };
+}

@@ -1,0 +1,50 @@
+//! The executor of bound queries.
+//!
+//! The executor never writes. A fragment reads one snapshot, and returns the rows to write with the
+//! version that it read of each. The group's leader validates those versions under its latches,
+//! then commits or has the statement retried.
+//!
+//! - `point` runs statements by primary key. All others run as a `Fragment`, in budgeted steps.
+//! - `plan` orders the joins, `build` makes the operators of `op`, and `program` evaluates
+//!   expressions over batches. `explain` prints the same plan.
+//! - Rows are read through the traits of `storage`.
+//! - This crate knows nothing of SQL text, nodes, networks or threads.
+
+mod build;
+mod check;
+mod entries;
+mod errors;
+mod estimate;
+mod explain;
+mod foreign;
+mod fragment;
+mod implied;
+mod key_table;
+mod keys;
+mod memory;
+mod merge_sort;
+mod op;
+mod operator;
+mod plan;
+pub mod point;
+mod program;
+mod report;
+mod row_store;
+mod spill;
+mod storage;
+mod system_rows;
+#[cfg(test)]
+mod testing;
+
+pub use errors::{concurrent_update, duplicate_key};
+pub use explain::PlainExplain;
+pub use foreign::Concerns;
+pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
+pub use implied::{Premises, bare};
+pub use keys::key_of;
+pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
+pub use storage::{
+    Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, RowSource, RowWrite, ScannedRow,
+    Seen, Storage, StoredRow, VectorSearch,
+};
+pub use system_rows::SystemRows;

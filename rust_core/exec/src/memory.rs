@@ -1,0 +1,156 @@
+//! A fragment's memory account. Operators reserve memory before they buffer rows. Reservations are
+//! drawn from the node's account in increments, and released with the fragment.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::{Account, QueryMemory, Share, SpillFile};
+
+/// Columns and tables number rows in 32 bits and texts by 32-bit ends, so no operator holds more.
+const OPERATOR_BYTES_MAX: usize = 2 << 30;
+/// No operator spills less, however full the account is.
+const SPILLED_BYTES_MIN: usize = 1 << 20;
+
+/// What a fragment holds and may hold, in bytes.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    used: usize,
+    of: QueryMemory,
+    share: Share,
+    spilled: u64,
+}
+
+/// What one operator holds.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    operator: &'static str,
+    held: usize,
+}
+
+impl Memory {
+    /// What a query may hold, none of it held.
+    pub fn new(memory: &QueryMemory) -> Self {
+        Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }
+    }
+
+    /// Bytes that the values of expressions may take.
+    pub fn free(&self) -> usize {
+        if self.of.account.is_some() { self.of.bytes } else { self.of.bytes - self.used }
+    }
+
+    /// Lets a reservation be of `bytes`, more or fewer than before.
+    ///
+    /// # Errors
+    /// `53200` beyond the limit, or where the node's account has no more; the reservation stays as it
+    /// was.
+    pub fn resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
+        let others = self.used - reservation.held;
+        let exceeded = if bytes > OPERATOR_BYTES_MAX {
+            Some((OPERATOR_BYTES_MAX, "an operator"))
+        } else {
+            let is_alone = self.of.account.is_none();
+            (is_alone && bytes > self.of.bytes - others).then_some((self.of.bytes, "a query"))
+        };
+        if let Some((limit, of)) = exceeded {
+            let operator = reservation.operator;
+            return Err(Error::new(sqlstate::OUT_OF_MEMORY, "out of memory")
+                .with_detail(format!("{operator} needs more than the {limit} bytes of {of}."))
+                .with_hint("Select fewer rows or columns."));
+        }
+        self.share.cover(others + bytes)?;
+        self.used = others + bytes;
+        reservation.held = bytes;
+        Ok(())
+    }
+
+    /// Like `resize`, for an operator that can spill. False means that it should; the reservation then
+    /// stays as it was.
+    ///
+    /// # Errors
+    /// As `resize`, for a size that is not worth spilling or if there are no spill files.
+    pub fn try_resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<bool> {
+        if bytes > reservation.held && bytes > self.bytes_before_spilling(reservation) {
+            return Ok(false);
+        }
+        self.resize(reservation, bytes).map(|()| true)
+    }
+
+    /// The size to which a reservation can grow before its operator should spill.
+    pub fn bytes_before_spilling(&self, reservation: &Reservation) -> usize {
+        self.spare_beside(reservation.held).max(reservation.held)
+    }
+
+    /// The bytes that an operator which holds nothing could take without spilling.
+    pub fn spare_bytes(&self) -> usize {
+        self.spare_beside(0)
+    }
+
+    fn spare_beside(&self, own: usize) -> usize {
+        let account = self.of.account.as_ref().filter(|it| it.spill_files().is_some());
+        let spare = |it: &Arc<Account>| it.spare(own).min(OPERATOR_BYTES_MAX / 4 * 3);
+        account.map_or(usize::MAX, spare).max(SPILLED_BYTES_MIN)
+    }
+
+    /// Creates a temporary file, after `try_resize` has refused.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
+        let files = self.of.account.as_deref().and_then(Account::spill_files);
+        Ok(files.expect("without files nothing is told to spill").create()?.into())
+    }
+
+    /// Counts bytes that were written to a temporary file.
+    pub fn count_spilled(&mut self, bytes: usize) {
+        self.spilled += bytes as u64;
+    }
+
+    /// The bytes that were written to temporary files.
+    pub fn spilled_bytes(&self) -> u64 {
+        self.spilled
+    }
+
+    /// Holds nothing: whoever had reservations is gone.
+    pub fn forget(&mut self) {
+        self.used = 0;
+        self.share.release();
+    }
+}
+
+impl Reservation {
+    /// Nothing yet, for an operator that errors name so.
+    pub fn new(operator: &'static str) -> Self {
+        Self { operator, held: 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_account_refuses_what_is_beyond_its_limit_and_keeps_what_it_had() {
+        let mut memory = Memory::new(&QueryMemory::alone(100));
+        let (mut sort, mut join) = (Reservation::new("Sort"), Reservation::new("HashJoin"));
+        memory.resize(&mut sort, 60).unwrap();
+        memory.resize(&mut join, 40).unwrap();
+        let error = memory.resize(&mut sort, 61).unwrap_err();
+        assert_eq!(error.sqlstate, sqlstate::OUT_OF_MEMORY);
+        assert!(error.detail.contains("Sort") && error.detail.contains("100"), "{}", error.detail);
+        memory.resize(&mut join, 10).unwrap();
+        memory.resize(&mut sort, 90).unwrap();
+    }
+    #[test]
+    fn what_operators_reserve_is_drawn_on_the_nodes_account() {
+        let account = Account::new(1 << 20);
+        let query = QueryMemory::new(usize::MAX, account.clone());
+        let (mut one, mut other) = (Memory::new(&query), Memory::new(&query));
+        let (mut sort, mut join) = (Reservation::new("Sort"), Reservation::new("HashJoin"));
+        one.resize(&mut sort, 600 << 10).unwrap();
+        let error = other.resize(&mut join, 600 << 10).unwrap_err();
+        assert!(error.hint.contains("--sql-memory"), "{}", error.hint);
+        one.resize(&mut sort, 0).unwrap();
+        other.resize(&mut join, 600 << 10).unwrap();
+        drop((one, other));
+        assert_eq!(account.held(), 0);
+    }
+}

@@ -1,0 +1,230 @@
+//! ANALYZE: reads a table and stores its statistics.
+//!
+//! - A table of up to 64 MiB is read in full, and its rows are counted. A larger one is read at a
+//!   few hundred places, each found by repeatedly splitting a range into similar pieces and picking
+//!   one. A place is weighted by the number of choices, so uneven pieces cause no bias, and the
+//!   time does not grow with the table.
+//! - A sample of the rows read is kept (`statistics::Sample`) and analysed column by column.
+//! - Columns that are not analysed keep their old statistics.
+#![expect(
+    clippy::cast_precision_loss,
+    clippy::cast_sign_loss,
+    reason = "rows are counted as far as a number has digits, and estimates are no more exact"
+)]
+
+use phantom_base::sync::Arc;
+use phantom_base::{Random, Result, SeededRandom, Set};
+use phantom_query::catalog::{Statistics, Table, layout_of, place_of};
+use phantom_query::statistics::{Sample, figures};
+use phantom_types::codec::row::RowLayout;
+
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::storage::{RowSource, RowWrite, Seen};
+
+/// A table that takes no more bytes is read whole.
+const WHOLE_BYTES: u64 = 64 << 20;
+/// How many places of a larger one are read, and about how many bytes each has.
+const PLACES: usize = 300;
+const PLACE_BYTES: u64 = 64 << 10;
+/// Into how many pieces a span is parted at once, and how often at most.
+const PIECES: usize = 64;
+const DEPTH_MAX: usize = 12;
+
+/// A part of a table that is read.
+struct Place {
+    start: Option<Vec<u8>>,
+    end: Option<Vec<u8>>,
+    /// For how many such parts it stands.
+    weight: f64,
+}
+
+/// See the module.
+pub(crate) struct Analyze {
+    table: Arc<Table>,
+    /// Those that are still to be looked at, the first one last.
+    columns: Vec<u16>,
+    layout: RowLayout,
+    random: SeededRandom,
+    /// What is to be read, the first one last; `None` until it is chosen.
+    places: Option<Vec<Place>>,
+    /// How many there were.
+    chosen: usize,
+    /// The place that is read, and its weight.
+    source: Option<(Box<dyn RowSource>, f64)>,
+    sample: Sample,
+    found: Statistics,
+    write: Option<RowWrite>,
+    is_done: bool,
+    held: Reservation,
+}
+
+impl Analyze {
+    /// Of a table, and of all its columns or some.
+    pub fn new(table: &Arc<Table>, columns: &[u32]) -> Self {
+        let is_meant = |(attnum, column): &(u16, &phantom_query::catalog::Column)| {
+            !column.is_dropped && (columns.is_empty() || columns.contains(&u32::from(*attnum)))
+        };
+        let mut columns: Vec<u16> =
+            (1..).zip(&table.columns).filter(is_meant).map(|(attnum, _)| attnum).collect();
+        columns.reverse();
+        let found =
+            Statistics { rows: Some(0.0), bytes: 0.0, stored_bytes: 0, columns: Vec::new() };
+        Self {
+            layout: layout_of(table),
+            table: Arc::clone(table),
+            columns,
+            random: SeededRandom::new(table.oid.into()),
+            places: None,
+            chosen: 0,
+            source: None,
+            sample: Sample::new(table.oid.into()),
+            found,
+            write: None,
+            is_done: false,
+            held: Reservation::new("Analyze"),
+        }
+    }
+
+    /// Chooses what is read.
+    fn choose(&mut self, cx: &StepContext<'_>) -> Result<Vec<Place>> {
+        self.found.stored_bytes = cx.storage.size_bytes(&self.table, (None, None))?;
+        if self.found.stored_bytes <= WHOLE_BYTES {
+            return Ok(vec![Place { start: None, end: None, weight: 1.0 }]);
+        }
+        let (mut places, mut taken) = (Vec::with_capacity(PLACES), Set::new());
+        for _ in 0..PLACES {
+            let place = self.draw(cx)?;
+            // The same rows twice would look like values that repeat.
+            if taken.insert(place.start.clone()) {
+                places.push(place);
+            }
+        }
+        places.sort_by(|a, b| b.start.cmp(&a.start));
+        Ok(places)
+    }
+
+    /// Draws one place of a large table.
+    fn draw(&mut self, cx: &StepContext<'_>) -> Result<Place> {
+        let mut place = Place { start: None, end: None, weight: 1.0 };
+        for _ in 0..DEPTH_MAX {
+            let span = (place.start.as_deref(), place.end.as_deref());
+            if cx.storage.size_bytes(&self.table, span)? <= PLACE_BYTES {
+                break;
+            }
+            let keys = cx.storage.keys_between(&self.table, span, PIECES)?;
+            if keys.is_empty() {
+                break;
+            }
+            place.weight *= (keys.len() + 1) as f64;
+            let at = self.random.below(keys.len() as u64 + 1) as usize;
+            let before = at.checked_sub(1).and_then(|before| keys.get(before));
+            place.start = before.cloned().or(place.start);
+            place.end = keys.get(at).cloned().or(place.end);
+        }
+        Ok(place)
+    }
+
+    /// Reads on; whether all is read.
+    fn read(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let mut places = if let Some(places) = self.places.take() {
+            places
+        } else {
+            let places = self.choose(cx)?;
+            self.chosen = places.len();
+            places
+        };
+        let is_read = loop {
+            let Some((source, weight)) = &mut self.source else {
+                let Some(place) = places.pop() else { break true };
+                let (start, end) = (place.start.as_deref(), place.end.as_deref());
+                self.source = Some((cx.storage.scan(&self.table, start, end)?, place.weight));
+                continue;
+            };
+            if cx.take(1) == 0 {
+                break false;
+            }
+            match source.next()? {
+                Some(row) => {
+                    let weight = *weight / self.chosen as f64;
+                    self.found.bytes += (row.key.len() + row.bytes.len()) as f64 * weight;
+                    if let Some(rows) = &mut self.found.rows {
+                        *rows += weight;
+                    }
+                    self.sample.add(row.bytes);
+                }
+                None => self.source = None,
+            }
+        };
+        self.places = Some(places);
+        cx.memory.resize(&mut self.held, self.sample.size_bytes())?;
+        Ok(is_read)
+    }
+
+    /// Looks at a column.
+    fn look_at(&mut self, attnum: u16, cx: &mut StepContext<'_>) -> Result<()> {
+        let rows = self.sample.rows();
+        let at = usize::from(attnum) - 1;
+        let values = self.layout.decode(&rows, &[at], self.layout.defaults())?;
+        // Each value stands there once more as its key.
+        let bytes = self.sample.size_bytes() + 3 * values.size_bytes();
+        cx.memory.resize(&mut self.held, bytes)?;
+        let column = self.table.column(attnum).expect("it was counted off");
+        let count = self.found.rows.unwrap_or_default();
+        self.found.columns.push(figures((attnum, column), values.column(0), count));
+        Ok(())
+    }
+
+    /// Puts what was found in the place of what was known.
+    fn finish_with(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        let (relation, key) = place_of(&self.table);
+        let mut seen = Seen::Nothing;
+        if let Some(stored) = cx.storage.get(&relation, &key)? {
+            seen = Seen::Version(stored.version);
+            if let Some(old) = Statistics::decode(&stored.bytes)? {
+                self.found.keep(&old, &self.table);
+            }
+        }
+        let row = Some(self.found.encode());
+        self.write = Some(RowWrite { table: relation, key, row, seen });
+        Ok(())
+    }
+}
+
+impl Operator for Analyze {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if self.is_done {
+            return Ok(Progress::Done);
+        }
+        if !self.read(cx)? {
+            return Ok(Progress::Yield);
+        }
+        // Rows are whole numbers, though what some stand for is not.
+        self.found.rows = self.found.rows.map(f64::round);
+        if self.sample.seen() > 0
+            && let Some(attnum) = self.columns.pop()
+        {
+            self.sample.sort();
+            self.look_at(attnum, cx)?;
+            // That takes as long as some thousand rows.
+            return Ok(Progress::Yield);
+        }
+        self.finish_with(cx)?;
+        self.is_done = true;
+        Ok(Progress::Done)
+    }
+}
+
+impl Writer for Analyze {
+    fn written_bytes(&self) -> usize {
+        0
+    }
+
+    fn take_writes(&mut self) -> Vec<RowWrite> {
+        Vec::new()
+    }
+
+    fn finish(&mut self) -> (u64, Vec<RowWrite>) {
+        (self.found.rows.unwrap_or_default() as u64, self.write.take().into_iter().collect())
+    }
+}

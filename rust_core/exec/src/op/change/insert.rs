@@ -1,0 +1,458 @@
+//! INSERT, from a list of expressions or from a query.
+//!
+//! Each row's primary key and unique entries are checked against the statement's earlier rows and
+//! the snapshot. A conflict raises 23505, skips the row (ON CONFLICT DO NOTHING), or updates the
+//! existing row (DO UPDATE), at most once per row.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Timestamp};
+use phantom_query::bound::{Checked, Command, Expr, Query};
+use phantom_query::catalog::{Table, layout_of};
+use phantom_types::codec::row::RowLayout;
+use phantom_types::{BATCH_ROWS, Batch, Datum};
+
+use crate::check::{check_row, generate};
+use crate::entries::{EarlierWrites, Entry, EntryWrites, Holder, Indexes, names_no_row};
+use crate::errors::{changed_twice, duplicate_key};
+use crate::key_table::KeyTable;
+use crate::keys::{check_same_key, key_of, updated_key};
+use crate::memory::Reservation;
+use crate::op::SubqueryValues;
+use crate::op::derived::values;
+use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::program::{Program, narrow};
+use crate::storage::{RowWrite, Seen, StoredRow};
+
+/// Where the rows come from.
+pub(crate) enum NewRows {
+    /// The rows of the command, an INSERT.
+    Written {
+        query: Arc<Query>,
+        parameters: Arc<[Datum]>,
+        /// How many have been inserted.
+        next: usize,
+    },
+    /// A value for each column of the table, over the rows of a query.
+    Found { input: Box<dyn Operator>, row: Vec<Program> },
+}
+
+/// What happens to a row whose key is taken.
+pub(crate) enum Taken {
+    /// It is an error.
+    Refuse,
+    /// It is passed over.
+    Skip,
+    /// The row that is there takes new values (0-based columns), if the conditions are true. They are
+    /// over its columns, then over those of the new one, then over those that `subqueries` appends.
+    Update {
+        assignments: Vec<(usize, Program)>,
+        filter: Vec<Program>,
+        subqueries: Option<SubqueryValues>,
+    },
+}
+
+/// What an INSERT is made of.
+pub(crate) struct InsertParts {
+    pub table: Arc<Table>,
+    pub indexes: Indexes,
+    pub rows: NewRows,
+    pub taken: Taken,
+    /// What has to be taken for that: indexes by their OIDs, 0 for the primary key; empty is any. What else
+    /// is taken is an error.
+    pub arbiters: Vec<u32>,
+    /// Keys for rows of a table that has none: one for each written row, or one for all found ones.
+    pub hidden_keys: Vec<[u8; 12]>,
+    /// What is not false of any row that is written.
+    pub checks: Vec<Checked>,
+    pub generated: Vec<(u16, Expr)>,
+    pub earlier: EarlierWrites,
+    /// RETURNING, over all columns of the table in order.
+    pub returning: Vec<Program>,
+}
+
+/// See the module.
+pub(crate) struct InsertRows {
+    parts: InsertParts,
+    layout: RowLayout,
+    /// How many rows have come.
+    rows: usize,
+    keys: KeyTable,
+    writes: Vec<RowWrite>,
+    /// The old keys of rows that DO UPDATE has moved to another shard, by their new ones.
+    came_from: Map<TableKey, Arc<[u8]>>,
+    /// Rows of the query that are not inserted yet, and the position of the next.
+    found: Option<(Batch, usize)>,
+    /// The row whose DO UPDATE waits for its subqueries.
+    conflict: Option<Conflict>,
+    entries: EntryWrites,
+    written_bytes: usize,
+    /// How many written rows were taken before the end.
+    taken: u64,
+    held: Reservation,
+    held_entries: Reservation,
+}
+
+/// A stored row that DO UPDATE is about to change.
+struct Conflict {
+    key: Vec<u8>,
+    version: Timestamp,
+    old: Vec<Datum>,
+}
+
+/// What is in the way of a new row: the place of an index, none for the primary key; and who has it.
+type InTheWay = (Option<usize>, Holder);
+
+impl InsertRows {
+    /// See `InsertParts`.
+    pub fn new(parts: InsertParts) -> Self {
+        Self {
+            layout: layout_of(&parts.table),
+            entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
+            parts,
+            rows: 0,
+            keys: KeyTable::default(),
+            writes: Vec::new(),
+            came_from: Map::new(),
+            found: None,
+            conflict: None,
+            written_bytes: 0,
+            taken: 0,
+            held: Reservation::new("Insert"),
+            held_entries: Reservation::new("Entries of indexes"),
+        }
+    }
+
+    /// Adds a row to the writes; the row that stands there then, unless nothing changed.
+    fn insert(
+        &mut self,
+        mut values: Vec<Datum>,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<Vec<Datum>>> {
+        let table = self.parts.table.clone();
+        generate(&self.parts.generated, &mut values, cx.eval)?;
+        check_row(&table, &self.parts.checks, &values, cx.eval)?;
+        let key = self.key(&values)?;
+        self.rows += 1;
+        let entries = self.entries.indexes.entries(&values, &key, cx.eval)?;
+        let in_the_way = self.in_the_way(&key, &entries, cx)?;
+        let judged = in_the_way.iter().find(|(at, _)| self.is_arbiter(*at));
+        match (judged, &self.parts.taken) {
+            (Some((_, Holder::Stored(key))), Taken::Skip) => {
+                self.seen_row(key, cx)?;
+                return Ok(None);
+            }
+            (Some(_), Taken::Skip) => return Ok(None),
+            (Some((_, holder)), Taken::Update { .. }) => return self.change(&values, holder, cx),
+            _ => {}
+        }
+        if let Some((at, _)) = in_the_way.first() {
+            return Err(match at {
+                None => duplicate_key(&table, &values, &cx.eval.format),
+                Some(at) => self.entries.indexes.get(*at).duplicate(&table, &values, cx.eval),
+            });
+        }
+        for (at, entry) in entries.into_iter().enumerate() {
+            self.entries.arrive(at, entry, key.as_slice().into());
+        }
+        self.write(key, &values, Seen::Nothing, cx)?;
+        Ok(Some(values))
+    }
+
+    /// Who has the key of a new row, or its places in unique indexes.
+    fn in_the_way(
+        &self,
+        key: &[u8],
+        entries: &[Option<Entry>],
+        cx: &StepContext<'_>,
+    ) -> Result<Vec<InTheWay>> {
+        let mut found = Vec::new();
+        let earlier = self.parts.earlier.has_row(&self.parts.table, key);
+        if self.keys.find(key).is_some() || earlier == Some(true) {
+            found.push((None, Holder::Own));
+        } else if earlier.is_none() && cx.newest().get(&self.parts.table, key)?.is_some() {
+            found.push((None, Holder::Stored(key.to_vec())));
+        }
+        for (at, entry) in entries.iter().enumerate() {
+            let holder = self.entries.holder(at, entry.as_ref(), cx.newest())?;
+            found.extend(holder.map(|holder| (Some(at), holder)));
+        }
+        Ok(found)
+    }
+
+    /// Whether ON CONFLICT is about an index, or the primary key.
+    fn is_arbiter(&self, at: Option<usize>) -> bool {
+        let oid = at.map_or(0, |at| self.entries.indexes.get(at).index.oid);
+        self.parts.arbiters.is_empty() || self.parts.arbiters.contains(&oid)
+    }
+
+    fn key(&self, values: &[Datum]) -> Result<Vec<u8>> {
+        if !self.parts.table.primary_key.is_empty() {
+            return key_of(&self.parts.table, values);
+        }
+        let missing = || Error::internal("a table without a key needs a hidden key for each row");
+        let id = match &self.parts.rows {
+            NewRows::Written { .. } => {
+                self.parts.hidden_keys.get(self.rows).ok_or_else(missing)?.to_vec()
+            }
+            // They share one, which their number follows.
+            NewRows::Found { .. } => {
+                let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
+                let number = u32::try_from(self.rows).expect("memory ends before numbers do");
+                key.extend(number.to_be_bytes());
+                key
+            }
+        };
+        Ok(self.parts.table.hidden_key(id, values))
+    }
+
+    fn write(
+        &mut self,
+        key: Vec<u8>,
+        values: &[Datum],
+        seen: Seen,
+        cx: &mut StepContext<'_>,
+    ) -> Result<()> {
+        let mut row = Vec::new();
+        self.layout.encode(values, &mut row)?;
+        cx.memory.resize(&mut self.held_entries, self.entries.size_bytes())?;
+        self.written_bytes += RowWrite::OWN_BYTES + key.len() + row.len();
+        self.keys.insert(&key);
+        let writes = (self.writes.len() + 1) * 2 * size_of::<RowWrite>() + self.written_bytes;
+        cx.memory.resize(&mut self.held, writes + self.keys.size_bytes())?;
+        let table = self.parts.table.clone();
+        self.writes.push(RowWrite { table, key, row: Some(row), seen });
+        Ok(())
+    }
+
+    /// The row that is to be changed instead of inserting one.
+    fn held_row(&self, holder: &Holder, cx: &StepContext<'_>) -> Result<(Vec<u8>, StoredRow)> {
+        let Holder::Stored(key) = holder else { return Err(changed_twice()) };
+        if self.keys.find(key).is_some()
+            || self.parts.earlier.has_row(&self.parts.table, key).is_some()
+        {
+            return Err(changed_twice());
+        }
+        Ok((key.clone(), self.seen_row(key, cx)?))
+    }
+
+    /// A row that is in the way, which a transaction may only rest on if its snapshot shows it as it is.
+    fn seen_row(&self, key: &[u8], cx: &StepContext<'_>) -> Result<StoredRow> {
+        let stored = cx.newest().get(&self.parts.table, key)?;
+        let stored = stored.ok_or_else(|| names_no_row(&self.parts.table))?;
+        cx.check_seen(&self.parts.table, key, stored.version)?;
+        Ok(stored)
+    }
+
+    /// DO UPDATE: changes the row that is in the way; the new row, if it did and need not wait.
+    fn change(
+        &mut self,
+        excluded: &[Datum],
+        holder: &Holder,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<Vec<Datum>>> {
+        let (key, stored) = self.held_row(holder, cx)?;
+        let old = self.layout.open(&stored.bytes)?.values(self.layout.defaults())?;
+        let types = self.layout.types();
+        let mut both = Batch::with_types(&[types, types].concat());
+        both.push_row(&[old.as_slice(), excluded].concat());
+        let conflict = Conflict { key, version: stored.version, old };
+        let Taken::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken else {
+            return self.update(conflict, &both, cx);
+        };
+        subqueries.supply(both);
+        self.conflict = Some(conflict);
+        self.resume_conflict(cx)
+    }
+
+    /// Continues a DO UPDATE that waits for its subqueries; the new row, if it is through and has made one.
+    fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
+        let (Taken::Update { subqueries: Some(subqueries), .. }, Some(_)) =
+            (&mut self.parts.taken, &self.conflict)
+        else {
+            return Ok(None);
+        };
+        let Some(both) = subqueries.poll(cx)? else { return Ok(None) };
+        let conflict = self.conflict.take().expect("matched above");
+        self.update(conflict, &both, cx)
+    }
+
+    /// Applies DO UPDATE, given the row that its expressions are over.
+    fn update(
+        &mut self,
+        Conflict { key, version, old }: Conflict,
+        both: &Batch,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<Vec<Datum>>> {
+        let mut new = old.clone();
+        let Taken::Update { assignments, filter, .. } = &mut self.parts.taken else {
+            unreachable!("the caller matched it");
+        };
+        if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {
+            return Ok(None);
+        }
+        for (column, program) in assignments {
+            let value = program.run(both.columns(), both.selection(), cx.eval)?.datum(0);
+            *new.get_mut(*column).expect("a column of the table") = value;
+        }
+        generate(&self.parts.generated, &mut new, cx.eval)?;
+        check_row(&self.parts.table, &self.parts.checks, &new, cx.eval)?;
+        check_same_key(&self.parts.table, &new, &key)?;
+        let new_key = updated_key(&self.parts.table, &key, &new)?;
+        self.move_entries((&old, &key), (&new, &new_key), cx)?;
+        let mut seen = Seen::Version(version);
+        if new_key != key {
+            if !self.parts.table.referenced_by.is_empty() {
+                self.came_from.insert(
+                    (self.parts.table.oid, new_key.as_slice().into()),
+                    key.as_slice().into(),
+                );
+            }
+            self.keys.insert(&key);
+            self.written_bytes += RowWrite::OWN_BYTES + key.len();
+            self.writes.push(RowWrite { table: self.parts.table.clone(), key, row: None, seen });
+            seen = Seen::Nothing;
+        }
+        self.write(new_key, &new, seen, cx)?;
+        Ok(Some(new))
+    }
+
+    /// The entries of a row go where its new values are.
+    fn move_entries(
+        &mut self,
+        (old, old_key): (&[Datum], &[u8]),
+        (new, key): (&[Datum], &[u8]),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let table = self.parts.table.clone();
+        let before = self.entries.indexes.entries(old, old_key, cx.eval)?;
+        let after = self.entries.indexes.entries(new, key, cx.eval)?;
+        for (at, (before, after)) in before.into_iter().zip(after).enumerate() {
+            if before == after && old_key == key {
+                continue;
+            }
+            self.entries.leave(at, before, (&table, cx.storage))?;
+            if self.entries.holder(at, after.as_ref(), cx.newest())?.is_some() {
+                return Err(self.entries.indexes.get(at).duplicate(&table, new, cx.eval));
+            }
+            self.entries.arrive(at, after, key.into());
+        }
+        Ok(())
+    }
+
+    /// Inserts the next rows; those that RETURNING shows, and whether there may be more.
+    fn insert_next(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
+        let types = if self.parts.returning.is_empty() { &[] } else { self.layout.types() };
+        let mut returned = Batch::with_types(types);
+        let held = cx.eval.meter.held();
+        if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
+            returned.push_row(&row);
+        }
+        if let NewRows::Written { query, parameters, next } = &self.parts.rows {
+            let (query, parameters) = (query.clone(), parameters.clone());
+            let Command::Insert(insert) = &query.command else {
+                return Err(Error::internal("an INSERT inserts"));
+            };
+            let mut at = *next;
+            while at < insert.rows.len()
+                && returned.rows() < BATCH_ROWS
+                && self.conflict.is_none()
+                && cx.take(1) > 0
+            {
+                let exprs = insert.rows.get(at).expect("it is below their number");
+                let values = values(exprs, &parameters, cx)?;
+                // The row is of another account as soon as it is encoded.
+                cx.eval.meter.settle(held);
+                self.keep(values, &mut returned, cx)?;
+                at += 1;
+            }
+            if let NewRows::Written { next, .. } = &mut self.parts.rows {
+                *next = at;
+            }
+            let has_more = at < insert.rows.len() || self.conflict.is_some();
+            return Ok((has_more || returned.rows() > 0).then_some(returned));
+        }
+        let (new, mut at) = match self.found.take() {
+            Some(rest) => rest,
+            None if self.conflict.is_some() || returned.rows() > 0 => return Ok(Some(returned)),
+            None => match self.next_found(cx)? {
+                Progress::Batch(new) => (new, 0),
+                Progress::Yield => return Ok(Some(returned)),
+                Progress::Done => return Ok(None),
+            },
+        };
+        while at < new.rows() && self.conflict.is_none() {
+            self.keep(new.row(at), &mut returned, cx)?;
+            cx.take(1);
+            at += 1;
+        }
+        self.found = (at < new.rows()).then_some((new, at));
+        cx.eval.meter.settle(held);
+        Ok(Some(returned))
+    }
+
+    /// The next rows of the query, as rows of the table.
+    fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let NewRows::Found { input, row } = &mut self.parts.rows else {
+            unreachable!("the caller matched the other kind");
+        };
+        let batch = match input.step(cx)? {
+            Progress::Batch(batch) => batch,
+            other => return Ok(other),
+        };
+        let mut columns = Vec::with_capacity(row.len());
+        for program in row {
+            columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
+        }
+        Ok(Progress::Batch(Batch::new(columns, batch.rows())))
+    }
+
+    fn keep(
+        &mut self,
+        values: Vec<Datum>,
+        returned: &mut Batch,
+        cx: &mut StepContext<'_>,
+    ) -> Result<()> {
+        if let Some(row) = self.insert(values, cx)?
+            && !self.parts.returning.is_empty()
+        {
+            returned.push_row(&row);
+        }
+        Ok(())
+    }
+}
+
+impl Operator for InsertRows {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let Some(returned) = self.insert_next(cx)? else { return Ok(Progress::Done) };
+        if returned.rows() == 0 {
+            return Ok(Progress::Yield);
+        }
+        let mut columns = Vec::with_capacity(self.parts.returning.len());
+        for program in &mut self.parts.returning {
+            columns.push(program.run(returned.columns(), returned.selection(), cx.eval)?);
+        }
+        Ok(Progress::Batch(Batch::new(columns, returned.rows())))
+    }
+}
+
+impl Writer for InsertRows {
+    fn written_bytes(&self) -> usize {
+        self.written_bytes + self.entries.written_bytes()
+    }
+
+    fn take_writes(&mut self) -> Vec<RowWrite> {
+        self.written_bytes = 0;
+        self.taken += self.writes.iter().filter(|write| write.row.is_some()).count() as u64;
+        std::mem::take(&mut self.writes)
+    }
+
+    fn finish(&mut self) -> (u64, Vec<RowWrite>) {
+        let mut writes = self.take_writes();
+        writes.extend(self.entries.finish());
+        (self.taken, writes)
+    }
+
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
+        std::mem::take(&mut self.came_from)
+    }
+}

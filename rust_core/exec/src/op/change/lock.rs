@@ -1,0 +1,202 @@
+//! Operators for locking clauses such as FOR UPDATE.
+//!
+//! `LockRows` records the returned rows. They are locked when the statement ends, and it is retried
+//! if one has changed. `PassOver` implements SKIP LOCKED, using the locks known when the statement
+//! began.
+
+use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Error, Map, Result, Timestamp};
+use phantom_query::bound::{RowLock, WhenTaken};
+use phantom_query::catalog::Table;
+use phantom_types::{Batch, Datum};
+
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, StepContext};
+use crate::storage::LockedRow;
+
+/// What a noted row costs beside its key.
+const ROW_BYTES: usize = 128;
+
+/// The rows that the queries of a statement lock, each once.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LockedRows(Arc<JobMutex<Noted>>);
+
+#[derive(Debug, Default)]
+struct Noted {
+    /// By the OID of the table, and the key.
+    rows: Map<(u32, Arc<[u8]>), LockedRow>,
+    bytes: usize,
+    looked_for_children: bool,
+}
+
+/// The rows of a table in a batch.
+pub(crate) struct RowsOf {
+    pub table: Arc<Table>,
+    pub lock: RowLock,
+    /// The columns that have their keys and their versions.
+    pub key: usize,
+    pub version: usize,
+}
+
+impl LockedRows {
+    pub(super) fn note(&self, row: LockedRow) {
+        let mut noted = self.0.lock();
+        let name = (row.table.oid, Arc::clone(&row.key));
+        if let Some(known) = noted.rows.get_mut(&name) {
+            known.strength = known.strength.max(row.strength);
+            known.taken = known.taken.max(row.taken);
+            known.version = known.version.or(row.version);
+            return;
+        }
+        noted.bytes += row.key.len() + ROW_BYTES;
+        noted.rows.insert(name, row);
+    }
+
+    /// Notes that rows were looked for that refer to one which goes.
+    pub(super) fn look_for_children(&self) {
+        self.0.lock().looked_for_children = true;
+    }
+
+    /// Whether the statement rests on rows not being there, which nobody can lock.
+    pub fn looked_for_children(&self) -> bool {
+        self.0.lock().looked_for_children
+    }
+
+    /// Bytes of memory, for accounts.
+    pub fn size_bytes(&self) -> usize {
+        self.0.lock().bytes
+    }
+
+    /// All of them, once the statement is through.
+    pub fn take(&self) -> Vec<LockedRow> {
+        std::mem::take(&mut *self.0.lock()).rows.into_values().collect()
+    }
+}
+
+impl RowsOf {
+    fn identity(&self, batch: &Batch, row: usize) -> Result<(Arc<[u8]>, Timestamp)> {
+        let version = batch.column(self.version).datum(row).as_i64();
+        match (batch.column(self.key).datum(row), version) {
+            (Datum::Bytes(key), Some(version)) => Ok((key, Timestamp(version.cast_unsigned()))),
+            _ => Err(Error::internal("a row that is locked has a key and a version")),
+        }
+    }
+}
+
+/// The rows of an input without those that others have.
+pub(crate) struct PassOver {
+    input: Box<dyn Operator>,
+    of: Vec<RowsOf>,
+}
+
+impl PassOver {
+    /// A row is left out if one of those that it is made of is taken.
+    pub fn new(input: Box<dyn Operator>, mut of: Vec<RowsOf>) -> Self {
+        of.retain(|rows| rows.lock.taken == WhenTaken::Skip);
+        Self { input, of }
+    }
+}
+
+impl Operator for PassOver {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let held = cx.eval.meter.held();
+        loop {
+            cx.eval.meter.settle(held);
+            let mut batch = match self.input.step(cx)? {
+                Progress::Batch(batch) => batch,
+                other => return Ok(other),
+            };
+            let mut free = Vec::with_capacity(batch.rows());
+            for row in 0..batch.rows() {
+                let mut is_taken = false;
+                for of in &self.of {
+                    let (key, _) = of.identity(&batch, row)?;
+                    is_taken |= cx.storage.is_taken(&of.table, &key, of.lock.strength);
+                }
+                if !is_taken {
+                    free.push(row as u32);
+                }
+            }
+            if free.len() < batch.rows() {
+                batch.select(free);
+                batch = batch.compact();
+            }
+            if batch.rows() > 0 {
+                return Ok(Progress::Batch(batch));
+            }
+        }
+    }
+}
+
+/// The first columns of an input, whose rows are noted.
+pub(crate) struct LockRows {
+    input: Box<dyn Operator>,
+    of: Vec<RowsOf>,
+    /// How many columns are shown.
+    width: usize,
+    into: LockedRows,
+}
+
+impl LockRows {
+    /// The first `width` columns of `input`.
+    pub fn new(input: Box<dyn Operator>, of: Vec<RowsOf>, width: usize, into: LockedRows) -> Self {
+        Self { input, of, width, into }
+    }
+}
+
+impl Operator for LockRows {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let batch = match self.input.step(cx)? {
+            Progress::Batch(batch) => batch,
+            other => return Ok(other),
+        };
+        for row in 0..batch.rows() {
+            for of in &self.of {
+                let (key, version) = of.identity(&batch, row)?;
+                let RowLock { strength, taken, .. } = of.lock;
+                let table = Arc::clone(&of.table);
+                let version = Some(version);
+                self.into.note(LockedRow { table, key, version, strength, taken });
+            }
+        }
+        let rows = batch.rows();
+        let mut columns = batch.into_columns();
+        columns.truncate(self.width);
+        Ok(Progress::Batch(Batch::new(columns, rows)))
+    }
+}
+
+/// Returns the rows of its input in batches of one. Below `LockRows` in a subquery, it keeps rows that
+/// the outer query never requests from being locked.
+pub(crate) struct RowByRow {
+    input: Box<dyn Operator>,
+    /// The current batch and its next row.
+    pending: Option<(Batch, usize)>,
+    held: Reservation,
+}
+
+impl RowByRow {
+    pub fn new(input: Box<dyn Operator>) -> Self {
+        Self { input, pending: None, held: Reservation::new("LockRows") }
+    }
+}
+
+impl Operator for RowByRow {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let (batch, row) = match self.pending.take() {
+            Some(pending) => pending,
+            None => match self.input.step(cx)? {
+                Progress::Batch(batch) => {
+                    cx.memory.resize(&mut self.held, batch.size_bytes())?;
+                    (batch, 0)
+                }
+                other => return Ok(other),
+            },
+        };
+        let columns = batch.columns().iter().map(|column| column.slice(row..row + 1)).collect();
+        if row + 1 < batch.rows() {
+            self.pending = Some((batch, row + 1));
+        }
+        Ok(Progress::Batch(Batch::new(columns, 1)))
+    }
+}

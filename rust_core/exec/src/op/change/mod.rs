@@ -1,0 +1,20 @@
+//! Operators for INSERT, UPDATE, DELETE and FOR UPDATE. They only collect writes and locks, which
+//! the group's leader validates and applies.
+
+mod analyze;
+mod enforce;
+mod insert;
+mod lock;
+mod modify;
+mod references;
+mod returning;
+mod several;
+
+pub(crate) use analyze::Analyze;
+pub(crate) use enforce::{Enforce, EnforceParts};
+pub(crate) use insert::{InsertParts, InsertRows, NewRows, Taken};
+pub(crate) use lock::{LockRows, LockedRows, PassOver, RowByRow, RowsOf};
+pub(crate) use modify::{Change, Modify, ModifyParts};
+pub(crate) use references::References;
+pub(crate) use returning::Returning;
+pub(crate) use several::{Part, SeveralWrites};

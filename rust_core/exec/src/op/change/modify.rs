@@ -1,0 +1,377 @@
+//! UPDATE and DELETE: computes the writes for the matching rows.
+//!
+//! Each key appears at most once in the result, with the version that was read; a row with several
+//! join partners uses the first. A key change is a delete plus an insert. New keys and unique
+//! entries are checked once all rows are known, so a row may take a key that another row of the
+//! statement vacates.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Timestamp};
+use phantom_query::bound::Checked;
+use phantom_query::catalog::{Table, layout_of};
+use phantom_types::codec::row::RowLayout;
+use phantom_types::{Batch, Column, Datum};
+
+use crate::check::check_row;
+use crate::entries::{EarlierWrites, Entry, EntryWrites, Indexes};
+use crate::errors::duplicate_key;
+use crate::key_table::KeyTable;
+use crate::keys::updated_key;
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::program::Program;
+use crate::storage::{RowWrite, Seen};
+
+/// What a key of the result costs beside its bytes: a node of the map and the write itself.
+const WRITE_BYTES: usize = 160;
+
+/// What happens to a row.
+pub(crate) enum Change {
+    /// It goes.
+    Delete,
+    /// Columns (0-based) take new values.
+    Update(Vec<(usize, Program)>),
+}
+
+/// A row that is on its way to another key.
+struct Moved {
+    from: Arc<[u8]>,
+    key: Arc<[u8]>,
+    values: Vec<Datum>,
+    row: Vec<u8>,
+}
+
+/// An entry of an index that is on its way, and the key of its row.
+struct Arrival {
+    at: usize,
+    entry: Entry,
+    row: Arc<[u8]>,
+}
+
+/// What a change is made of.
+pub(crate) struct ModifyParts {
+    pub table: Arc<Table>,
+    /// Those whose entries may change.
+    pub indexes: Indexes,
+    pub input: Box<dyn Operator>,
+    /// Which columns of the input have the keys and the versions of the rows.
+    pub key: usize,
+    pub version: usize,
+    /// Which ones have the columns of the table, in its order; none for a DELETE that needs none.
+    pub columns: Vec<usize>,
+    pub change: Change,
+    /// The generated columns that change (0-based), over the input with the new row.
+    pub generated: Vec<(usize, Program)>,
+    pub earlier: EarlierWrites,
+    /// What is not false of any row that is written.
+    pub checks: Vec<Checked>,
+    /// RETURNING, over the input with the new row in the place of the old one.
+    pub returning: Vec<Program>,
+}
+
+/// What a key is to hold, and what was seen there.
+type Written = (Option<Vec<u8>>, Seen);
+
+/// See the module.
+pub(crate) struct Modify {
+    parts: ModifyParts,
+    layout: RowLayout,
+    changes_key: bool,
+    is_read: bool,
+    count: u64,
+    writes: Map<Arc<[u8]>, Written>,
+    moved: Vec<Moved>,
+    /// Where those were that have come, where other tables refer to this one.
+    came_from: Map<TableKey, Arc<[u8]>>,
+    entries: EntryWrites,
+    arriving: Vec<Arrival>,
+    written_bytes: usize,
+    /// The keys of writes that were taken before the end.
+    taken: KeyTable,
+    /// What the writes take, and what is on its way to other keys.
+    writes_bytes: usize,
+    held: Reservation,
+    held_entries: Reservation,
+}
+
+impl Modify {
+    /// See `ModifyParts`.
+    pub fn new(parts: ModifyParts) -> Self {
+        let is_key = |column: usize| parts.table.is_key_column(column as u16 + 1);
+        let changes_key = match &parts.change {
+            Change::Delete => false,
+            Change::Update(assignments) => assignments.iter().any(|(column, _)| is_key(*column)),
+        };
+        Self {
+            layout: layout_of(&parts.table),
+            entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
+            arriving: Vec::new(),
+            parts,
+            changes_key,
+            is_read: false,
+            count: 0,
+            writes: Map::new(),
+            moved: Vec::new(),
+            came_from: Map::new(),
+            written_bytes: 0,
+            taken: KeyTable::default(),
+            writes_bytes: 0,
+            held: Reservation::new("Modify"),
+            held_entries: Reservation::new("Entries of indexes"),
+        }
+    }
+
+    /// Changes the rows of a batch; the batch of RETURNING.
+    fn change(&mut self, mut batch: Batch, cx: &mut StepContext<'_>) -> Result<Batch> {
+        let mut entries = self.entries_of(&batch, cx)?.into_iter();
+        if let Change::Update(assignments) = &mut self.parts.change {
+            batch = updated(batch, assignments, &self.parts.columns, cx)?;
+            batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
+        }
+        let mut kept = Vec::with_capacity(batch.rows());
+        for row in 0..batch.rows() {
+            let (Datum::Bytes(key), Some(version)) = (
+                batch.column(self.parts.key).datum(row),
+                batch.column(self.parts.version).datum(row).as_i64(),
+            ) else {
+                return Err(Error::internal("a row that is changed has a key and a version"));
+            };
+            let entries = entries.next().unwrap_or_default();
+            let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
+            if is_changed || self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
+                continue;
+            }
+            let seen = Seen::Version(Timestamp(version.cast_unsigned()));
+            kept.push(row as u32);
+            if matches!(self.parts.change, Change::Delete) {
+                self.written_bytes += RowWrite::OWN_BYTES + key.len();
+                self.hold(key.len() + WRITE_BYTES, cx)?;
+                self.writes.insert(key, (None, seen));
+                for (at, entry) in entries.into_iter().enumerate() {
+                    self.entries.leave(at, entry, (&self.parts.table, cx.storage))?;
+                }
+            } else {
+                let values = self.values(&batch, row);
+                self.update((values, entries), key, seen, cx)?;
+            }
+        }
+        let bytes = self.entry_bytes();
+        cx.memory.resize(&mut self.held_entries, bytes)?;
+        self.count += kept.len() as u64;
+        batch.select(kept);
+        let batch = batch.compact();
+        let mut columns = Vec::with_capacity(self.parts.returning.len());
+        for program in &mut self.parts.returning {
+            columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
+        }
+        Ok(Batch::new(columns, batch.rows()))
+    }
+
+    fn hold(&mut self, bytes: usize, cx: &mut StepContext<'_>) -> Result<()> {
+        self.writes_bytes += bytes;
+        cx.memory.resize(&mut self.held, self.writes_bytes + self.taken.size_bytes())
+    }
+
+    fn values(&self, batch: &Batch, row: usize) -> Vec<Datum> {
+        self.parts.columns.iter().map(|at| batch.column(*at).datum(row)).collect()
+    }
+
+    /// The entries of rows as they are, in the indexes that may change; none where no index does.
+    fn entries_of(&self, batch: &Batch, cx: &StepContext<'_>) -> Result<Vec<Vec<Option<Entry>>>> {
+        if self.entries.indexes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let entries = |row| match batch.column(self.parts.key).datum(row) {
+            Datum::Bytes(key) => {
+                self.entries.indexes.entries(&self.values(batch, row), &key, cx.eval)
+            }
+            _ => Err(Error::internal("a row that is changed has a key")),
+        };
+        (0..batch.rows()).map(entries).collect()
+    }
+
+    /// Bytes of entries, for accounts.
+    fn entry_bytes(&self) -> usize {
+        let arriving = |it: &Arrival| size_of::<Arrival>() + it.entry.key.len();
+        self.entries.size_bytes() + self.arriving.iter().map(arriving).sum::<usize>()
+    }
+
+    /// The entries of a row go, as far as they change, and others are on their way.
+    fn move_entries(
+        &mut self,
+        values: &[Datum],
+        before: Vec<Option<Entry>>,
+        (old_key, new_key): (&Arc<[u8]>, &Arc<[u8]>),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let after = self.entries.indexes.entries(values, new_key, cx.eval)?;
+        for (at, (before, entry)) in before.into_iter().zip(after).enumerate() {
+            if before != entry || old_key != new_key {
+                self.entries.leave(at, before, (&self.parts.table, cx.storage))?;
+                let row = Arc::clone(new_key);
+                self.arriving.extend(entry.map(|entry| Arrival { at, entry, row }));
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts an entry where its row has come.
+    fn enter(&mut self, arrival: Arrival, cx: &StepContext<'_>) -> Result<()> {
+        let Arrival { at, entry, row } = arrival;
+        if self.entries.holder(at, Some(&entry), cx.newest())?.is_none() {
+            self.entries.arrive(at, Some(entry), row);
+            return Ok(());
+        }
+        let Some((Some(bytes), _)) = self.writes.get(&row) else {
+            return Err(Error::internal("an entry comes with its row"));
+        };
+        let values = self.layout.open(bytes)?.values(self.layout.defaults())?;
+        Err(self.entries.indexes.get(at).duplicate(&self.parts.table, &values, cx.eval))
+    }
+
+    fn update(
+        &mut self,
+        (values, entries): (Vec<Datum>, Vec<Option<Entry>>),
+        key: Arc<[u8]>,
+        seen: Seen,
+        cx: &mut StepContext<'_>,
+    ) -> Result<()> {
+        let table = self.parts.table.clone();
+        check_row(&table, &self.parts.checks, &values, cx.eval)?;
+        let mut bytes = Vec::new();
+        self.layout.encode(&values, &mut bytes)?;
+        self.hold(key.len() + bytes.len() + WRITE_BYTES, cx)?;
+        self.written_bytes += RowWrite::OWN_BYTES + key.len() + bytes.len();
+        let new_key = if self.changes_key {
+            updated_key(&table, &key, &values)?.into()
+        } else {
+            Arc::clone(&key)
+        };
+        self.move_entries(&values, entries, (&key, &new_key), cx)?;
+        if new_key == key {
+            self.writes.insert(key, (Some(bytes), seen));
+            return Ok(());
+        }
+        self.hold(new_key.len() + values.len() * size_of::<Datum>() + WRITE_BYTES, cx)?;
+        self.writes.insert(Arc::clone(&key), (None, seen));
+        self.moved.push(Moved { from: key, key: new_key, values, row: bytes });
+        Ok(())
+    }
+
+    /// Puts a row under its new key.
+    fn arrive(&mut self, moved: Moved, cx: &StepContext<'_>) -> Result<()> {
+        let is_taken = || match self.parts.earlier.has_row(&self.parts.table, &moved.key) {
+            Some(is_taken) => Ok(is_taken),
+            None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),
+        };
+        let seen = match self.writes.get(&moved.key) {
+            // The row that was there has gone elsewhere.
+            Some((None, seen)) => *seen,
+            None if !is_taken()? => Seen::Nothing,
+            _ => return Err(duplicate_key(&self.parts.table, &moved.values, &cx.eval.format)),
+        };
+        if !self.parts.table.referenced_by.is_empty() {
+            self.came_from.insert((self.parts.table.oid, Arc::clone(&moved.key)), moved.from);
+        }
+        self.writes.insert(moved.key, (Some(moved.row), seen));
+        Ok(())
+    }
+}
+
+impl Operator for Modify {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let held = cx.eval.meter.held();
+        while !self.is_read {
+            cx.eval.meter.settle(held);
+            match self.parts.input.step(cx)? {
+                Progress::Batch(batch) => {
+                    let returned = self.change(batch, cx)?;
+                    if !self.parts.returning.is_empty() && returned.rows() > 0 {
+                        return Ok(Progress::Batch(returned));
+                    }
+                }
+                Progress::Yield => return Ok(Progress::Yield),
+                Progress::Done => self.is_read = true,
+            }
+        }
+        while let Some(moved) = self.moved.pop() {
+            if cx.take(1) == 0 {
+                self.moved.push(moved);
+                return Ok(Progress::Yield);
+            }
+            self.arrive(moved, cx)?;
+        }
+        while let Some(arrival) = self.arriving.pop() {
+            if cx.take(1) == 0 {
+                self.arriving.push(arrival);
+                return Ok(Progress::Yield);
+            }
+            self.enter(arrival, cx)?;
+        }
+        let bytes = self.entry_bytes();
+        cx.memory.resize(&mut self.held_entries, bytes)?;
+        Ok(Progress::Done)
+    }
+}
+
+impl Writer for Modify {
+    fn written_bytes(&self) -> usize {
+        self.written_bytes + self.entries.written_bytes()
+    }
+
+    fn take_writes(&mut self) -> Vec<RowWrite> {
+        let is_through = self.is_read && self.moved.is_empty() && self.arriving.is_empty();
+        // A row that moves may come to the key of any other, and an entry that comes wants its row.
+        if !is_through && (self.changes_key || !self.arriving.is_empty()) {
+            return Vec::new();
+        }
+        if !self.is_read {
+            for key in self.writes.keys() {
+                self.taken.insert(key);
+            }
+        }
+        (self.written_bytes, self.writes_bytes) = (0, 0);
+        let table = &self.parts.table;
+        let write = |(key, (row, seen)): (Arc<[u8]>, _)| RowWrite {
+            table: table.clone(),
+            key: key.to_vec(),
+            row,
+            seen,
+        };
+        std::mem::take(&mut self.writes).into_iter().map(write).collect()
+    }
+
+    fn finish(&mut self) -> (u64, Vec<RowWrite>) {
+        let is_through = self.moved.is_empty() && self.arriving.is_empty();
+        assert!(self.is_read && is_through, "the statement has ended");
+        let mut writes = self.take_writes();
+        writes.extend(self.entries.finish());
+        (self.count, writes)
+    }
+
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
+        std::mem::take(&mut self.came_from)
+    }
+}
+
+/// The rows with new values in the assigned columns; all expressions see the old row.
+fn updated(
+    old: Batch,
+    assignments: &mut [(usize, Program)],
+    places: &[usize],
+    cx: &StepContext<'_>,
+) -> Result<Batch> {
+    let mut values: Vec<(usize, Column)> = Vec::with_capacity(assignments.len());
+    for (column, program) in assignments {
+        values.push((*column, program.run(old.columns(), old.selection(), cx.eval)?));
+    }
+    let rows = old.rows();
+    let mut columns = old.into_columns();
+    for (at, value) in values {
+        let place = places.get(at).and_then(|place| columns.get_mut(*place));
+        let column = place.expect("the input has all columns of the table");
+        let ty = column.ty();
+        *column = if value.ty() == ty { value } else { value.relabel(ty) };
+    }
+    Ok(Batch::new(columns, rows))
+}

@@ -1,0 +1,165 @@
+//! Checks deferred foreign keys, before commit or at SET CONSTRAINTS.
+//!
+//! The check reads the transaction's own writes: each remaining row needs its parent, and no row
+//! may reference a deleted key. So writes undone by a savepoint need no check, and no separate
+//! queue is kept. If the transaction has written too much for its gateway to track, the whole table
+//! is checked.
+//!
+//! Deleted keys are written again unchanged. The current leader thus holds their locks even after a
+//! leader change, and retries the statement under them after a concurrent write
+//! (`docs/internals/transactions.md`).
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{Command, IndexFormulas, Query};
+use phantom_query::catalog::Table;
+use phantom_types::Datum;
+
+use super::{Changed, Key, References, Wanting, foreign_key_of};
+use crate::entries::names_no_row;
+use crate::foreign::{ParentKey, still_referenced};
+use crate::op::change::LockedRows;
+use crate::operator::StepContext;
+use crate::storage::RowSource;
+
+/// What is to be looked at, by a table and the place of its foreign key.
+pub(super) enum Due {
+    /// All that the transaction has written.
+    Key(u32, usize),
+    /// A row that it has written.
+    Row(u32, usize, Key),
+    /// A key that it has written where parents are looked for.
+    Parent(u32, usize, Key),
+}
+
+/// All rows of a table.
+pub(super) struct All {
+    table: u32,
+    foreign_key: usize,
+    source: Box<dyn RowSource>,
+}
+
+impl References {
+    /// What looks at the foreign keys that a query names, and writes nothing itself.
+    pub fn settling(
+        query: &Query,
+        (tables, formulas): (&[Arc<Table>], &Arc<[IndexFormulas]>),
+        locked: LockedRows,
+    ) -> Self {
+        let mut all = Self::new(None, query, (tables, formulas), (locked, false));
+        let Command::Settle(wanted) = &query.command else { return all };
+        for table in tables {
+            let keys = table.foreign_keys.iter().enumerate();
+            let wanted = keys.filter(|(_, key)| wanted.contains(&key.oid));
+            all.due.extend(wanted.map(|(at, _)| Due::Key(table.oid, at)));
+        }
+        all
+    }
+
+    fn place(&self, table: &Table, foreign_key: usize) -> Result<(Arc<Table>, ParentKey)> {
+        let key = foreign_key_of(table, foreign_key)?;
+        let parent = self.table(key.parent)?;
+        let place = ParentKey::of(key, &parent);
+        Ok((parent, place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?))
+    }
+
+    pub(super) fn look_back(&mut self, due: Due, cx: &StepContext<'_>) -> Result<()> {
+        match due {
+            Due::Key(of, foreign_key) => self.unfold((of, foreign_key), cx),
+            Due::Row(of, foreign_key, row) => {
+                let table = self.table(of)?;
+                let Some(now) = cx.storage.get(&table, &row)? else { return Ok(()) };
+                let before = cx.storage.before(&table, &row)?;
+                let rows = self.rows(of)?;
+                let now = rows.values(&now.bytes)?;
+                let before = before.map(|before| rows.values(&before.bytes)).transpose()?;
+                let key = foreign_key_of(&table, foreign_key)?;
+                if before.as_deref().map(|before| key.values(before)) != Some(key.values(&now)) {
+                    self.wanting.push_back(Wanting { table: of, foreign_key, row, left: None });
+                }
+                Ok(())
+            }
+            Due::Parent(of, foreign_key, key) => self.miss((of, foreign_key), key, cx),
+        }
+    }
+
+    /// Finds out what the transaction has written that a foreign key is about.
+    fn unfold(&mut self, (of, foreign_key): (u32, usize), cx: &StepContext<'_>) -> Result<()> {
+        let table = self.table(of)?;
+        let (_, place) = self.place(&table, foreign_key)?;
+        let (rows, parents) = (cx.storage.written(&table), cx.storage.written(&place.relation));
+        let (Some(rows), Some(parents)) = (rows, parents) else {
+            let key = foreign_key_of(&table, foreign_key)?;
+            if key.is_unproven {
+                // Which of its rows were there before nobody could tell.
+                let what = format!(
+                    "deferring \"{}\", which is NOT VALID, in so large a transaction",
+                    key.name
+                );
+                return Err(Error::unsupported(what));
+            }
+            phantom_base::mark!("all_rows_are_looked_at_before_a_commit");
+            let source = cx.storage.scan(&table, None, None)?;
+            self.all = Some(All { table: of, foreign_key, source });
+            return Ok(());
+        };
+        self.queued_bytes +=
+            rows.iter().chain(&parents).map(|key| super::WRITE_BYTES + key.len()).sum::<usize>();
+        self.due.extend(rows.into_iter().map(|row| Due::Row(of, foreign_key, row.into())));
+        self.due.extend(parents.into_iter().map(|key| Due::Parent(of, foreign_key, key.into())));
+        Ok(())
+    }
+
+    /// Looks for rows that refer to a key, if that has gone.
+    fn miss(&mut self, (of, at): (u32, usize), key: Key, cx: &StepContext<'_>) -> Result<()> {
+        let table = self.table(of)?;
+        let (parent, place) = self.place(&table, at)?;
+        if cx.storage.get(&place.relation, &key)?.is_some() {
+            return Ok(());
+        }
+        // Who refers to one that nobody else has ever seen is a row of the transaction itself.
+        let Some(before) = cx.storage.before(&place.relation, &key)? else { return Ok(()) };
+        let row = if place.index.is_some() {
+            let row = cx.storage.before(&parent, &before.bytes)?;
+            row.ok_or_else(|| names_no_row(&parent))?
+        } else {
+            before
+        };
+        let old = Some(self.rows(parent.oid)?.values(&row.bytes)?);
+        self.written_bytes += key.len();
+        self.gone.insert((place.relation.oid, Arc::clone(&key)), place.relation);
+        let changed = Arc::new(Changed { table: parent.oid, key, old, new: None });
+        self.searches.push_back((changed, of, at));
+        Ok(())
+    }
+
+    /// Looks at the next of all rows of a table: those of the transaction keep their parents.
+    pub(super) fn go_through(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        let Some(mut all) = self.all.take() else { return Ok(()) };
+        let Some(row) = all.source.next()? else { return Ok(()) };
+        let (of, foreign_key) = (all.table, all.foreign_key);
+        if cx.storage.is_own(row.version) {
+            let row = row.key.into();
+            self.check(&Wanting { table: of, foreign_key, row, left: None }, cx)?;
+        } else {
+            let table = self.table(of)?;
+            let (parent, place) = self.place(&table, foreign_key)?;
+            let values = self.rows(of)?.values(row.bytes)?;
+            if let Some(under) = place.key(&values)
+                && cx.storage.get(&place.relation, &under)?.is_none()
+            {
+                let key = foreign_key_of(&table, foreign_key)?;
+                let mut left = vec![Datum::Null; parent.columns.len()];
+                for (column, of) in key.columns.iter().zip(&key.parent_columns) {
+                    let value =
+                        values.get(usize::from(*column) - 1).expect("a column of the child");
+                    *left.get_mut(usize::from(*of) - 1).expect("a column of the parent") =
+                        value.clone();
+                }
+                return Err(still_referenced(&parent, &left, key, &table, &cx.eval.format));
+            }
+        }
+        self.all = Some(all);
+        Ok(())
+    }
+}

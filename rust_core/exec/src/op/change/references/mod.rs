@@ -1,0 +1,686 @@
+//! Enforces foreign keys on a statement's writes: referential actions, and parent checks.
+//!
+//! This starts once the statement's own writes are known. Each changed row is propagated to the
+//! referencing tables, recursively. Parents are checked last, so rows of one statement may
+//! reference each other in any order.
+//!
+//! Parents are locked against removal. The absence of children cannot be locked, so after a
+//! concurrent write the group's leader retries the statement under its locks
+//! (`LockedRows::looked_for_children`).
+
+mod due;
+mod written;
+
+use std::collections::VecDeque;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTaken};
+use phantom_query::catalog::{Column, ForeignKey, Index, Referential, Table};
+use phantom_query::scalar::{NoColumns, Scope};
+use phantom_types::{Datum, SessionFormat, codec, format};
+
+use super::lock::LockedRows;
+use crate::check::{check_row, generate};
+use crate::entries::Holder;
+use crate::errors::{concurrent_update, duplicate_key};
+use crate::foreign::{
+    Concerns, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
+};
+use crate::keys::updated_key;
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
+use due::{All, Due};
+use written::Rows;
+
+/// What a written row costs beside its bytes.
+const WRITE_BYTES: usize = 256;
+
+type Key = Arc<[u8]>;
+
+/// A row that has changed: as it was, and as it is now.
+struct Changed {
+    table: u32,
+    key: Key,
+    old: Option<Vec<Datum>>,
+    new: Option<Vec<Datum>>,
+}
+
+/// A row, and which foreign key of its table is to have a parent for it.
+struct Wanting {
+    table: u32,
+    foreign_key: usize,
+    /// The key that it had in storage, if it was there: others may move it yet.
+    row: Key,
+    /// Where it had one until now, and that as it was.
+    left: Option<(u32, Vec<Datum>)>,
+}
+
+/// The rows that refer to one that has changed.
+struct Search {
+    changed: Arc<Changed>,
+    child: u32,
+    foreign_key: usize,
+    /// What they have in its columns, encoded.
+    values: Vec<u8>,
+    source: Box<dyn RowSource>,
+    /// Whether what is read are entries of an index, which name them.
+    by_index: bool,
+    found: Vec<Key>,
+    /// Whether it was left to the commit.
+    is_due: bool,
+}
+
+/// See the module.
+pub(crate) struct References {
+    /// What writes the rows of the statement itself, until that is through.
+    writer: Option<Box<dyn Writer>>,
+    /// The tables of the statement, those among them that foreign keys connect.
+    tables: Map<u32, Arc<Table>>,
+    /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
+    affects_children: bool,
+    /// What their indexes are over that is no column.
+    formulas: Arc<[IndexFormulas]>,
+    /// What holds of rows that follow others, by their tables.
+    dependents: Map<u32, Dependent>,
+    /// Foreign keys that are left to the commit.
+    deferred: Set<u32>,
+    locked: LockedRows,
+    count: u64,
+    written: Map<u32, Rows>,
+    /// Rows that the statement itself has written. They come first: what follows from them may move them.
+    own: VecDeque<TableKey>,
+    /// See `Writer::replaced`.
+    replaced: Set<TableKey>,
+    changed: VecDeque<Changed>,
+    searches: VecDeque<(Arc<Changed>, u32, usize)>,
+    search: Option<Search>,
+    wanting: VecDeque<Wanting>,
+    /// Where it looks at what was left to the commit.
+    due: VecDeque<Due>,
+    all: Option<All>,
+    /// Keys that are gone, and locked here once more: by their relations.
+    gone: Map<(u32, Key), Arc<Table>>,
+    written_bytes: usize,
+    /// Bytes of rows that are looked for.
+    queued_bytes: usize,
+    held: Reservation,
+}
+
+impl References {
+    /// What stands behind the writer of a query over some tables. Where it `defers`, its transaction
+    /// looks at some foreign keys when it commits.
+    pub fn new(
+        writer: Option<Box<dyn Writer>>,
+        query: &Query,
+        (tables, formulas): (&[Arc<Table>], &Arc<[IndexFormulas]>),
+        (locked, defers): (LockedRows, bool),
+    ) -> Self {
+        let keys = tables.iter().flat_map(|table| &table.foreign_keys);
+        let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
+        Self {
+            writer,
+            affects_children: Concerns::of_statement(query, tables).children,
+            tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
+            formulas: Arc::clone(formulas),
+            dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
+            deferred: deferred.map(|key| key.oid).collect(),
+            locked,
+            count: 0,
+            written: Map::new(),
+            own: VecDeque::new(),
+            replaced: Set::new(),
+            changed: VecDeque::new(),
+            searches: VecDeque::new(),
+            search: None,
+            wanting: VecDeque::new(),
+            due: VecDeque::new(),
+            all: None,
+            gone: Map::new(),
+            written_bytes: 0,
+            queued_bytes: 0,
+            held: Reservation::new("Foreign keys"),
+        }
+    }
+
+    fn table(&self, oid: u32) -> Result<Arc<Table>> {
+        let table = self.tables.get(&oid).cloned();
+        table.ok_or_else(|| Error::internal(format!("a foreign key leads to table {oid}, unbound")))
+    }
+
+    fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
+        let table = self.table(oid)?;
+        Ok(self.written.entry(oid).or_insert_with(|| Rows::of(table, &self.formulas)))
+    }
+
+    /// Takes over what the statement itself writes.
+    fn begin(&mut self, mut of: Box<dyn Writer>) -> Result<()> {
+        let (count, writes) = of.finish();
+        let moved = of.moved();
+        self.count = count;
+        self.written_bytes = of.written_bytes();
+        self.replaced = of.replaced();
+        let indexes =
+            self.tables.values().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
+        let table_of_index: Map<u32, u32> = indexes.collect();
+        for write in writes {
+            if let Some(table) = table_of_index.get(&write.table.oid) {
+                self.rows(*table)?.entries.adopt(write)?;
+            } else {
+                self.rows(write.table.oid)?
+                    .by_key
+                    .insert(write.key.into(), (write.row, write.seen));
+            }
+        }
+        for ((table, to), from) in moved {
+            let rows = self.rows(table)?;
+            rows.now_at.insert(Arc::clone(&from), Arc::clone(&to));
+            rows.came_from.insert(to, from);
+        }
+        for (table, rows) in &self.written {
+            self.own.extend(rows.by_key.keys().map(|key| (*table, Arc::clone(key))));
+        }
+        Ok(())
+    }
+
+    /// A row that the statement has written itself, and what was there.
+    fn look_at(&mut self, own: TableKey, cx: &StepContext<'_>) -> Result<()> {
+        let is_replaced = self.replaced.contains(&own);
+        let (target, key) = own;
+        let rows = self.rows(target)?;
+        let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
+        let Some((row, seen)) = rows.by_key.get(&key) else { return Ok(()) };
+        if row.is_none() && has_left {
+            return Ok(()); // It is told of where it has come.
+        }
+        let new = row.as_deref().map(|row| rows.values(row)).transpose()?;
+        let before = match (from, seen) {
+            (Some(from), _) => Some(from),
+            (None, Seen::Version(_)) if !has_left && !is_replaced => Some(&key),
+            _ => None,
+        };
+        let stored = |key: Option<&Key>| {
+            let row = key.map(|key| cx.storage.get(&rows.table, key)).transpose()?.flatten();
+            row.map(|row| rows.values(&row.bytes)).transpose()
+        };
+        let old = stored(before)?;
+        if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
+            self.tell(Changed {
+                table: target,
+                key: Arc::clone(&key),
+                old: Some(deleted),
+                new: None,
+            })?;
+        }
+        self.tell(Changed { table: target, key, old, new })
+    }
+
+    /// Notes whom a change concerns.
+    fn tell(&mut self, changed: Changed) -> Result<()> {
+        let table = self.table(changed.table)?;
+        let row = self.rows(changed.table)?.in_storage(&changed.key);
+        if let Some(new) = &changed.new {
+            for (at, foreign_key) in table.foreign_keys.iter().enumerate() {
+                if self.deferred.contains(&foreign_key.oid) {
+                    continue;
+                }
+                let values = |row| foreign_key.values(row);
+                if changed.old.as_deref().map(values) != Some(values(new)) {
+                    let (row, left) = (Arc::clone(&row), None);
+                    self.wanting.push_back(Wanting {
+                        table: table.oid,
+                        foreign_key: at,
+                        row,
+                        left,
+                    });
+                }
+            }
+        }
+        let Some(old) = changed.old.as_ref().filter(|_| self.affects_children) else {
+            return Ok(());
+        };
+        let mut searches = Vec::new();
+        for child in &table.referenced_by {
+            for (at, foreign_key) in self.table(*child)?.foreign_keys.iter().enumerate() {
+                let how = foreign_key.action(changed.new.is_none());
+                if how == Referential::NoAction && self.deferred.contains(&foreign_key.oid) {
+                    continue;
+                }
+                let values = |row: &Vec<Datum>| encoded(row, &foreign_key.parent_columns);
+                let was = values(old);
+                // CASCADE also passes on a key that is equal and written otherwise, as 1.0 and 1.00.
+                let is_rewritten = |new: &Vec<Datum>| {
+                    how == Referential::Cascade
+                        && !is_identical(old, new, &foreign_key.parent_columns)
+                };
+                if foreign_key.parent == table.oid
+                    && was.is_some()
+                    && (changed.new.as_ref().and_then(values) != was
+                        || changed.new.as_ref().is_some_and(is_rewritten))
+                {
+                    searches.push((*child, at));
+                }
+            }
+        }
+        let size = |value: &Datum| size_of::<Datum>() + value.heap_bytes();
+        let rows = changed.old.iter().chain(&changed.new);
+        let bytes: usize = rows.flatten().map(size).sum();
+        self.queued_bytes += if searches.is_empty() { 0 } else { bytes + WRITE_BYTES };
+        let changed = Arc::new(changed);
+        self.searches.extend(searches.into_iter().map(|(of, at)| (Arc::clone(&changed), of, at)));
+        Ok(())
+    }
+
+    /// Begins to look for rows that refer to one that has changed.
+    fn begin_search(
+        &mut self,
+        (changed, child, foreign_key): (Arc<Changed>, u32, usize),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        self.locked.look_for_children();
+        let table = self.table(child)?;
+        let key = foreign_key_of(&table, foreign_key)?;
+        let old = changed.old.as_ref().expect("only who had values is missed");
+        let values = encoded(old, &key.parent_columns).expect("nobody refers to a NULL");
+        let value = |column: &u16| {
+            let at = key.columns.iter().position(|of| of == column)?;
+            old.get(usize::from(*key.parent_columns.get(at)?) - 1)
+        };
+        let prefix = |columns: &mut dyn Iterator<Item = u16>| {
+            let mut prefix = Vec::new();
+            for value in columns.map_while(|column| value(&column)) {
+                codec::key::encode_column(value, &mut prefix);
+            }
+            prefix
+        };
+        let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
+        if cx.newest().is_as_new_as(&table)? {
+            // One with a condition may lack some of them.
+            let has_all = |index: &&Index| index.condition.is_none() && index.hnsw.is_none();
+            for index in table.indexes.iter().filter(has_all) {
+                let other = prefix(&mut index.columns());
+                if other.len() > best.0.len() {
+                    best = (other, Some(index));
+                }
+            }
+        }
+        let (start, index) = best;
+        let end = codec::key::after_prefix(&start);
+        let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
+        let source = cx.newest().scan(&relation, Some(&start), end.as_deref())?;
+        let (by_index, found, is_due) = (index.is_some(), Vec::new(), !self.gone.is_empty());
+        let search =
+            Search { changed, child, foreign_key, values, source, by_index, found, is_due };
+        self.search = Some(search);
+        Ok(())
+    }
+
+    /// Looks at the next row of a search; whether there was one.
+    fn go_on(&mut self, cx: &StepContext<'_>) -> Result<bool> {
+        let mut search = self.search.take().expect("the caller has looked");
+        let Some(row) = search.source.next()? else {
+            self.search = Some(search);
+            return Ok(false);
+        };
+        let table = self.table(search.child)?;
+        let columns = &foreign_key_of(&table, search.foreign_key)?.columns;
+        let (key, bytes): (Key, Vec<u8>) = if search.by_index {
+            let stored = cx.newest().get(&table, row.bytes)?;
+            (row.bytes.into(), stored.map(|stored| stored.bytes).unwrap_or_default())
+        } else {
+            (row.key.into(), row.bytes.to_vec())
+        };
+        if !bytes.is_empty() {
+            let values = self.rows(search.child)?.values(&bytes)?;
+            if encoded(&values, columns).as_ref() == Some(&search.values) {
+                self.written_bytes += key.len();
+                search.found.push(key);
+            }
+        }
+        self.search = Some(search);
+        Ok(true)
+    }
+
+    /// What becomes of a row that has lost its parent.
+    fn orphan(&mut self, search: &Search, key: Key, cx: &StepContext<'_>) -> Result<()> {
+        let rows = self.rows(search.child)?;
+        let table = Arc::clone(&rows.table);
+        let foreign_key = foreign_key_of(&table, search.foreign_key)?;
+        let row = key;
+        let key = rows.now(&row);
+        let (bytes, seen) = match rows.by_key.get(&key) {
+            Some((Some(row), seen)) => (row.clone(), *seen),
+            Some((None, _)) => return Ok(()),
+            None => match cx.newest().get(&table, &key)? {
+                Some(stored) => (stored.bytes, Seen::Version(stored.version)),
+                None => return Ok(()),
+            },
+        };
+        let old = rows.values(&bytes)?;
+        if encoded(&old, &foreign_key.columns).as_ref() != Some(&search.values) {
+            return Ok(());
+        }
+        let changed = &search.changed;
+        let by_delete = changed.new.is_none();
+        let new = match foreign_key.action(by_delete) {
+            // What it does it has done before.
+            _ if search.is_due => {
+                self.want(search, row);
+                return Ok(());
+            }
+            Referential::Restrict => {
+                let parent = changed.old.as_ref().expect("only who had values is missed");
+                let of = self.table(changed.table)?;
+                return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
+            }
+            Referential::NoAction => {
+                self.want(search, row);
+                return Ok(());
+            }
+            Referential::Cascade => match &changed.new {
+                None => None,
+                Some(parent) => {
+                    let its = self.table(changed.table)?;
+                    Some(following(&old, (&table, foreign_key), (&its, parent), cx)?)
+                }
+            },
+            how @ (Referential::SetNull | Referential::SetDefault) => {
+                let mut new = old.clone();
+                for column in foreign_key.columns_set(by_delete) {
+                    let value = match how {
+                        Referential::SetDefault => self.default_of(table.oid, *column, cx)?,
+                        _ => Datum::Null,
+                    };
+                    *new.get_mut(usize::from(*column) - 1).expect("a row has all columns") = value;
+                }
+                if encoded(&new, &foreign_key.columns).as_ref() == Some(&search.values) {
+                    // What it refers to by default is what has gone.
+                    self.want(search, row);
+                }
+                Some(new)
+            }
+        };
+        self.change((search.child, key), seen, (old, new), cx)
+    }
+
+    /// A row stays that has lost its parent: it is to have another one in the end.
+    fn want(&mut self, search: &Search, row: Key) {
+        let parent = search.changed.old.clone().expect("only who had values is missed");
+        let left = Some((search.changed.table, parent));
+        self.queued_bytes += WRITE_BYTES;
+        let (table, foreign_key) = (search.child, search.foreign_key);
+        self.wanting.push_back(Wanting { table, foreign_key, row, left });
+    }
+
+    /// What a column gets by SET DEFAULT.
+    fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
+        let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
+        let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
+        let value = value.ok_or_else(|| Error::internal("a column is set to no default"))?;
+        Scope::new(&[], cx.eval).value(value, &NoColumns)
+    }
+
+    /// Writes a row of another table, or removes it.
+    fn change(
+        &mut self,
+        (oid, key): (u32, Key),
+        seen: Seen,
+        (old, mut new): (Vec<Datum>, Option<Vec<Datum>>),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let table = self.table(oid)?;
+        if let Seen::Version(version) = seen {
+            cx.check_seen(&table, &key, version)?;
+        }
+        if let Some(new) = &mut new {
+            let rules = self.dependents.get(&oid);
+            generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
+            check_row(&table, rules.map_or(&[][..], |of| &of.checks), new, cx.eval)?;
+        }
+        let rows = self.rows(oid)?;
+        let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
+        if let Some(new) = &new {
+            rows.layout.encode(new, &mut bytes)?;
+            at_key = updated_key(&table, &key, new)?.into();
+        }
+        let written = bytes.len() + key.len() + at_key.len();
+        if at_key != key {
+            let row = rows.in_storage(&key);
+            rows.came_from.remove(&key);
+            rows.came_from.insert(Arc::clone(&at_key), Arc::clone(&row));
+            rows.now_at.insert(row, Arc::clone(&at_key));
+        }
+        rows.by_key.insert(Arc::clone(&key), (None, seen));
+        if let Some(new) = &new {
+            let seen = match rows.by_key.get(&at_key) {
+                Some((None, seen)) => *seen,
+                None if cx.newest().get(&table, &at_key)?.is_none() => Seen::Nothing,
+                _ => return Err(duplicate_key(&table, new, &cx.eval.format)),
+            };
+            rows.by_key.insert(Arc::clone(&at_key), (Some(bytes), seen));
+        }
+        rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
+        self.written_bytes += written;
+        self.changed.push_back(Changed { table: oid, key: at_key, old: Some(old), new });
+        Ok(())
+    }
+
+    /// Whether a row has its parent when all is done; it is locked, so that it stays.
+    fn check(&mut self, wanting: &Wanting, cx: &StepContext<'_>) -> Result<()> {
+        let rows = self.rows(wanting.table)?;
+        let table = Arc::clone(&rows.table);
+        let foreign_key = foreign_key_of(&table, wanting.foreign_key)?;
+        let key = rows.now(&wanting.row);
+        let bytes = match rows.by_key.get(&key) {
+            Some((row, _)) => row.clone(),
+            None => cx.newest().get(&table, &key)?.map(|stored| stored.bytes),
+        };
+        let Some(bytes) = bytes else { return Ok(()) };
+        let row = rows.values(&bytes)?;
+        let parent = self.table(foreign_key.parent)?;
+        let place = ParentKey::of(foreign_key, &parent);
+        let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
+        let Some(key) = place.key(&row) else {
+            let is_mixed = foreign_key.refuses_nulls(&row);
+            return if is_mixed { Err(mixed_nulls(&table, foreign_key)) } else { Ok(()) };
+        };
+        if self.has_parent(&parent, &place, key, cx)? {
+            return Ok(());
+        }
+        Err(match &wanting.left {
+            // It may have got other values since, which were never there.
+            Some((of, left))
+                if encoded(left, &foreign_key.parent_columns)
+                    == encoded(&row, &foreign_key.columns) =>
+            {
+                let of = self.table(*of)?;
+                still_referenced(&of, left, foreign_key, &table, &cx.eval.format)
+            }
+            _ => missing_parent(&table, foreign_key, &parent, &row, &cx.eval.format),
+        })
+    }
+
+    fn has_parent(
+        &mut self,
+        parent: &Arc<Table>,
+        place: &ParentKey,
+        key: Vec<u8>,
+        cx: &StepContext<'_>,
+    ) -> Result<bool> {
+        let rows = self.rows(parent.oid)?;
+        let is_stored = match place.index {
+            None => match rows.by_key.get(key.as_slice()) {
+                Some((row, _)) => return Ok(row.is_some()),
+                None => cx.storage.get(parent, &key)?.is_some(),
+            },
+            Some(at) => {
+                let entry = crate::entries::Entry { key: key.clone(), is_compared: true };
+                match rows.entries.holder(at, Some(&entry), cx.storage)? {
+                    Some(Holder::Own) => return Ok(true),
+                    Some(Holder::Stored(_)) => true,
+                    // An index that is newer than the snapshot has no entries in it.
+                    None if !cx.storage.is_as_new_as(parent)?
+                        && rows.entries.holder(at, Some(&entry), cx.newest())?.is_some() =>
+                    {
+                        return Err(concurrent_update());
+                    }
+                    None => false,
+                }
+            }
+        };
+        if is_stored {
+            self.locked.note(LockedRow {
+                table: Arc::clone(&place.relation),
+                key: key.into(),
+                version: None,
+                strength: LockStrength::KeyShare,
+                taken: WhenTaken::Wait,
+            });
+        }
+        Ok(is_stored)
+    }
+
+    /// The next piece of work; whether there was any.
+    fn work(&mut self, cx: &StepContext<'_>) -> Result<bool> {
+        if let Some(key) = self.own.pop_front() {
+            self.look_at(key, cx)?;
+        } else if self.search.is_some() {
+            if !self.go_on(cx)? {
+                let mut search = self.search.take().expect("just seen");
+                for key in std::mem::take(&mut search.found) {
+                    self.orphan(&search, key, cx)?;
+                }
+            }
+        } else if let Some(changed) = self.changed.pop_front() {
+            self.tell(changed)?;
+        } else if let Some(search) = self.searches.pop_front() {
+            self.begin_search(search, cx)?;
+        } else if let Some(wanting) = self.wanting.pop_front() {
+            self.check(&wanting, cx)?;
+        } else if self.all.is_some() {
+            self.go_through(cx)?;
+        } else if let Some(due) = self.due.pop_front() {
+            self.look_back(due, cx)?;
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+}
+
+fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
+    table.foreign_keys.get(at).ok_or_else(|| Error::internal("a foreign key that is not there"))
+}
+
+/// The key of some columns of a row; `None` with a NULL among them.
+fn encoded(row: &[Datum], columns: &[u16]) -> Option<Vec<u8>> {
+    let mut key = Vec::new();
+    for column in columns {
+        let value = row.get(usize::from(*column) - 1).filter(|value| !value.is_null())?;
+        codec::key::encode_column(value, &mut key);
+    }
+    Some(key)
+}
+
+/// Whether two rows have the same bytes in some columns.
+fn is_identical(one: &[Datum], other: &[Datum], columns: &[u16]) -> bool {
+    let bytes = |row: &[Datum], column: u16| {
+        let mut bytes = Vec::new();
+        if let Some(value) = row.get(usize::from(column) - 1).filter(|value| !value.is_null()) {
+            format::write_binary(value, &mut bytes);
+        }
+        bytes
+    };
+    columns.iter().all(|column| bytes(one, *column) == bytes(other, *column))
+}
+
+/// A row with the values that its parent has got.
+fn following(
+    old: &[Datum],
+    (table, foreign_key): (&Table, &ForeignKey),
+    (its, parent): (&Table, &[Datum]),
+    cx: &StepContext<'_>,
+) -> Result<Vec<Datum>> {
+    let mut new = old.to_vec();
+    for (column, of) in foreign_key.columns.iter().zip(&foreign_key.parent_columns) {
+        let value = parent.get(usize::from(*of) - 1).expect("a column of the parent");
+        let its = its.column(*of).expect("a column of the parent");
+        let at = usize::from(*column) - 1;
+        let column = table.column(*column).expect("a column of the child");
+        *new.get_mut(at).expect("a row has all columns") = assigned(column, (value, its), cx)?;
+    }
+    Ok(new)
+}
+
+/// A value of a parent as its child's column has it.
+fn assigned(
+    column: &Column,
+    (value, of): (&Datum, &Column),
+    cx: &StepContext<'_>,
+) -> Result<Datum> {
+    if value.is_null() || (column.ty, column.typmod) == (of.ty, of.typmod) {
+        return Ok(value.clone());
+    }
+    let mut text = String::new();
+    format::write_text(value, &SessionFormat::default(), &mut text);
+    format::read_text(column.ty, column.typmod, &text, cx.eval)
+}
+
+impl Operator for References {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if let Some(mut writer) = self.writer.take() {
+            match writer.step(cx)? {
+                Progress::Done => self.begin(writer)?,
+                other => {
+                    self.writer = Some(writer);
+                    return Ok(other);
+                }
+            }
+        }
+        let held = cx.eval.meter.held();
+        loop {
+            cx.eval.meter.settle(held);
+            if cx.take(1) == 0 {
+                return Ok(Progress::Yield);
+            }
+            if !self.work(cx)? {
+                return Ok(Progress::Done);
+            }
+            let rows: usize = self.written.values().map(|rows| rows.by_key.len()).sum();
+            cx.memory.resize(
+                &mut self.held,
+                self.written_bytes + self.queued_bytes + rows * WRITE_BYTES,
+            )?;
+        }
+    }
+}
+
+impl Writer for References {
+    fn written_bytes(&self) -> usize {
+        self.writer.as_ref().map_or(self.written_bytes, |writer| writer.written_bytes())
+    }
+
+    /// What follows from a row may still change another.
+    fn take_writes(&mut self) -> Vec<RowWrite> {
+        Vec::new()
+    }
+
+    fn finish(&mut self) -> (u64, Vec<RowWrite>) {
+        let mut writes = Vec::new();
+        for (_, mut written) in std::mem::take(&mut self.written) {
+            let table = &written.table;
+            writes.extend(written.by_key.into_iter().map(|(key, (row, seen))| RowWrite {
+                table: Arc::clone(table),
+                key: key.to_vec(),
+                row,
+                seen,
+            }));
+            writes.extend(written.entries.finish());
+        }
+        writes.extend(std::mem::take(&mut self.gone).into_iter().map(|((_, key), table)| {
+            RowWrite { table, key: key.to_vec(), row: None, seen: Seen::Nothing }
+        }));
+        (self.count, writes)
+    }
+}

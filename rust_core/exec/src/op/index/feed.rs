@@ -1,0 +1,156 @@
+//! Key feeds: a hash join hands the keys of its built side to a scan below its probing side.
+//!
+//! The join builds before it probes, so the scan knows the real number of keys when it starts. If
+//! they are few and an index has their columns, it looks them up instead of reading the table.
+//! It also drops rows by a Bloom filter of the keys, before it decodes their other columns.
+//!
+//! A feed only saves work: the join still compares every row that reaches it.
+#![expect(
+    clippy::cast_precision_loss,
+    clippy::cast_sign_loss,
+    reason = "costs are positive estimates"
+)]
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_types::Column;
+
+use super::access::{Entries, Place};
+use super::span::Span;
+use super::{Access, scan_rows};
+use crate::key_table::hash_rows;
+use crate::memory::Reservation;
+use crate::op::ScanParts;
+use crate::operator::{KeyUse, Operator, Progress, StepContext};
+use crate::plan::{FedKeys, GET, KeyFeed, Lookup};
+
+/// A key costs the filter 16 to 32 bits, for about 0.5 % false positives.
+const KEYS_PER_WORD: usize = 4;
+
+/// The access path that reads the rows of these keys; `own` is the path of the scan's conditions.
+fn access(feed: &KeyFeed, lookup: &Lookup, keys: Vec<Vec<u8>>, own: Access) -> Access {
+    let Some(index) = &lookup.index else {
+        return if lookup.is_unique { Access::Keys(keys) } else { Access::Prefixes(keys) };
+    };
+    let place =
+        |key| if lookup.is_unique { Place::Key(key) } else { Place::Span(Span::under(&key)) };
+    Access::Index(Entries {
+        relation: Arc::clone(index),
+        places: keys.into_iter().map(place).collect(),
+        sorted: None,
+        // The entries have been paid for by then, so the limit is generous.
+        rows_max: (2.0 * feed.scan_cost / GET) as usize,
+        instead: Box::new(own),
+    })
+}
+
+/// A Bloom filter over the hashes of keys. A key's three bits lie in one word.
+pub(crate) struct KeyFilter {
+    /// The positions of the key columns in the table, from 0.
+    pub columns: Vec<usize>,
+    words: Vec<u64>,
+    /// The rows that it has seen and passed.
+    seen: usize,
+    passed: usize,
+}
+
+impl KeyFilter {
+    fn new(columns: &[u16], hashes: &[u64]) -> Self {
+        let columns = columns.iter().map(|attnum| usize::from(*attnum) - 1).collect();
+        let words = vec![0; (hashes.len() / KEYS_PER_WORD + 1).next_power_of_two()];
+        let mut filter = Self { columns, words, seen: 0, passed: 0 };
+        for hash in hashes {
+            let (word, bits) = filter.bits(*hash);
+            *filter.words.get_mut(word).expect("masked") |= bits;
+        }
+        filter
+    }
+
+    fn bits(&self, hash: u64) -> (usize, u64) {
+        let bits = 1 << (hash >> 58) | 1 << (hash >> 52 & 63) | 1 << (hash >> 46 & 63);
+        (hash as usize & (self.words.len() - 1), bits)
+    }
+
+    /// The rows whose key may be among those of the join.
+    pub fn passing(&mut self, keys: &[Column], rows: usize) -> Vec<u32> {
+        let passes = |(_, hash): &(u32, u64)| {
+            let (word, bits) = self.bits(*hash);
+            self.words.get(word).is_some_and(|word| word & bits == bits)
+        };
+        let hashes = (0..).zip(hash_rows(keys, rows));
+        let passing: Vec<u32> = hashes.filter(passes).map(|(row, _)| row).collect();
+        self.seen += rows;
+        self.passed += passing.len();
+        passing
+    }
+
+    /// Whether it has dropped too few rows to pay for itself.
+    pub fn is_useless(&self) -> bool {
+        self.seen >= 16_384 && self.passed > self.seen / 4 * 3
+    }
+}
+
+/// A scan that chooses its access path when it starts, from the keys that it has been fed.
+pub(crate) struct FedScan {
+    parts: Option<ScanParts>,
+    feeds: Vec<Arc<KeyFeed>>,
+    scan: Option<Box<dyn Operator>>,
+    /// The position of the feed whose keys are looked up, and their number.
+    looked_up: Option<(usize, u64)>,
+    held: Reservation,
+}
+
+impl FedScan {
+    /// See `ScanParts`.
+    pub fn new(parts: ScanParts, feeds: Vec<Arc<KeyFeed>>) -> Self {
+        let held = Reservation::new("Join keys");
+        Self { parts: Some(parts), feeds, scan: None, looked_up: None, held }
+    }
+
+    fn open(&mut self, mut parts: ScanParts, cx: &mut StepContext<'_>) -> Result<()> {
+        let take = |(at, feed): (usize, &Arc<KeyFeed>)| Some((at, feed.keys.lock().take()?));
+        let mut received: Vec<(usize, FedKeys)> =
+            self.feeds.iter().enumerate().filter_map(take).collect();
+        let feed = |at: usize| self.feeds.get(at).expect("it was enumerated");
+        let mut bytes = 0;
+        // The filter of the fewest keys probably drops the most rows.
+        received.sort_by_key(|(_, keys)| keys.hashes.len());
+        for (at, keys) in &received {
+            let filter = KeyFilter::new(&feed(*at).columns, &keys.hashes);
+            bytes += filter.words.len() * size_of::<u64>();
+            parts.key_filters.push(filter);
+        }
+        let lookups = received.into_iter().filter_map(|(at, keys)| {
+            let (lookup, prefixes) = (feed(at).lookup.as_ref()?, keys.prefixes?);
+            Some((prefixes.len() as f64 * lookup.key_cost, at, lookup, prefixes, keys.prefix_bytes))
+        });
+        if !matches!(parts.access, Access::Keys(_))
+            && let Some((_, at, lookup, keys, size)) = lookups.min_by(|a, b| a.0.total_cmp(&b.0))
+        {
+            bytes += size;
+            self.looked_up = Some((at, keys.len() as u64));
+            parts.access = access(feed(at), lookup, keys, parts.access);
+        }
+        self.scan = Some(scan_rows(parts, None));
+        cx.memory.resize(&mut self.held, bytes)
+    }
+}
+
+impl Operator for FedScan {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if let Some(parts) = self.parts.take() {
+            self.open(parts, cx)?;
+        }
+        self.scan.as_mut().expect("it was opened").step(cx)
+    }
+
+    fn removed(&self) -> u64 {
+        self.scan.as_ref().map_or(0, |scan| scan.removed())
+    }
+
+    fn key_use(&self) -> KeyUse {
+        let of_scan = self.scan.as_ref().map(|scan| scan.key_use()).unwrap_or_default();
+        let (feed, keys) = self.looked_up.filter(|_| !of_scan.has_left_index).unzip();
+        KeyUse { feed, keys: keys.unwrap_or(0), ..of_scan }
+    }
+}

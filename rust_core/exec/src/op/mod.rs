@@ -1,0 +1,68 @@
+//! The operators of a fragment. Each pulls batches from its inputs.
+//!
+//! - `step` runs until it has a batch, exhausts its row budget (`Yield`), or finishes. Partial work
+//!   stays in the operator, so a step can be as small as one row.
+//! - Batches between operators are dense: selection vectors exist only inside programs.
+//! - An operator reserves memory before it buffers rows.
+//! - Operators know no plans, threads or clocks.
+
+mod aggregate;
+mod change;
+mod derived;
+mod distinct;
+mod filter;
+mod index;
+mod join;
+mod limit;
+mod ordered;
+mod probe;
+mod scan;
+mod sort;
+mod window;
+
+pub(crate) use aggregate::{Aggregator, HashAggregate};
+pub(crate) use change::{
+    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
+    ModifyParts, NewRows, Part, PassOver, References, Returning, RowByRow, RowsOf, SeveralWrites,
+    Taken,
+};
+pub(crate) use derived::GatheredRows;
+pub(crate) use derived::{
+    Append, Combine, CommonReader, CommonRows, MemberColumn, SubqueryValues, ValueRows,
+};
+pub(crate) use distinct::Distinct;
+pub(crate) use filter::{Filter, Project};
+pub(crate) use index::{
+    Access, FedScan, KeyFilter, Nearest, NearestScan, Order, Presorted, Sorted, TransientIndexes,
+    TransientScan, access, scan_rows,
+};
+pub(crate) use join::{HashJoin, JoinParts, Side};
+pub(crate) use limit::Limit;
+pub(crate) use probe::{Count, Counts, Probe, Watch};
+pub(crate) use scan::{Scan, ScanConditions, ScanParts};
+pub(crate) use sort::Sort;
+pub(crate) use window::{Over, OverCall, RowFrame, WindowParts, WindowRows};
+
+use phantom_base::Result;
+use phantom_types::Batch;
+
+use crate::operator::{Operator, Progress, StepContext};
+
+/// One row without columns: FROM without a table.
+#[derive(Debug, Default)]
+pub(crate) struct OneRow {
+    is_done: bool,
+}
+
+impl Operator for OneRow {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if self.is_done {
+            return Ok(Progress::Done);
+        }
+        if cx.take(1) == 0 {
+            return Ok(Progress::Yield);
+        }
+        self.is_done = true;
+        Ok(Progress::Batch(Batch::new(Vec::new(), 1)))
+    }
+}

@@ -1,0 +1,115 @@
+//! Row counts and timings for EXPLAIN ANALYZE. Only then is each operator wrapped in a probe.
+
+use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Clock, Map, Nanos, Result};
+
+use crate::operator::{KeyUse, Operator, Progress, StepContext};
+use crate::plan::Role;
+use crate::storage::Exchange;
+
+/// What an operator has come to, in all its runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Count {
+    /// How many runs there were.
+    pub loops: u64,
+    pub rows: u64,
+    /// Rows that its own conditions have left out.
+    pub removed: u64,
+    /// Up to the first row of each run.
+    pub first_ns: Nanos,
+    pub total_ns: Nanos,
+    /// Of the last run.
+    pub key_use: KeyUse,
+    /// Bytes that it and the operators below it have written to spill files.
+    pub spilled_bytes: u64,
+}
+
+/// The counts of a statement, by the number of the query and the role in it.
+#[derive(Clone)]
+pub(crate) struct Counts {
+    clock: Arc<dyn Clock>,
+    of: Arc<JobMutex<Map<(u32, Role), Count>>>,
+}
+
+impl Counts {
+    /// None yet.
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, of: Arc::default() }
+    }
+
+    /// The time, since some start.
+    pub fn now_ns(&self) -> Nanos {
+        self.clock.monotonic_ns()
+    }
+
+    /// What there is to say of a step, which may never have begun.
+    pub fn get(&self, query: u32, role: Role) -> Count {
+        self.of.lock().get(&(query, role)).copied().unwrap_or_default()
+    }
+}
+
+/// Counts what an operator does as a step of a query.
+pub(crate) struct Watch {
+    step: (u32, Role),
+    counts: Counts,
+    has_begun: bool,
+    has_rows: bool,
+    /// Rows left out that were counted.
+    removed: u64,
+    /// Since when it has waited for the rows of a fragment. That time counts as its own.
+    starved_at: Option<Nanos>,
+}
+
+impl Watch {
+    /// Of one run of an operator.
+    pub fn new(step: (u32, Role), counts: Counts) -> Self {
+        Self { step, counts, has_begun: false, has_rows: false, removed: 0, starved_at: None }
+    }
+
+    /// Has the operator work on.
+    ///
+    /// # Errors
+    /// Those of the operator.
+    pub fn step(
+        &mut self,
+        operator: &mut dyn Operator,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Progress> {
+        let start = self.starved_at.take().unwrap_or_else(|| self.counts.now_ns());
+        let spilled_before = cx.memory.spilled_bytes();
+        let progress = operator.step(cx)?;
+        let took = self.counts.now_ns() - start;
+        let is_starved = cx.storage.exchange().is_some_and(Exchange::is_starved);
+        self.starved_at =
+            (is_starved && matches!(progress, Progress::Yield)).then_some(start + took);
+        let removed = operator.removed();
+        let mut counts = self.counts.of.lock();
+        let count = counts.entry(self.step).or_default();
+        count.loops += u64::from(!self.has_begun);
+        count.total_ns += took;
+        count.key_use = operator.key_use();
+        count.spilled_bytes += cx.memory.spilled_bytes() - spilled_before;
+        count.removed += removed - self.removed;
+        if !self.has_rows {
+            count.first_ns += took;
+        }
+        if let Progress::Batch(batch) = &progress {
+            count.rows += batch.rows() as u64;
+            self.has_rows = true;
+        }
+        (self.has_begun, self.removed) = (true, removed);
+        Ok(progress)
+    }
+}
+
+/// An operator that is counted.
+pub(crate) struct Probe {
+    pub input: Box<dyn Operator>,
+    pub watch: Watch,
+}
+
+impl Operator for Probe {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        self.watch.step(&mut *self.input, cx)
+    }
+}

@@ -1,0 +1,402 @@
+//! Evaluates window functions over rows sorted by partition and order.
+//!
+//! All rows are buffered and sorted, then processed one at a time. An aggregate continues from the
+//! previous row's state if the frame has only grown, and restarts otherwise.
+
+#![expect(
+    clippy::cast_possible_wrap,
+    clippy::cast_precision_loss,
+    reason = "places are numbers of rows, which have 32 bits"
+)]
+
+use std::ops::Range;
+
+use phantom_agg::{Groups, States};
+use phantom_base::{Error, Result, SqlState};
+use phantom_query::bound::SortKey;
+use phantom_query::window_functions::WindowFunction as Function;
+use phantom_types::{BATCH_ROWS, Batch, Column, Datum, EvalContext, Selection, TypeId};
+
+use super::sort::compare;
+use crate::memory::Reservation;
+use crate::merge_sort::MergeSort;
+use crate::operator::{Operator, Progress, StepContext};
+use crate::program::Program;
+use crate::row_store::RowStore;
+
+/// `22014`
+const INVALID_ARGUMENT_FOR_NTILE: SqlState = SqlState(*b"22014");
+/// `22016`
+const INVALID_ARGUMENT_FOR_NTH_VALUE: SqlState = SqlState(*b"22016");
+
+/// See the module.
+pub(crate) struct WindowParts {
+    pub input: Box<dyn Operator>,
+    /// How many columns that has; what the programs make of them comes behind.
+    pub width: usize,
+    pub programs: Vec<Program>,
+    /// The types of all these columns.
+    pub types: Vec<TypeId>,
+    /// Keys over them.
+    pub partition: Vec<SortKey>,
+    pub order: Vec<SortKey>,
+    pub frame: RowFrame,
+    pub calls: Vec<OverCall>,
+}
+
+/// The ends of a frame, as offsets from the row; `None` is the end of the partition.
+pub(crate) struct RowFrame {
+    /// Else equal rows have equal frames, and the offsets are 0.
+    pub by_rows: bool,
+    pub start: Option<i64>,
+    pub end: Option<i64>,
+}
+
+/// A value for each row.
+pub(crate) struct OverCall {
+    pub over: Over,
+    /// The columns of its arguments.
+    pub arguments: Range<usize>,
+    /// The column that says which rows it takes.
+    pub filter: Option<usize>,
+    pub ty: TypeId,
+}
+
+/// What a value is made of.
+pub(crate) enum Over {
+    /// The rows of the frame: an aggregate, here without any.
+    Rows(States),
+    /// The place of the row, and single rows beside it.
+    Place(Function),
+}
+
+/// What an aggregate has taken.
+#[derive(Default)]
+struct Taken {
+    states: Option<States>,
+    rows: Range<usize>,
+    value: Option<Datum>,
+}
+
+/// See the module. Places are those in the order of the sort.
+pub(crate) struct WindowRows {
+    parts: WindowParts,
+    rows: RowStore,
+    is_read: bool,
+    sorting: Option<MergeSort>,
+    order: Option<Vec<u32>>,
+    /// The row whose turn it is, its partition and its equals, as far as they are known.
+    row: usize,
+    partition: Range<usize>,
+    peers: Range<usize>,
+    /// Which of the partition's sets of equal rows that is.
+    rank: i64,
+    taken: Vec<Taken>,
+    /// The values of rows that are not returned yet, the first of which is this one.
+    made: Vec<Column>,
+    emitted: usize,
+    held: Reservation,
+}
+
+impl WindowRows {
+    /// See `WindowParts`.
+    pub fn new(parts: WindowParts) -> Self {
+        let rows = RowStore::new(&parts.types);
+        let made = parts.calls.iter().map(|call| Column::new(call.ty)).collect();
+        let taken = parts.calls.iter().map(|_| Taken::default()).collect();
+        Self {
+            parts,
+            rows,
+            is_read: false,
+            sorting: None,
+            order: None,
+            row: 0,
+            partition: 0..0,
+            peers: 0..0,
+            rank: 0,
+            taken,
+            made,
+            emitted: 0,
+            held: Reservation::new("WindowAgg"),
+        }
+    }
+
+    fn keep(&mut self, batch: Batch, cx: &mut StepContext<'_>) -> Result<()> {
+        let rows = batch.rows();
+        let mut made = Vec::with_capacity(self.parts.programs.len());
+        for program in &mut self.parts.programs {
+            made.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
+        }
+        let columns = batch.into_columns().into_iter().chain(made).collect();
+        self.rows.push(&Batch::new(columns, rows));
+        self.reserve(cx)
+    }
+
+    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+        let states = self.taken.iter().filter_map(|taken| taken.states.as_ref());
+        let states: usize = states.map(States::size_bytes).sum();
+        let made: usize = self.made.iter().map(Column::size_bytes).sum();
+        let rows = self.rows.size_bytes() + self.rows.len() * MergeSort::BYTES;
+        cx.memory.resize(&mut self.held, rows + states + made)
+    }
+
+    /// Reads and sorts on; whether all rows are in order.
+    fn sort(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let held = cx.eval.meter.held();
+        while !self.is_read {
+            match self.parts.input.step(cx)? {
+                Progress::Batch(batch) => self.keep(batch, cx)?,
+                Progress::Yield => return Ok(false),
+                Progress::Done => self.is_read = true,
+            }
+            cx.eval.meter.settle(held);
+        }
+        if self.order.is_none() {
+            let sorting = self.sorting.get_or_insert_with(|| MergeSort::new(self.rows.len()));
+            let (columns, parts) = (self.rows.columns(), &self.parts);
+            let is_sorted = sorting.step(cx, |a, b| {
+                let (a, b) = (a as usize, b as usize);
+                let by_partition = compare(columns, &parts.partition, a, b);
+                by_partition.then_with(|| compare(columns, &parts.order, a, b))
+            });
+            if !is_sorted {
+                return Ok(false);
+            }
+            self.order = self.sorting.take().map(MergeSort::into_order);
+        }
+        Ok(true)
+    }
+
+    /// Finds the partition and the equals of the row; false if the rows of the step are used up.
+    fn find_place(&mut self, cx: &mut StepContext<'_>) -> bool {
+        if self.row == self.partition.end {
+            self.partition = self.row..self.row + 1;
+            self.peers = self.row..self.row;
+            self.rank = 0;
+            self.taken.iter_mut().for_each(|taken| *taken = Taken::default());
+        }
+        let order = self.order.as_deref().unwrap_or_default();
+        let (columns, parts) = (self.rows.columns(), &self.parts);
+        if !reach(columns, order, &parts.partition, (&mut self.partition, order.len()), cx) {
+            return false;
+        }
+        if self.row == self.peers.end {
+            self.peers = self.row..self.row + 1;
+            self.rank += 1;
+        }
+        reach(columns, order, &parts.order, (&mut self.peers, self.partition.end), cx)
+    }
+
+    /// The rows that count for the row.
+    fn frame(&self) -> Range<usize> {
+        let Range { start, end } = self.partition.clone();
+        let RowFrame { by_rows, start: first, end: last } = self.parts.frame;
+        let frame = if by_rows {
+            let beside = |offset: i64| (self.row as i64).saturating_add(offset);
+            let within = |place: i64| usize::try_from(place).unwrap_or(0).clamp(start, end);
+            let first = first.map_or(start, |offset| within(beside(offset)));
+            first..last.map_or(end, |offset| within(beside(offset).saturating_add(1)))
+        } else {
+            first.map_or(start, |_| self.peers.start)..last.map_or(end, |_| self.peers.end)
+        };
+        frame.start..frame.end.max(frame.start)
+    }
+
+    /// Makes the values of the row that it has not yet; false if the rows of the step are used up.
+    fn make(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let wanted = self.row + 1 - self.emitted;
+        let frame = self.frame();
+        for at in 0..self.parts.calls.len() {
+            if self.made.get(at).is_some_and(|made| made.len() == wanted) {
+                continue;
+            }
+            let call = self.parts.calls.get(at).expect("counted");
+            let value = match &call.over {
+                Over::Place(function) => Some(self.value(*function, &call.arguments, &frame)?),
+                Over::Rows(_) => self.aggregated(at, &frame, cx)?,
+            };
+            let Some(value) = value else { return Ok(false) };
+            self.made.get_mut(at).expect("one for each call").push(&value);
+        }
+        Ok(true)
+    }
+
+    /// The value of an aggregate over a frame; `None` if the rows of the step are used up.
+    fn aggregated(
+        &mut self,
+        at: usize,
+        frame: &Range<usize>,
+        cx: &mut StepContext<'_>,
+    ) -> Result<Option<Datum>> {
+        let call = self.parts.calls.get(at).expect("counted");
+        let taken = self.taken.get_mut(at).expect("one for each call");
+        let Over::Rows(fresh) = &call.over else { unreachable!("the caller matched it") };
+        let goes_on = taken.rows.start == frame.start && taken.rows.end <= frame.end;
+        let states = match &mut taken.states {
+            Some(states) if goes_on => states,
+            states => {
+                (taken.rows, taken.value) = (frame.start..frame.start, None);
+                let states = states.insert(fresh.clone());
+                states.grow(1);
+                states
+            }
+        };
+        while taken.rows.end < frame.end {
+            let rows = cx.take((frame.end - taken.rows.end).min(BATCH_ROWS));
+            if rows == 0 {
+                return Ok(None);
+            }
+            let order = self.order.as_deref().unwrap_or_default();
+            let next = order.get(taken.rows.end..taken.rows.end + rows).expect("within the rows");
+            take_rows(states, call, (self.rows.columns(), next), cx.eval)?;
+            (taken.rows.end, taken.value) = (taken.rows.end + rows, None);
+        }
+        if taken.value.is_none() {
+            taken.value = Some(states.finish(0)?);
+        }
+        Ok(taken.value.clone())
+    }
+
+    /// The value of an argument at a place.
+    fn argument(&self, column: usize, place: usize) -> Datum {
+        let order = self.order.as_deref().unwrap_or_default();
+        let row = order.get(place).expect("a place of a row");
+        self.rows.columns().get(column).expect("arguments are columns").datum(*row as usize)
+    }
+
+    fn value(
+        &self,
+        function: Function,
+        arguments: &Range<usize>,
+        frame: &Range<usize>,
+    ) -> Result<Datum> {
+        let Range { start, end } = self.partition;
+        let count = end - start;
+        let at = |place| self.argument(arguments.start, place);
+        let second = || self.argument(arguments.start + 1, self.row);
+        Ok(match function {
+            Function::RowNumber => Datum::Int8((self.row - start + 1) as i64),
+            Function::Rank => Datum::Int8((self.peers.start - start + 1) as i64),
+            Function::DenseRank => Datum::Int8(self.rank),
+            Function::PercentRank if count < 2 => Datum::Float8(0.0),
+            Function::PercentRank => {
+                Datum::Float8((self.peers.start - start) as f64 / (count - 1) as f64)
+            }
+            Function::CumeDist => Datum::Float8((self.peers.end - start) as f64 / count as f64),
+            Function::Ntile => match at(start).as_i64() {
+                None => Datum::Null,
+                Some(buckets) => bucket(self.row - start, count, buckets)?,
+            },
+            Function::Lag | Function::Lead => {
+                let offset = if arguments.len() > 1 { second().as_i64() } else { Some(1) };
+                let Some(offset) = offset else { return Ok(Datum::Null) };
+                let offset = if function == Function::Lag { -offset } else { offset };
+                let place = usize::try_from(self.row as i64 + offset).ok();
+                match place.filter(|place| self.partition.contains(place)) {
+                    Some(place) => at(place),
+                    None if arguments.len() > 2 => self.argument(arguments.start + 2, self.row),
+                    None => Datum::Null,
+                }
+            }
+            _ if frame.is_empty() && function != Function::NthValue => Datum::Null,
+            Function::FirstValue => at(frame.start),
+            Function::LastValue => at(frame.end - 1),
+            Function::NthValue => match second().as_i64() {
+                None => Datum::Null,
+                Some(number) if number < 1 => {
+                    let message = "argument of nth_value must be greater than zero";
+                    return Err(Error::new(INVALID_ARGUMENT_FOR_NTH_VALUE, message));
+                }
+                Some(number) => {
+                    let place = frame.start + usize::try_from(number - 1).unwrap_or(usize::MAX / 2);
+                    if place < frame.end { at(place) } else { Datum::Null }
+                }
+            },
+        })
+    }
+
+    /// The rows that have their values.
+    fn emit(&mut self) -> Option<Batch> {
+        let order = self.order.as_deref().unwrap_or_default();
+        let rows = order.get(self.emitted..self.row).filter(|rows| !rows.is_empty())?;
+        let input = self.rows.columns().iter().take(self.parts.width);
+        let mut columns: Vec<Column> = input.map(|column| column.gather(rows)).collect();
+        for made in &mut self.made {
+            let empty = Column::new(made.ty());
+            columns.push(std::mem::replace(made, empty));
+        }
+        self.emitted = self.row;
+        Some(Batch::new(columns, rows.len()))
+    }
+}
+
+/// Lets a range of rows, equal by some keys, reach as far as they are; false if the rows of the step are used up.
+fn reach(
+    columns: &[Column],
+    order: &[u32],
+    keys: &[SortKey],
+    (range, end): (&mut Range<usize>, usize),
+    cx: &mut StepContext<'_>,
+) -> bool {
+    let row = |place: usize| order.get(place).map_or(0, |row| *row as usize);
+    while range.end < end && compare(columns, keys, row(range.start), row(range.end)).is_eq() {
+        if cx.take(1) == 0 {
+            return false;
+        }
+        range.end += 1;
+    }
+    true
+}
+
+/// Accumulates rows that a filter lets pass.
+fn take_rows(
+    states: &mut States,
+    call: &OverCall,
+    (columns, rows): (&[Column], &[u32]),
+    eval: &EvalContext,
+) -> Result<()> {
+    let column = |at: usize| columns.get(at).expect("operands are columns").gather(rows);
+    let arguments: Vec<Column> = call.arguments.clone().map(column).collect();
+    let all = Selection::All(rows.len());
+    let kept = call.filter.map(|filter| column(filter).true_rows(all));
+    let selection = match &kept {
+        Some(kept) => Selection::Rows { rows: kept, of: rows.len() },
+        None => all,
+    };
+    states.accumulate(Groups::One(0), &arguments, selection, &eval.format)
+}
+
+/// In which of so many buckets a row is, the first ones larger by one where they cannot be equal.
+fn bucket(row: usize, count: usize, buckets: i64) -> Result<Datum> {
+    let buckets =
+        usize::try_from(buckets).ok().filter(|buckets| *buckets > 0).ok_or_else(|| {
+            let message = "argument of ntile must be greater than zero";
+            Error::new(INVALID_ARGUMENT_FOR_NTILE, message)
+        })?;
+    let (size, larger) = (count / buckets, count % buckets);
+    let in_larger = larger * (size + 1);
+    let at = if row < in_larger { row / (size + 1) } else { larger + (row - in_larger) / size };
+    Ok(Datum::Int4(i32::try_from(at + 1).unwrap_or(i32::MAX)))
+}
+
+impl Operator for WindowRows {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if !self.sort(cx)? {
+            return Ok(Progress::Yield);
+        }
+        let count = self.order.as_ref().map_or(0, Vec::len);
+        while self.row < count && self.row - self.emitted < BATCH_ROWS {
+            if !self.find_place(cx) || !self.make(cx)? {
+                self.reserve(cx)?;
+                return Ok(Progress::Yield);
+            }
+            // A row takes part of the step, whatever is made of it.
+            self.row += 1;
+            if cx.take(1) == 0 {
+                break;
+            }
+        }
+        self.reserve(cx)?;
+        Ok(self.emit().map_or(Progress::Done, Progress::Batch))
+    }
+}

@@ -1,0 +1,124 @@
+//! The channel through which a hash join passes the keys of its build side to a scan (`op::index::feed`).
+#![expect(clippy::cast_precision_loss, reason = "costs are estimates")]
+
+use phantom_base::sync::JobMutex;
+use phantom_types::{Column, codec};
+
+use crate::key_table::hash_rows;
+use crate::plan::{KeyPart, Lookup};
+
+/// The most keys that are looked up.
+const KEYS_MAX: f64 = 1_000_000.0;
+
+/// The most rows of a built side that get a Bloom filter.
+const FILTERED_MAX: usize = 4 << 20;
+
+/// The connection between a join and a scan.
+#[derive(Debug)]
+pub(crate) struct KeyFeed {
+    /// The positions of the fed keys among those of the join.
+    positions: Vec<usize>,
+    /// The numbers of the scanned table's columns that equal them.
+    pub columns: Vec<u16>,
+    /// The cheapest way to look them up.
+    pub lookup: Option<Lookup>,
+    /// The cost of the scan without look-ups.
+    pub scan_cost: f64,
+    /// The estimated rows of the built side.
+    expected_keys: Option<f64>,
+    /// The keys, from the end of the build until the scan starts.
+    pub keys: JobMutex<Option<FedKeys>>,
+}
+
+/// The keys of a built side.
+#[derive(Debug, Default)]
+pub(crate) struct FedKeys {
+    pub hashes: Vec<u64>,
+    /// Encoded key prefixes for the look-up, unless they are too many.
+    pub prefixes: Option<Vec<Vec<u8>>>,
+    pub prefix_bytes: usize,
+}
+
+impl KeyFeed {
+    /// See the fields.
+    pub fn new(
+        positions: Vec<usize>,
+        columns: Vec<u16>,
+        lookup: Option<Lookup>,
+        scan_cost: f64,
+        expected_keys: Option<f64>,
+    ) -> Self {
+        Self { positions, columns, lookup, scan_cost, expected_keys, keys: JobMutex::new(None) }
+    }
+
+    /// The number of keys from which a scan is cheaper than look-ups.
+    fn keys_max(&self) -> f64 {
+        self.lookup.as_ref().map_or(0.0, |it| (self.scan_cost / it.key_cost).min(KEYS_MAX))
+    }
+
+    /// The estimated cost of look-ups, if they are expected to be cheaper than a scan.
+    pub fn expected_cost(&self) -> Option<f64> {
+        let keys = self.expected_keys.filter(|keys| *keys <= self.keys_max())?;
+        Some(keys * self.lookup.as_ref()?.key_cost)
+    }
+
+    /// No keys yet.
+    pub fn begin(&self) -> FedKeys {
+        FedKeys { prefixes: self.lookup.as_ref().map(|_| Vec::new()), ..FedKeys::default() }
+    }
+
+    /// Adds a batch of the join's keys; false once they are too many to be useful.
+    pub fn add(&self, to: &mut FedKeys, keys: &[Column], rows: usize) -> bool {
+        let fed: Vec<&Column> = self.positions.iter().filter_map(|at| keys.get(*at)).collect();
+        to.hashes.extend(hash_rows(fed.iter().copied(), rows));
+        if let (Some(prefixes), Some(lookup)) = (&mut to.prefixes, &self.lookup) {
+            for row in (0..rows).filter(|row| !fed.iter().any(|column| column.is_null(*row))) {
+                let prefix = prefix_of(lookup, &fed, row);
+                // No stored key is longer.
+                if prefix.len() <= codec::key::KEY_BYTES_MAX && prefixes.last() != Some(&prefix) {
+                    to.prefix_bytes += prefix.capacity() + size_of::<Vec<u8>>();
+                    prefixes.push(prefix);
+                }
+            }
+            if prefixes.len() as f64 > 2.0 * self.keys_max() {
+                prefixes.sort_unstable();
+                prefixes.dedup();
+                if prefixes.len() as f64 > self.keys_max() {
+                    (to.prefixes, to.prefix_bytes) = (None, 0);
+                }
+            }
+        }
+        to.hashes.len() <= FILTERED_MAX
+    }
+
+    /// Hands all keys to the scan.
+    pub fn publish(&self, mut keys: FedKeys) {
+        if let Some(prefixes) = &mut keys.prefixes {
+            prefixes.sort_unstable();
+            prefixes.dedup();
+        }
+        keys.prefixes.take_if(|prefixes| prefixes.len() as f64 > self.keys_max());
+        *self.keys.lock() = Some(keys);
+    }
+}
+
+fn prefix_of(lookup: &Lookup, fed: &[&Column], row: usize) -> Vec<u8> {
+    let mut prefix = Vec::new();
+    for part in &lookup.parts {
+        match part {
+            KeyPart::Constant(key) => prefix.extend_from_slice(key),
+            KeyPart::Fed(at) => {
+                let column = fed.get(*at).expect("a look-up names the columns of its feed");
+                codec::key::encode_column(column.value(row), &mut prefix);
+            }
+        }
+    }
+    prefix
+}
+
+impl FedKeys {
+    /// Bytes of memory, for accounts.
+    pub fn size_bytes(&self) -> usize {
+        self.hashes.len() * size_of::<u64>() + self.prefix_bytes
+    }
+}

@@ -1,0 +1,495 @@
+//! Join planning: the placement of conditions, and the join order.
+//!
+//! Inner joins (ON or commas) and WHERE are flattened into one set of items and conditions. A
+//! condition on a single item is pushed down to it. An equality between two sides becomes a hash
+//! key, and the rest is checked on pairs. With estimates, `search` chooses the join order. Without
+//! them, items join in FROM order, but those connected by an equality go first.
+//!
+//! Any other join is then one item. ON conditions on only its right side are pushed there. Outer
+//! conditions on only its left side are pushed there, and others stay above. Nothing is pushed into
+//! a full join.
+//!
+//! Conditions on the same rows are checked cheapest first, starting with those that read no
+//! columns. Ties keep the order of FROM and WHERE.
+//!
+//! The right side of each join is the build side. `lookup` feeds its keys to scans of the left side.
+
+mod feed;
+mod lookup;
+mod search;
+
+pub(crate) use feed::{FedKeys, KeyFeed};
+pub(crate) use lookup::{GET, KeyPart, Lookup, column_of};
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::bound::{DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows};
+use phantom_query::equality::{is_equality, same_keys};
+
+use crate::estimate::{Estimate, Estimator, UNKNOWN_PART};
+use crate::program::Source;
+
+/// The most tables of a query: operators nest as deep as joins do.
+const RELATIONS_MAX: usize = 500;
+
+/// Where the rows of a query come from, before grouping.
+#[derive(Debug)]
+pub(crate) enum Plan<'q> {
+    /// One row without columns.
+    OneRow,
+    /// Rows of a relation under conditions on it alone, and the feeds of joins above.
+    Scan { relation: u16, conditions: Vec<&'q Expr>, feeds: Vec<Arc<KeyFeed>> },
+    /// All rows of a relation that is no table.
+    Derived(&'q Derived),
+    /// Pairs of rows.
+    Join(Box<Join<'q>>),
+    /// Each row of an input with the rows that are made for it.
+    Each {
+        /// Whether a row for which there are none is kept, with NULLs.
+        keeps_lonely: bool,
+        input: Box<Plan<'q>>,
+        derived: &'q Derived,
+        /// What holds of the pairs.
+        conditions: Vec<&'q Expr>,
+    },
+    /// Rows under conditions.
+    Filter { input: Box<Plan<'q>>, conditions: Vec<&'q Expr> },
+}
+
+/// A hash join, or a nested loop if it has no keys.
+#[derive(Debug)]
+pub(crate) struct Join<'q> {
+    pub kind: JoinKind,
+    pub left: Plan<'q>,
+    pub right: Plan<'q>,
+    /// Equal sides, the left one over the left.
+    pub keys: Vec<(&'q Expr, &'q Expr)>,
+    /// What else holds of pairs.
+    pub residual: Vec<&'q Expr>,
+    /// Whether it is the right side whose rows it keeps: of a join that keeps some of one side.
+    pub is_turned: bool,
+    /// The scans of the left side that get the keys of the right side.
+    pub feeds: Vec<Arc<KeyFeed>>,
+    /// The estimated rows of the join, and of its right side.
+    pub rows: Option<Estimate>,
+    built_rows: Option<f64>,
+}
+
+impl<'q> Plan<'q> {
+    /// The relation and the conditions, if it is a scan, filtered or not.
+    fn as_scan(&self) -> Option<(u16, &[&'q Expr])> {
+        match self {
+            Self::Scan { relation, conditions, .. } => Some((*relation, conditions)),
+            Self::Filter { input, .. } => input.as_scan(),
+            _ => None,
+        }
+    }
+
+    /// Which step of its query it is.
+    pub fn role(&self) -> Role {
+        let (left, right) = self.place();
+        let is_filter = matches!(self, Self::Filter { .. });
+        if is_filter { Role::Kept(left, right) } else { Role::Rows(left, right) }
+    }
+
+    /// A relation of each side: no other join has both so.
+    fn place(&self) -> (u16, u16) {
+        match self {
+            Self::OneRow => (u16::MAX, u16::MAX),
+            Self::Scan { relation, .. } => (*relation, *relation),
+            Self::Derived(derived) => (derived.relation, derived.relation),
+            Self::Filter { input, .. } => input.place(),
+            Self::Join(join) => (join.left.place().0, join.right.place().0),
+            Self::Each { input, derived, .. } => (input.place().0, derived.relation),
+        }
+    }
+}
+
+/// A condition, and the relations that it reads.
+#[derive(Clone, Debug)]
+struct Condition<'q> {
+    expr: &'q Expr,
+    relations: Set<u16>,
+    /// If it is an equality that keys can stand for, its sides and what each reads. Kept, for joins
+    /// of hundreds of tables ask for them again and again.
+    sides: Option<[(&'q Expr, Set<u16>); 2]>,
+}
+
+/// Something that is joined, not itself an inner join.
+struct Item<'q> {
+    tree: &'q JoinTree,
+    relations: Set<u16>,
+    /// Others that must be there before it.
+    needs: Set<u16>,
+    conditions: Vec<Condition<'q>>,
+}
+
+/// Rows that are joined with others: what makes them, the relations that they are of, and how many they are.
+struct Side<'q> {
+    plan: Plan<'q>,
+    relations: Set<u16>,
+    rows: Option<Estimate>,
+}
+
+/// The plan of FROM and WHERE, in a statement of these tables.
+///
+/// # Errors
+/// `XX000` if FROM names a relation twice or one that is not there; `54001` for too many.
+pub(crate) fn plan<'q>(query: &'q Query, with: &Estimator<'_>) -> Result<Plan<'q>> {
+    check_relations(query, with.tables.len())?;
+    // Without a join there is nothing to choose.
+    let unknown = Estimator { known: &[], ..*with };
+    let with = if query.has_join() { with } else { &unknown };
+    let mut plan = found(query, with).plan;
+    lookup::add_feeds(&mut plan, with);
+    Ok(plan)
+}
+
+fn found<'q>(query: &'q Query, with: &Estimator<'_>) -> Side<'q> {
+    let (mut items, mut conditions) = (Vec::new(), Vec::new());
+    for tree in &query.from {
+        flatten(tree, &mut items, &mut conditions);
+    }
+    split(query.filter.as_ref(), &mut conditions);
+    joined(items, conditions, with)
+}
+
+/// A guess at the rows of a derived relation, if the statement has estimates at all.
+fn derived_rows(derived: &Derived, with: &Estimator<'_>) -> Option<Estimate> {
+    /// For functions and queries of WITH. Too low a guess costs less than one too high: the small
+    /// side is built, and its real size decides on look-ups.
+    const UNKNOWN_ROWS: f64 = 100.0;
+    with.known.iter().find(|known| known.is_some())?;
+    let of_query = |query: &Query| {
+        check_relations(query, with.tables.len()).ok()?;
+        Some(with.returned(query, found(query, with).rows?))
+    };
+    let rows = match &derived.rows {
+        Rows::Query(nested) => of_query(&nested.query),
+        Rows::Set { of, .. } => of.iter().map(of_query).sum(),
+        Rows::Values(rows) => u32::try_from(rows.len()).ok().map(f64::from),
+        _ => None,
+    };
+    Some(Estimate { rows: rows.unwrap_or(UNKNOWN_ROWS), is_guess: true })
+}
+
+fn check_relations(query: &Query, tables: usize) -> Result<()> {
+    let mut seen = Set::new();
+    for tree in &query.from {
+        let mut pending = vec![tree];
+        while let Some(tree) = pending.pop() {
+            let (relation, is_there) = match tree {
+                JoinTree::Join { left, right, .. } => {
+                    pending.extend([left.as_ref(), right]);
+                    continue;
+                }
+                JoinTree::Relation(relation) => (*relation, usize::from(*relation) < tables),
+                JoinTree::Derived(derived) => (derived.relation, derived.relation >= DERIVED),
+            };
+            if !is_there || !seen.insert(relation) {
+                let message = format!("FROM names relation {relation} wrongly");
+                return Err(Error::internal(message));
+            }
+        }
+    }
+    if seen.len() > RELATIONS_MAX {
+        let message = "too many tables in one query";
+        return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
+            .with_detail(format!("A query joins at most {RELATIONS_MAX} tables.")));
+    }
+    Ok(())
+}
+
+/// The conditions that an AND asks for all of.
+fn split<'q>(condition: Option<&'q Expr>, into: &mut Vec<Condition<'q>>) {
+    let Some(expr) = condition else { return };
+    if let ExprKind::And(of) = &expr.kind {
+        for operand in of {
+            split(Some(operand), into);
+        }
+        return;
+    }
+    into.push(Condition { expr, relations: relations_of(expr), sides: sides_of(expr) });
+}
+
+fn relations_of(expr: &Expr) -> Set<u16> {
+    let sources = Source::of_all([expr]);
+    let relation = |source: &Source| match source {
+        Source::Column(relation, _) => Some(*relation),
+        _ => None,
+    };
+    sources.iter().filter_map(relation).collect()
+}
+
+/// Takes inner joins apart.
+fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut Vec<Condition<'q>>) {
+    if let JoinTree::Join { kind: JoinKind::Inner, left, right, on } = tree {
+        flatten(left, items, conditions);
+        flatten(right, items, conditions);
+        split(on.as_ref(), conditions);
+        return;
+    }
+    let (relations, needs) = tree.relations();
+    items.push(Item { tree, relations, needs, conditions: Vec::new() });
+}
+
+/// The inner join of all items under all conditions.
+fn joined<'q>(
+    mut items: Vec<Item<'q>>,
+    conditions: Vec<Condition<'q>>,
+    with: &Estimator<'_>,
+) -> Side<'q> {
+    if search::applies(&items, with) {
+        return search::best(&items, conditions, with);
+    }
+    let mut open = Vec::new();
+    for condition in conditions {
+        // One that reads nothing holds of all rows or of none: the first item checks it.
+        let item = items.iter_mut().find(|item| condition.relations.is_subset(&item.relations));
+        match item {
+            Some(item) => item.conditions.push(condition),
+            None => open.push(condition),
+        }
+    }
+    if items.is_empty() {
+        let rows = Some(Estimate { rows: 1.0, is_guess: false });
+        return filtered(Side { plan: Plan::OneRow, relations: Set::new(), rows }, &open);
+    }
+    let mut side = planned(items.remove(0), with);
+    let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
+    let home: Map<u16, usize> =
+        items.iter().flat_map(|(at, item)| item.relations.iter().map(|of| (*of, *at))).collect();
+    while !items.is_empty() {
+        let item = next_item(&mut items, &home, &open, &side.relations);
+        let mut both = side.relations.clone();
+        both.extend(&item.relations);
+        let (here, later): (Vec<_>, Vec<_>) =
+            open.into_iter().partition(|condition| condition.relations.is_subset(&both));
+        open = later;
+        side = match item.tree {
+            JoinTree::Derived(derived) if !item.needs.is_empty() => {
+                let conditions = [item.conditions, here].concat();
+                each(false, side, derived, conditions)
+            }
+            _ => join(JoinKind::Inner, (side, planned(item, with)), here, None, with),
+        };
+        side.relations = both;
+    }
+    // What reads a relation that is not in FROM does not compile.
+    filtered(side, &open)
+}
+
+/// Takes the item that is joined next to what there is.
+fn next_item<'q>(
+    items: &mut Map<usize, Item<'q>>,
+    home: &Map<u16, usize>,
+    open: &[Condition<'q>],
+    relations: &Set<u16>,
+) -> Item<'q> {
+    // Of each condition the one item that it connects, instead of all conditions for each item.
+    let item_of = |side: &Set<u16>| {
+        let at = home.get(side.first()?)?;
+        side.is_subset(&items.get(at)?.relations).then_some(*at)
+    };
+    let is_ready = |at: &usize| items.get(at).is_some_and(|item| item.needs.is_subset(relations));
+    let connected = |condition: &Condition<'_>| {
+        let [(_, a), (_, b)] = condition.sides.as_ref()?;
+        let over = |here: &Set<u16>, there| {
+            if here.is_subset(relations) { item_of(there) } else { None }
+        };
+        over(a, b).or_else(|| over(b, a))
+    };
+    let at = open.iter().filter_map(connected).filter(&is_ready).min();
+    // What reads a relation that never comes is refused where it is compiled.
+    let at = at.or_else(|| items.keys().copied().find(&is_ready));
+    let at = at.or_else(|| items.keys().next().copied()).expect("the caller has looked");
+    items.remove(&at).expect("it is one of them")
+}
+
+fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
+    match item.tree {
+        JoinTree::Relation(relation) => {
+            let (simple, nested) = without_queries(item.conditions);
+            let conditions = in_order(&simple);
+            let rows = with.scan(*relation, &conditions);
+            let plan = Plan::Scan { relation: *relation, conditions, feeds: Vec::new() };
+            filtered(Side { plan, relations: item.relations, rows }, &nested)
+        }
+        JoinTree::Derived(derived) => {
+            let rows = derived_rows(derived, with);
+            let side = Side { plan: Plan::Derived(derived), relations: item.relations, rows };
+            filtered(side, &item.conditions)
+        }
+        JoinTree::Join { kind, left, right, on } => {
+            let (mut for_left, mut for_right) = (Vec::new(), Vec::new());
+            let (mut left_items, mut right_items) = (Vec::new(), Vec::new());
+            flatten(left, &mut left_items, &mut for_left);
+            flatten(right, &mut right_items, &mut for_right);
+            let all = |items: &[Item<'_>]| -> Set<u16> {
+                items.iter().flat_map(|item| item.relations.iter().copied()).collect()
+            };
+            let (left_relations, right_relations) = (all(&left_items), all(&right_items));
+            // In a full join a row of either side may come with NULLs, and is there in any case.
+            let is_preserved = *kind != JoinKind::Full;
+            let (through, above): (Vec<_>, Vec<_>) =
+                item.conditions.into_iter().partition(|condition| {
+                    is_preserved && condition.relations.is_subset(&left_relations)
+                });
+            for_left.extend(through);
+            let mut conditions = Vec::new();
+            split(on.as_ref(), &mut conditions);
+            if let [Item { tree: JoinTree::Derived(derived), needs, .. }] = right_items.as_slice()
+                && !needs.is_empty()
+            {
+                let left = joined(left_items, for_left, with);
+                return filtered(each(*kind == JoinKind::Left, left, derived, conditions), &above);
+            }
+            let (of_right, of_pairs): (Vec<_>, Vec<_>) =
+                conditions.into_iter().partition(|condition| {
+                    is_preserved && condition.relations.is_subset(&right_relations)
+                });
+            for_right.extend(of_right);
+            let left = joined(left_items, for_left, with);
+            let right = joined(right_items, for_right, with);
+            filtered(join(*kind, (left, right), of_pairs, None, with), &above)
+        }
+    }
+}
+
+fn each<'q>(
+    keeps_lonely: bool,
+    input: Side<'q>,
+    derived: &'q Derived,
+    conditions: Vec<Condition<'q>>,
+) -> Side<'q> {
+    let (simple, nested) =
+        if keeps_lonely { (conditions, Vec::new()) } else { without_queries(conditions) };
+    let (relations, input) = (input.relations, Box::new(input.plan));
+    let conditions = in_order(&simple);
+    let plan = Plan::Each { keeps_lonely, input, derived, conditions };
+    filtered(Side { plan, relations, rows: None }, &nested)
+}
+
+/// Joins two sides. `builds_left` says which is built; by default it is the smaller one.
+fn join<'q>(
+    kind: JoinKind,
+    (mut left, mut right): (Side<'q>, Side<'q>),
+    conditions: Vec<Condition<'q>>,
+    builds_left: Option<bool>,
+    with: &Estimator<'_>,
+) -> Side<'q> {
+    let (mut keys, mut residual) = (Vec::new(), Vec::new());
+    for condition in conditions {
+        match equated(&condition, &left.relations, &right.relations) {
+            Some(sides) => keys.push(sides),
+            None => residual.push(condition),
+        }
+    }
+    // An outer join runs its subqueries itself, since they decide which rows lack a partner.
+    let (residual, nested) = match kind {
+        JoinKind::Inner => without_queries(residual),
+        _ => (residual, Vec::new()),
+    };
+    let residual = in_order(&residual);
+    let sizes = (left.rows, right.rows);
+    let rows = with.join(kind, sizes, &keys, !residual.is_empty());
+    let is_smaller = matches!(sizes, (Some(left), Some(right)) if left.rows < right.rows);
+    let can_turn = match kind {
+        JoinKind::Inner => true,
+        JoinKind::Full => false,
+        JoinKind::Left | JoinKind::Semi | JoinKind::Anti => !keys.is_empty(),
+    };
+    let turns = builds_left.unwrap_or(is_smaller) && can_turn;
+    let relations = left.relations.union(&right.relations).copied().collect();
+    if turns {
+        std::mem::swap(&mut left, &mut right);
+        for (left, right) in &mut keys {
+            std::mem::swap(left, right);
+        }
+    }
+    let is_turned = turns && kind != JoinKind::Inner;
+    let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
+    let (left, right) = (left.plan, right.plan);
+    let join = Join { kind, left, right, keys, residual, is_turned, feeds, rows, built_rows };
+    let plan = Plan::Join(Box::new(join));
+    filtered(Side { plan, relations, rows }, &nested)
+}
+
+/// Conditions without queries inside, which scans and joins check themselves, and the others.
+fn without_queries(conditions: Vec<Condition<'_>>) -> (Vec<Condition<'_>>, Vec<Condition<'_>>) {
+    conditions.into_iter().partition(|condition| !condition.expr.has_subquery())
+}
+
+/// Rows under conditions of unknown selectivity.
+fn filtered<'q>(side: Side<'q>, conditions: &[Condition<'q>]) -> Side<'q> {
+    if conditions.is_empty() {
+        return side;
+    }
+    let rows = side.rows.map(|of| Estimate { rows: of.rows * UNKNOWN_PART, is_guess: true });
+    let (input, mut all) = match side.plan {
+        Plan::Filter { input, conditions } => (input, conditions),
+        plan => (Box::new(plan), Vec::new()),
+    };
+    all.extend(in_order(conditions));
+    let plan = Plan::Filter { input, conditions: all };
+    Side { plan, rows, ..side }
+}
+
+/// Conditions in the order in which a row is put to them. It is PostgreSQL's, for it decides whether
+/// a row comes to one that fails.
+fn in_order<'q>(conditions: &[Condition<'q>]) -> Vec<&'q Expr> {
+    let mut exprs: Vec<&Expr> = conditions.iter().map(|condition| condition.expr).collect();
+    exprs.sort_by_cached_key(|expr| expr.rank());
+    exprs
+}
+
+/// The two sides of an equality that keys can stand for, and the relations that each reads.
+fn sides_of(expr: &Expr) -> Option<[(&Expr, Set<u16>); 2]> {
+    let ExprKind::Call(procedure, sides) = &expr.kind else { return None };
+    let [a, b] = sides.as_slice() else { return None };
+    if !is_equality(*procedure) || !same_keys(a.ty, b.ty) || expr.has_subquery() {
+        return None;
+    }
+    let sides = [a, b].map(|side| (side, relations_of(side)));
+    sides.iter().all(|(_, read)| !read.is_empty()).then_some(sides)
+}
+
+/// The two sides of an equality between two sets of relations, if keys can stand for it.
+fn equated<'q>(
+    condition: &Condition<'q>,
+    left: &Set<u16>,
+    right: &Set<u16>,
+) -> Option<(&'q Expr, &'q Expr)> {
+    let [(a, of_a), (b, of_b)] = condition.sides.as_ref()?;
+    if of_a.is_subset(left) && of_b.is_subset(right) {
+        return Some((a, b));
+    }
+    (of_b.is_subset(left) && of_a.is_subset(right)).then_some((b, a))
+}
+
+/// Which step of a query an operator is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Role {
+    /// It has the rows of a relation, given twice, or pairs: one relation of each side tells which.
+    Rows(u16, u16),
+    /// What conditions leave of those.
+    Kept(u16, u16),
+    /// GROUP BY.
+    Groups,
+    /// What HAVING leaves.
+    KeptGroups,
+    /// OVER, one window after the other.
+    Window(usize),
+    /// DISTINCT.
+    Distinct,
+    /// ORDER BY.
+    Sort,
+    /// DISTINCT ON.
+    Unique,
+    /// LIMIT and OFFSET.
+    Limit,
+    /// FOR UPDATE and its like.
+    Locks,
+    /// INSERT, UPDATE or DELETE.
+    Write,
+}

@@ -1,0 +1,56 @@
+//! Point plans: statements by primary key, which need no planner and no operator tree.
+//!
+//! `classify` decides at bind time. For each set of parameters, `PointPlan` computes the keys
+//! before any read, and then the effect on each row found. The supported forms are SELECT, UPDATE
+//! and DELETE by a whole key (`=`, or `IN` on a one-column key), INSERT of up to `ROWS_MAX` rows,
+//! and SELECT without FROM. An INSERT's keys include its unique index entries and its parent rows.
+//! A statement that changes contended index entries of an existing row does not qualify: those keys
+//! are unknown until the row is read.
+
+mod classify;
+mod run;
+
+pub use classify::classify;
+pub use run::{Effect, PointRun, Touched};
+
+use phantom_base::sync::Arc;
+use phantom_query::bound::{Expr, Query};
+use phantom_query::catalog::Table;
+use phantom_types::codec::row::RowLayout;
+
+use crate::entries::Indexes;
+use crate::foreign::ParentKey;
+
+/// Keys of one point plan: a step over them stays under a millisecond.
+pub const KEYS_MAX: usize = 128;
+/// Rows that a point plan inserts.
+pub const ROWS_MAX: usize = 128;
+
+/// Where a foreign key of new rows leads.
+#[derive(Clone, Debug)]
+pub(crate) struct Parent {
+    /// Its place among those of the table.
+    pub foreign_key: usize,
+    pub table: Arc<Table>,
+    pub place: ParentKey,
+    /// Whether it is looked at when the transaction commits, if that is another time.
+    pub is_deferred: bool,
+}
+
+/// A statement by key.
+#[derive(Clone, Debug)]
+pub struct PointPlan {
+    /// The whole statement.
+    pub query: Arc<Query>,
+    /// Its table; `None` for SELECT without FROM.
+    pub table: Option<Arc<Table>>,
+    /// Of SELECT, UPDATE and DELETE: for each key its columns' values, in key order, over
+    /// parameters only.
+    pub(crate) keys: Vec<Vec<Expr>>,
+    /// The indexes whose entries it may write.
+    pub(crate) indexes: Indexes,
+    /// Of INSERT: where the parents of its rows must be, one for each foreign key.
+    pub(crate) parents: Vec<Parent>,
+    /// Where the table's columns lie in its rows.
+    pub(crate) layout: RowLayout,
+}

@@ -1,0 +1,547 @@
+//! Runs a point plan in two phases: computes the keys, then the effect on the row under each key.
+//! No expression is evaluated in both phases.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{Command, Expr, Insert, Upsert};
+use phantom_query::catalog::Table;
+use phantom_query::scalar::{Columns, NoColumns, Scope};
+use phantom_types::{Batch, Datum, EvalContext, SequenceNews, TypeId, codec};
+
+use super::PointPlan;
+use crate::check::{check_row, generate};
+use crate::entries::{Entry, KeptIndex};
+use crate::errors::{changed_twice, duplicate_key};
+use crate::foreign::{missing_parent, mixed_nulls};
+use crate::keys::{check_same_key, key_of};
+use crate::storage::{RowWrite, Seen, StoredRow};
+
+/// Bytes that are copied in a step.
+const BYTES_A_STEP: usize = 4;
+
+/// One execution of a point plan. Where its meter runs out it can be run again with another.
+pub struct PointRun<'a> {
+    plan: &'a PointPlan,
+    parameters: &'a [Datum],
+    eval: &'a EvalContext,
+}
+
+/// What a point plan touches, known before anything is read.
+#[derive(Clone, Debug, Default)]
+pub struct Touched {
+    keys: Vec<Vec<u8>>,
+    /// Of INSERT: what it wants to have in unique indexes, by their places, each once, sorted.
+    entries: Vec<(usize, Vec<u8>)>,
+    /// Of INSERT: the parents that its rows refer to, by their places in the plan, each once, sorted.
+    parents: Vec<(usize, Vec<u8>)>,
+    /// Whether some of the plan's parents are looked at later.
+    defers: bool,
+    /// Of INSERT: its rows, in their order.
+    rows: Vec<NewRow>,
+    /// What making them did to sequences.
+    news: SequenceNews,
+}
+
+/// A row that INSERT makes.
+#[derive(Clone, Debug)]
+struct NewRow {
+    key: Vec<u8>,
+    values: Vec<Datum>,
+    /// One for each index of the plan that it has one in.
+    entries: Vec<Option<Entry>>,
+}
+
+impl NewRow {
+    /// Its places where another row may want to be, by the places of their indexes.
+    fn compared(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
+        self.entries.iter().enumerate().filter_map(|(at, entry)| {
+            let entry = entry.as_ref().filter(|entry| entry.is_compared)?;
+            Some((at, &entry.key))
+        })
+    }
+}
+
+impl Touched {
+    /// Its keys, each once, sorted.
+    pub fn keys(&self) -> &[Vec<u8>] {
+        &self.keys
+    }
+
+    /// What making its rows did to sequences.
+    pub fn news(&self) -> &SequenceNews {
+        &self.news
+    }
+
+    /// Bytes of the rows that it has made.
+    pub fn size_bytes(&self) -> usize {
+        let value = |value: &Datum| size_of::<Datum>() + value.heap_bytes();
+        let entry = |entry: &Entry| size_of::<Entry>() + entry.key.len();
+        let row = |row: &NewRow| {
+            let values = row.values.iter().map(value).sum::<usize>();
+            row.key.len() + values + row.entries.iter().flatten().map(entry).sum::<usize>()
+        };
+        self.rows.iter().map(row).sum()
+    }
+}
+
+/// What a point plan did, given its rows.
+#[derive(Debug)]
+pub struct Effect {
+    /// The rows that it returns.
+    pub rows: Batch,
+    /// The rows that it found (SELECT) or writes.
+    pub count: u64,
+    /// What it writes, each with what it saw.
+    pub writes: Vec<RowWrite>,
+    /// Whether it rests on rows that it does not write.
+    pub refers: bool,
+}
+
+impl PointPlan {
+    /// One execution with values for the parameters.
+    pub fn run<'a>(&'a self, parameters: &'a [Datum], eval: &'a EvalContext) -> PointRun<'a> {
+        PointRun { plan: self, parameters, eval }
+    }
+
+    /// Whether it writes.
+    pub fn is_write(&self) -> bool {
+        self.query.is_write()
+    }
+
+    /// The relations that it touches, with the keys there, in the order in which it wants what it finds; and
+    /// whether it only refers to what is there.
+    pub fn places<'t>(
+        &'t self,
+        touched: &'t Touched,
+    ) -> impl Iterator<Item = (&'t Arc<Table>, &'t Vec<u8>, bool)> {
+        let rows = self
+            .table
+            .iter()
+            .flat_map(|table| touched.keys.iter().map(move |it| (table, it, false)));
+        let entries = touched.entries.iter();
+        let parents = touched.parents.iter();
+        let parent =
+            |at: usize| &self.parents.get(at).expect("a parent of the plan").place.relation;
+        rows.chain(entries.map(|(at, key)| (&self.indexes.get(*at).relation, key, false)))
+            .chain(parents.map(move |(at, key)| (parent(*at), key, true)))
+    }
+}
+
+impl PointRun<'_> {
+    /// What it touches. Rows of a table without a primary key are written under `hidden_keys`, one
+    /// for each. Where it `defers`, some foreign keys are looked at when its transaction commits.
+    ///
+    /// # Errors
+    /// What evaluating the key's expressions answers; for a new row `54000`, if its key is over
+    /// 8 KiB, and `23502`.
+    pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<Touched> {
+        let rows = self.new_rows(hidden_keys)?;
+        let mut keys = match &self.plan.query.command {
+            Command::Insert(_) => rows.iter().map(|row| row.key.clone()).collect(),
+            _ => self.found_keys()?,
+        };
+        keys.sort_unstable();
+        keys.dedup();
+        let compared =
+            |row: &NewRow| row.compared().map(|(at, key)| (at, key.clone())).collect::<Vec<_>>();
+        let mut entries: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(compared).collect();
+        entries.sort_unstable();
+        entries.dedup();
+        let referred = |row: &NewRow| {
+            let parents = self.plan.parents.iter().enumerate();
+            let parents = parents.filter(|(_, of)| !(defers && of.is_deferred));
+            let keys = parents.filter_map(|(at, of)| Some((at, of.place.key(&row.values)?)));
+            keys.collect::<Vec<_>>()
+        };
+        let mut parents: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(referred).collect();
+        parents.sort_unstable();
+        parents.dedup();
+        Ok(Touched { keys, entries, parents, defers, rows, news: self.eval.draws.news() })
+    }
+
+    fn found_keys(&self) -> Result<Vec<Vec<u8>>> {
+        let scope = self.scope();
+        let mut keys = Vec::with_capacity(self.plan.keys.len());
+        for columns in &self.plan.keys {
+            let values: Result<Vec<Datum>> =
+                columns.iter().map(|value| scope.value(value, &NoColumns)).collect();
+            let values = values?;
+            // Nothing equals NULL.
+            if values.iter().any(Datum::is_null) {
+                continue;
+            }
+            keys.extend(codec::key::lookup(&values));
+        }
+        Ok(keys)
+    }
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::new(self.parameters, self.eval)
+    }
+
+    fn table(&self) -> &Arc<Table> {
+        self.plan.table.as_ref().expect("only SELECT without FROM has no table")
+    }
+
+    /// What the plan does, given what stands in each of its places.
+    ///
+    /// # Errors
+    /// What its expressions answer; `23505` for an INSERT of a key that is taken.
+    pub fn effect(&self, touched: &Touched, found: &[Option<StoredRow>]) -> Result<Effect> {
+        let places = touched.keys.len() + touched.entries.len() + touched.parents.len();
+        assert_eq!(places, found.len(), "each key was looked up");
+        let types: Vec<TypeId> =
+            self.plan.query.visible_targets().map(|target| target.expr.ty).collect();
+        let mut effect = Effect {
+            rows: Batch::with_room(&types, touched.keys.len().max(1)),
+            count: 0,
+            writes: Vec::new(),
+            refers: !touched.parents.is_empty(),
+        };
+        match &self.plan.query.command {
+            Command::Insert(insert) if self.plan.indexes.is_empty() => {
+                self.insert(touched, insert, found, &mut effect)?;
+            }
+            Command::Insert(insert) => {
+                self.insert_with_entries(touched, insert, found, &mut effect)?;
+            }
+            Command::Select if self.plan.table.is_none() => {
+                let scope = self.scope();
+                let keep = match &self.plan.query.filter {
+                    None => true,
+                    Some(filter) => scope.is_true(filter, &NoColumns)?,
+                };
+                if keep {
+                    self.return_row(&NoColumns, &mut effect)?;
+                    effect.count += 1;
+                }
+            }
+            _ => {
+                for (key, stored) in touched.keys.iter().zip(found) {
+                    if let Some(stored) = stored {
+                        self.found_row(key, stored, &mut effect)?;
+                    }
+                }
+            }
+        }
+        self.check_parents(touched, found, &effect)?;
+        Ok(effect)
+    }
+
+    /// Whether new rows have their parents: rows that were there, or others of the statement.
+    fn check_parents(
+        &self,
+        touched: &Touched,
+        found: &[Option<StoredRow>],
+        effect: &Effect,
+    ) -> Result<()> {
+        for parent in self.plan.parents.iter().filter(|of| !(touched.defers && of.is_deferred)) {
+            let table = self.table();
+            let key = table.foreign_keys.get(parent.foreign_key);
+            let key = key.expect("the plan is of this table");
+            let is_written = |row: &&NewRow| effect.writes.iter().any(|write| write.key == row.key);
+            let mut rows = touched.rows.iter().filter(|row| key.refuses_nulls(&row.values));
+            if rows.any(|row| is_written(&row)) {
+                return Err(mixed_nulls(table, key));
+            }
+        }
+        let stored = found.iter().skip(touched.keys.len() + touched.entries.len());
+        for ((at, key), found) in touched.parents.iter().zip(stored) {
+            let parent = self.plan.parents.get(*at).expect("a parent of the plan");
+            let relation = parent.place.relation.oid;
+            let is_it = |write: &RowWrite| write.table.oid == relation && write.key == *key;
+            if found.is_some() || effect.writes.iter().any(is_it) {
+                continue;
+            }
+            // One that was passed over refers to nothing.
+            let is_written = |row: &&NewRow| {
+                parent.place.key(&row.values).as_ref() == Some(key)
+                    && effect.writes.iter().any(|write| write.key == row.key)
+            };
+            if let Some(row) = touched.rows.iter().find(is_written) {
+                let table = self.table();
+                let foreign_key = table.foreign_keys.get(parent.foreign_key);
+                let foreign_key = foreign_key.expect("the plan is of this table");
+                return Err(missing_parent(
+                    table,
+                    foreign_key,
+                    &parent.table,
+                    &row.values,
+                    &self.eval.format,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// A new row with its generated columns, if its table's constraints accept it.
+    fn completed(&self, mut row: Vec<Datum>) -> Result<Vec<Datum>> {
+        generate(&self.plan.query.generated, &mut row, self.eval)?;
+        check_row(self.table(), &self.plan.query.checks, &row, self.eval)?;
+        Ok(row)
+    }
+
+    fn old_row(&self, stored: &StoredRow) -> Result<Vec<Datum>> {
+        let layout = &self.plan.layout;
+        layout.open(&stored.bytes)?.values(layout.defaults())
+    }
+
+    fn found_row(&self, key: &[u8], stored: &StoredRow, effect: &mut Effect) -> Result<()> {
+        let table = self.table();
+        let old = self.old_row(stored)?;
+        let scope = self.scope();
+        if let Some(filter) = &self.plan.query.filter
+            && !scope.is_true(filter, old.as_slice())?
+        {
+            return Ok(());
+        }
+        effect.count += 1;
+        let seen = Seen::Version(stored.version);
+        match &self.plan.query.command {
+            Command::Select => {
+                self.eval.draws.set_row_version(Some(stored.version.0));
+                let returned = self.return_row(old.as_slice(), effect);
+                self.eval.draws.set_row_version(None);
+                returned
+            }
+            Command::Delete => {
+                self.leave(&old, key, None, effect)?;
+                let (table, key) = (table.clone(), key.to_vec());
+                effect.writes.push(RowWrite { table, key, row: None, seen });
+                self.return_row(old.as_slice(), effect)
+            }
+            Command::Update { assignments } => {
+                let new = self.completed(updated((&old, old.as_slice()), assignments, scope)?)?;
+                let key = key.to_vec();
+                assert_eq!(key_of(table, &new)?, key, "a point plan leaves its key as it is");
+                self.leave(&old, &key, Some(&new), effect)?;
+                effect.writes.push(self.write(key, &new, seen)?);
+                self.return_row(new.as_slice(), effect)
+            }
+            Command::Insert(_) | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
+                unreachable!("it finds no rows by key")
+            }
+        }
+    }
+
+    /// The entries of a row go, as far as its new values have others.
+    fn leave(
+        &self,
+        old: &[Datum],
+        key: &[u8],
+        new: Option<&[Datum]>,
+        effect: &mut Effect,
+    ) -> Result<()> {
+        for index in self.plan.indexes.iter() {
+            let before = index.entry(old, key, self.eval)?;
+            let after = new.map(|new| index.entry(new, key, self.eval)).transpose()?.flatten();
+            if after == before {
+                continue;
+            }
+            let write = |entry: Entry, row: Option<&[u8]>| RowWrite {
+                table: index.relation.clone(),
+                key: entry.key,
+                row: row.map(<[u8]>::to_vec),
+                seen: Seen::Covered,
+            };
+            effect.writes.extend(before.map(|before| write(before, None)));
+            effect.writes.extend(after.map(|after| write(after, Some(key))));
+        }
+        Ok(())
+    }
+
+    fn new_rows(&self, hidden_keys: &[[u8; 12]]) -> Result<Vec<NewRow>> {
+        let Command::Insert(insert) = &self.plan.query.command else {
+            return Ok(Vec::new());
+        };
+        let (table, scope) = (self.table(), self.scope());
+        let mut rows = Vec::with_capacity(insert.rows.len());
+        for (at, exprs) in insert.rows.iter().enumerate() {
+            let values: Result<Vec<Datum>> =
+                exprs.iter().map(|expr| scope.value(expr, &NoColumns)).collect();
+            let values = self.completed(values?)?;
+            let key = if table.primary_key.is_empty() {
+                let hidden = hidden_keys.get(at).ok_or_else(|| {
+                    Error::internal("a table without a key needs a hidden key for each row")
+                })?;
+                table.hidden_key(hidden.to_vec(), &values)
+            } else {
+                key_of(table, &values)?
+            };
+            let entries = self.plan.indexes.entries(&values, &key, self.eval)?;
+            rows.push(NewRow { key, values, entries });
+        }
+        Ok(rows)
+    }
+
+    fn insert(
+        &self,
+        touched: &Touched,
+        insert: &Insert,
+        found: &[Option<StoredRow>],
+        effect: &mut Effect,
+    ) -> Result<()> {
+        let table = self.table();
+        let mut is_own = vec![false; found.len()];
+        for NewRow { key, values, .. } in &touched.rows {
+            let at = touched.keys.binary_search(key).expect("the keys are those of the rows");
+            let is_own = is_own.get_mut(at).expect("each key was looked up");
+            let stored = found.get(at).and_then(Option::as_ref);
+            let (row, seen) = match (&insert.update, stored) {
+                (_, None) if !*is_own => (None, Seen::Nothing),
+                (Some(_), _) if *is_own => return Err(changed_twice()),
+                (Some(update), Some(stored)) => match self.upserted(update, stored, values)? {
+                    Some(new) => (Some(new), Seen::Version(stored.version)),
+                    None => continue,
+                },
+                _ if insert.skip_conflicts => continue,
+                _ => return Err(duplicate_key(table, values, &self.eval.format)),
+            };
+            *is_own = true;
+            let row = row.as_ref().unwrap_or(values);
+            effect.writes.push(self.write(key.clone(), row, seen)?);
+            effect.count += 1;
+            self.return_row(row.as_slice(), effect)?;
+        }
+        Ok(())
+    }
+
+    /// INSERT into a table with indexes.
+    fn insert_with_entries(
+        &self,
+        touched: &Touched,
+        insert: &Insert,
+        found: &[Option<StoredRow>],
+        effect: &mut Effect,
+    ) -> Result<()> {
+        let table = self.table();
+        let mut taken: Vec<bool> = found.iter().map(Option::is_some).collect();
+        for row in &touched.rows {
+            let wanted: Vec<_> = self.wanted(touched, row).collect();
+            let (mut in_the_way, mut is_passed_over) = (None, false);
+            for (place, index) in &wanted {
+                if taken.get(*place) == Some(&false) {
+                    continue;
+                }
+                let oid = index.map_or(0, |index| index.index.oid);
+                let is_arbiter = insert.arbiters.is_empty() || insert.arbiters.contains(&oid);
+                is_passed_over |= insert.skip_conflicts && is_arbiter;
+                in_the_way.get_or_insert(*index);
+            }
+            match in_the_way {
+                _ if is_passed_over => continue,
+                Some(None) => return Err(duplicate_key(table, &row.values, &self.eval.format)),
+                Some(Some(index)) => {
+                    return Err(index.duplicate(table, &row.values, self.eval));
+                }
+                None => {}
+            }
+            for (place, _) in wanted {
+                *taken.get_mut(place).expect("each key was looked up") = true;
+            }
+            effect.writes.push(self.write(row.key.clone(), &row.values, Seen::Nothing)?);
+            for (index, entry) in self.plan.indexes.iter().zip(&row.entries) {
+                let Some(entry) = entry else { continue };
+                effect.writes.push(RowWrite {
+                    table: index.relation.clone(),
+                    key: entry.key.clone(),
+                    row: Some(row.key.clone()),
+                    seen: if entry.is_compared { Seen::Nothing } else { Seen::Covered },
+                });
+            }
+            effect.count += 1;
+            self.return_row(row.values.as_slice(), effect)?;
+        }
+        Ok(())
+    }
+
+    /// Where a new row must be the only one: the place among what was looked up, and the index.
+    fn wanted<'t>(
+        &'t self,
+        touched: &'t Touched,
+        row: &'t NewRow,
+    ) -> impl Iterator<Item = (usize, Option<&'t KeptIndex>)> {
+        let own = touched.keys.binary_search(&row.key).expect("the keys are those of the rows");
+        let entries = row.compared().map(|(at, entry)| {
+            let place = touched.entries.binary_search_by(|(of, key)| (of, key).cmp(&(&at, entry)));
+            let place = place.expect("the entries are those of the rows");
+            (touched.keys.len() + place, Some(self.plan.indexes.get(at)))
+        });
+        std::iter::once((own, None)).chain(entries)
+    }
+
+    /// What ON CONFLICT DO UPDATE makes of a row; `None` if it stays as it is.
+    fn upserted(
+        &self,
+        update: &Upsert,
+        stored: &StoredRow,
+        excluded: &[Datum],
+    ) -> Result<Option<Vec<Datum>>> {
+        let old = self.old_row(stored)?;
+        let both = Both { old: &old, excluded: (update.excluded, excluded) };
+        let scope = self.scope();
+        if let Some(filter) = &update.filter
+            && !scope.is_true(filter, &both)?
+        {
+            return Ok(None);
+        }
+        let new = self.completed(updated((&old, &both), &update.assignments, scope)?)?;
+        check_same_key(self.table(), &new, &key_of(self.table(), &old)?)?;
+        Ok(Some(new))
+    }
+
+    fn write(&self, key: Vec<u8>, values: &[Datum], seen: Seen) -> Result<RowWrite> {
+        self.copies(values)?;
+        let mut bytes = Vec::new();
+        self.plan.layout.encode(values, &mut bytes)?;
+        Ok(RowWrite { table: self.table().clone(), key, row: Some(bytes), seen })
+    }
+
+    /// Values are copied into a row. Until then a large one may stand in many places at no cost.
+    fn copies(&self, values: &[Datum]) -> Result<()> {
+        let bytes: usize = values.iter().map(Datum::heap_bytes).sum();
+        self.eval.meter.spend(bytes / BYTES_A_STEP)?;
+        self.eval.meter.grow(bytes)
+    }
+
+    fn return_row<C: Columns + ?Sized>(&self, row: &C, effect: &mut Effect) -> Result<()> {
+        let scope = self.scope();
+        let mut values = Vec::new();
+        for target in self.plan.query.visible_targets() {
+            values.push(scope.value(&target.expr, row)?);
+        }
+        self.copies(&values)?;
+        if !values.is_empty() || !self.plan.is_write() {
+            effect.rows.push_row(&values);
+        }
+        Ok(())
+    }
+}
+
+/// The row that is there, relation 0, and the one that was to be inserted.
+struct Both<'a> {
+    old: &'a [Datum],
+    excluded: (u16, &'a [Datum]),
+}
+
+impl Columns for Both<'_> {
+    fn column(&self, relation: u16, attnum: u16) -> Result<Datum> {
+        let (excluded, new) = self.excluded;
+        if relation == excluded { new.column(0, attnum) } else { self.old.column(relation, attnum) }
+    }
+}
+
+/// A row with new values, which are over `columns`.
+fn updated<C: Columns + ?Sized>(
+    (old, columns): (&[Datum], &C),
+    assignments: &[(u16, Expr)],
+    scope: Scope<'_>,
+) -> Result<Vec<Datum>> {
+    let mut new = old.to_vec();
+    for (attnum, value) in assignments {
+        let slot = usize::from(*attnum).checked_sub(1).and_then(|at| new.get_mut(at));
+        let slot = slot.ok_or_else(|| Error::internal("an assignment to no column"))?;
+        *slot = scope.value(value, columns)?;
+    }
+    Ok(new)
+}

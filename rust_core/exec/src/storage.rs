@@ -1,0 +1,268 @@
+//! The interface between the executor and the node: the rows that a query reads, and the writes and
+//! locks that it returns.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Result, Timestamp};
+use phantom_query::bound::{LockStrength, WhenTaken};
+use phantom_query::catalog::Table;
+use phantom_types::{Batch, TypeId};
+
+use crate::report::PlanReport;
+
+/// One snapshot of the rows of a group's tables. Keys are encoded key columns, without the table.
+pub trait Storage: Send + Sync {
+    /// The row of a key, waiting for a disk if need be.
+    fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>>;
+
+    /// What there is now, where this is a snapshot of the past. Whether a key or a value is free, and who refers
+    /// to a row, holds of that.
+    fn newest(&self) -> Option<&dyn Storage> {
+        None
+    }
+
+    /// The row of a key if it can be had without waiting for a disk.
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch>;
+
+    /// Whether others had locked a row, when the statement began, so that it would have to wait.
+    fn is_taken(&self, _table: &Table, _key: &[u8], _strength: LockStrength) -> bool {
+        false
+    }
+
+    /// Whether the snapshot shows a table as its descriptor tells it: entries of an index that came later
+    /// are not in it.
+    fn is_as_new_as(&self, _table: &Table) -> Result<bool> {
+        Ok(true)
+    }
+
+    /// The keys under which the transaction has written in a table before; `None` if not all of them are known.
+    fn written(&self, _table: &Table) -> Option<Vec<Vec<u8>>> {
+        Some(Vec::new())
+    }
+
+    /// The row of a key as it was before the transaction has written there. Only for keys that are `written`.
+    fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.get(table, key)
+    }
+
+    /// Whether the transaction itself has written a version.
+    fn is_own(&self, _version: Timestamp) -> bool {
+        false
+    }
+
+    /// About how many bytes the rows of a span take where they lie, old versions included.
+    fn size_bytes(&self, _table: &Table, _span: KeySpan<'_>) -> Result<u64> {
+        Ok(0)
+    }
+
+    /// Keys that part a span into fewer than so many pieces of about equal size, in order; none where that
+    /// cannot be said.
+    fn keys_between(
+        &self,
+        _table: &Table,
+        _span: KeySpan<'_>,
+        _pieces: usize,
+    ) -> Result<Vec<Vec<u8>>> {
+        Ok(Vec::new())
+    }
+
+    /// All rows from `start`, included, to `end`, not included; `None` is unbounded. In key order.
+    fn scan(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>>;
+
+    /// The same rows in any order, which may be cheaper.
+    fn scan_unordered(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.scan(table, start, end)
+    }
+
+    /// Searches an `hnsw` index. `None` if the index cannot serve this snapshot, as while it is being built.
+    fn nearest(&self, _table: &Table, _search: VectorSearch<'_>) -> Option<Neighbours> {
+        None
+    }
+
+    /// The connection to the other parts of a distributed plan, if the query is a part of one.
+    fn exchange(&self) -> Option<&dyn Exchange> {
+        None
+    }
+
+    /// The same rows, the last one first.
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>>;
+}
+
+/// Rows from one key, included, to another, not included; `None` is unbounded.
+pub type KeySpan<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+/// A row as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredRow {
+    /// Its bytes, of the row codec.
+    pub bytes: Vec<u8>,
+    /// When it was written.
+    pub version: Timestamp,
+}
+
+/// The answer of a look-up that must not wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fetch {
+    /// The row, or that there is none.
+    Found(Option<StoredRow>),
+    /// It takes a disk read: ask again where waiting is allowed.
+    WouldWait,
+}
+
+/// A scan.
+pub trait RowSource: Send {
+    /// The next row.
+    fn next(&mut self) -> Result<Option<ScannedRow<'_>>>;
+
+    /// Passes rows to `take` until it returns false. Returns whether the rows ended first.
+    ///
+    /// This is faster than `next`, whose result each layer of sources copies.
+    fn visit(&mut self, take: &mut dyn FnMut(&ScannedRow<'_>) -> bool) -> Result<bool> {
+        while let Some(row) = self.next()? {
+            if !take(&row) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A row that a scan came to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScannedRow<'a> {
+    /// Its encoded key columns.
+    pub key: &'a [u8],
+    /// Its bytes, of the row codec.
+    pub bytes: &'a [u8],
+    /// When it was written.
+    pub version: Timestamp,
+}
+
+/// A row that a statement wants to write.
+#[derive(Clone, Debug)]
+pub struct RowWrite {
+    /// The table, or the relation of an index.
+    pub table: Arc<Table>,
+    /// The encoded key columns.
+    pub key: Vec<u8>,
+    /// The new row; `None` removes it.
+    pub row: Option<Vec<u8>>,
+    /// What the statement saw under the key.
+    pub seen: Seen,
+}
+
+impl RowWrite {
+    /// What a write takes beside its key and its row, about, wherever it is.
+    pub const OWN_BYTES: usize = 64;
+
+    /// Bytes that it takes.
+    pub fn size_bytes(&self) -> usize {
+        Self::OWN_BYTES + self.key.len() + self.row.as_ref().map_or(0, Vec::len)
+    }
+}
+
+/// A row that a statement wants to lock.
+#[derive(Clone, Debug)]
+pub struct LockedRow {
+    /// The table.
+    pub table: Arc<Table>,
+    /// The encoded key columns.
+    pub key: Arc<[u8]>,
+    /// The version that the statement saw; `None` if any will do, as long as the row is there.
+    pub version: Option<Timestamp>,
+    /// How much is left to others.
+    pub strength: LockStrength,
+    /// What happens if others have it.
+    pub taken: WhenTaken,
+}
+
+/// What a statement saw under a key that it writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Seen {
+    /// No row.
+    Nothing,
+    /// A row of this version.
+    Version(Timestamp),
+    /// It did not look: who has a certain row, which it writes too, has what stands there.
+    Covered,
+}
+
+/// A search of an `hnsw` index.
+#[derive(Clone, Copy)]
+pub struct VectorSearch<'a> {
+    /// The storage id of the index.
+    pub index: u32,
+    /// The vector whose neighbours are wanted.
+    pub vector: &'a [f32],
+    /// The number of wanted neighbours.
+    pub count: usize,
+    /// If present, only the rows with these sorted keys are ranked, exactly.
+    pub among: Option<&'a [Vec<u8>]>,
+}
+
+/// The result of a `VectorSearch`.
+#[derive(Debug, Default)]
+pub struct Neighbours {
+    /// The keys of the nearest rows, by an ascending measure of their distance. None is in `changed`.
+    pub ranked: Vec<(f32, Vec<u8>)>,
+    /// The keys whose rows may differ between the index and the snapshot.
+    pub changed: Vec<Vec<u8>>,
+    /// Whether a search for more neighbours may find more.
+    pub has_more: bool,
+    /// The number of rows in the index.
+    pub rows: usize,
+}
+
+impl Neighbours {
+    /// Adds the result of another shard, and keeps the `count` nearest.
+    pub fn merge(&mut self, other: Self, count: usize) {
+        self.ranked.extend(other.ranked);
+        self.ranked.sort_by(|a, b| a.0.total_cmp(&b.0));
+        self.has_more |= other.has_more || self.ranked.len() > count;
+        self.ranked.truncate(count);
+        self.changed.extend(other.changed);
+        self.rows += other.rows;
+    }
+}
+
+/// A query's connection to the other parts of its distributed plan.
+pub trait Exchange: Send + Sync {
+    /// Takes the next rows of a fragment, whose columns have these types.
+    ///
+    /// # Errors
+    /// The error with which one of the fragment's tasks has ended.
+    fn take(&self, fragment: u16, types: &[TypeId]) -> Result<Gathered>;
+
+    /// Whether the last `take` found no rows, and nothing has arrived since.
+    fn is_starved(&self) -> bool;
+
+    /// Describes the distributed plan for EXPLAIN.
+    fn report(&self) -> PlanReport;
+
+    /// Takes the plan of a task that ran under EXPLAIN ANALYZE, formatted and with its measurements.
+    fn keep_task_plan(&self, lines: Vec<String>);
+}
+
+/// The result of `Exchange::take`.
+pub enum Gathered {
+    /// At least one row.
+    Rows(Batch),
+    /// No rows have arrived yet.
+    Pending,
+    /// All tasks have ended.
+    End,
+}

@@ -1,0 +1,112 @@
+//! Storage for system relations: generated rows, layered over the storage of user tables.
+
+use std::collections::btree_map::Entry;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Map, Result, Timestamp};
+use phantom_query::bound::LockStrength;
+use phantom_query::catalog::{NOBODYS, Table};
+use phantom_types::{Dictionary, EncodedRows};
+
+use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
+
+/// The rows of those that a query reads, by OID; they stay the same as long as it runs.
+#[derive(Default)]
+pub struct SystemRows(Map<u32, EncodedRows>);
+
+impl SystemRows {
+    /// Makes them from the catalog that the query sees.
+    ///
+    /// # Errors
+    /// As `rows`.
+    pub fn of(tables: &[Arc<Table>], catalog: &Dictionary) -> Result<Self> {
+        let mut all = Map::new();
+        for table in tables.iter().filter(|table| table.colocation == NOBODYS) {
+            if let Entry::Vacant(missing) = all.entry(table.oid) {
+                missing.insert(catalog.rows(table.oid)?);
+            }
+        }
+        Ok(Self(all))
+    }
+
+    /// Whether it reads none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Bytes of memory, for accounts.
+    pub fn size_bytes(&self) -> usize {
+        let rows = self.0.values().flat_map(|rows| rows.iter());
+        rows.map(|row| row.capacity() + size_of::<Vec<u8>>()).sum()
+    }
+
+    /// These before what is stored.
+    pub(crate) fn before<'a>(&'a self, stored: &'a dyn Storage) -> Before<'a> {
+        Before { system: self, stored }
+    }
+}
+
+/// The system's relations and all others.
+pub(crate) struct Before<'a> {
+    system: &'a SystemRows,
+    stored: &'a dyn Storage,
+}
+
+impl Storage for Before<'_> {
+    fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        self.stored.get(table, key)
+    }
+
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
+        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        self.stored.get_cached(table, key)
+    }
+
+    fn is_as_new_as(&self, table: &Table) -> Result<bool> {
+        self.stored.is_as_new_as(table)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        self.stored.nearest(table, search)
+    }
+
+    fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
+        self.stored.is_taken(table, key, strength)
+    }
+
+    fn scan(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        match self.system.0.get(&table.oid) {
+            Some(rows) => Ok(Box::new(Scan { rows: Arc::clone(rows), next: 0 })),
+            None => self.stored.scan(table, start, end),
+        }
+    }
+
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        self.stored.scan_back(table, start, end)
+    }
+}
+
+struct Scan {
+    rows: EncodedRows,
+    next: usize,
+}
+
+impl RowSource for Scan {
+    fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
+        let row = self.rows.get(self.next);
+        self.next += 1;
+        Ok(row.map(|bytes| ScannedRow { key: &[], bytes, version: Timestamp::MIN }))
+    }
+}

@@ -1,0 +1,160 @@
+//! Stored CHECK constraints and index expressions.
+//!
+//! Their texts refer to columns by number, such as `$3`, so that columns can be renamed. Stored
+//! expressions, including defaults, refer to relations by OID.
+
+use phantom_base::Set;
+use phantom_types::quoted;
+
+use super::{Check, Column, ColumnDefault, Formula, KeyExpression, Table};
+
+/// A part of a condition.
+enum Part<'a> {
+    Text(&'a str),
+    Column(u16),
+}
+
+/// The parts of a condition. What is in quotes names no columns; two quotes for one end a part and
+/// begin the next.
+fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        let first = rest.chars().next()?;
+        let after = rest.get(1..).unwrap_or_default();
+        let digits = after.find(|c: char| !c.is_ascii_digit()).unwrap_or(after.len());
+        let (length, column) = match first {
+            '$' => (1 + digits, after.get(..digits).and_then(|number| number.parse().ok())),
+            '\'' | '"' => (after.find(first).map_or(rest.len(), |end| end + 2), None),
+            _ => (rest.find(['$', '\'', '"']).unwrap_or(rest.len()), None),
+        };
+        let part = rest.get(..length).unwrap_or(rest);
+        rest = rest.get(length..).unwrap_or_default();
+        Some(column.map_or(Part::Text(part), Part::Column))
+    })
+}
+
+/// The numbers of the columns in a text, each once, as they come.
+fn columns(text: &str) -> Vec<u16> {
+    let mut columns = Vec::new();
+    for part in parts(text) {
+        if let Part::Column(column) = part
+            && !columns.contains(&column)
+        {
+            columns.push(column);
+        }
+    }
+    columns
+}
+
+/// A text as it stands in a statement about its table.
+fn named(text: &str, table: &Table) -> String {
+    parts(text).fold(String::new(), |text, part| match part {
+        Part::Text(part) => text + part,
+        Part::Column(column) => {
+            text + &table.column(column).map_or(String::new(), |column| quoted(&column.name))
+        }
+    })
+}
+
+/// A text with other numbers for its columns.
+fn renumbered(text: &str, number: &impl Fn(u16) -> u16) -> String {
+    parts(text).fold(String::new(), |text, part| match part {
+        Part::Text(part) => text + part,
+        Part::Column(column) => format!("{text}${}", number(column)),
+    })
+}
+
+/// What follows the quoted OID of a relation in a stored expression.
+pub const REGCLASS_CAST: &str = "::regclass";
+
+impl Column {
+    /// The OIDs of the relations that its default expression names, each once.
+    pub fn default_relations(&self) -> Set<u32> {
+        let Some(ColumnDefault::Expression(text)) = &self.default else { return Set::new() };
+        let oid_before = |(at, _): (usize, &str)| {
+            text.get(..at)?.strip_suffix('\'')?.rsplit_once('\'')?.1.parse().ok()
+        };
+        text.match_indices(REGCLASS_CAST).filter_map(oid_before).collect()
+    }
+}
+
+impl Check {
+    /// A copy for a new table, in which the columns have other numbers.
+    #[must_use]
+    pub fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
+        let (condition, shown) =
+            (renumbered(&self.condition, number), renumbered(&self.shown, number));
+        Self { oid: 0, name: self.name.clone(), condition, shown, is_unproven: false }
+    }
+
+    /// The numbers of its columns, each once, as they come.
+    pub fn columns(&self) -> Vec<u16> {
+        columns(&self.condition)
+    }
+
+    /// Its condition as it stands in a statement about its table; a brief one has few brackets.
+    pub fn text(&self, table: &Table, brief: bool) -> String {
+        named(if brief { &self.shown } else { &self.condition }, table)
+    }
+}
+
+impl Formula {
+    /// A copy for a table in which the columns have other numbers.
+    #[must_use]
+    pub fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
+        Self { text: renumbered(&self.text, number), shown: renumbered(&self.shown, number) }
+    }
+
+    /// The numbers of its columns, each once, as they come.
+    pub fn columns(&self) -> Vec<u16> {
+        columns(&self.text)
+    }
+
+    /// It as it stands in a statement about its table; a brief one has few brackets.
+    pub fn text(&self, table: &Table, brief: bool) -> String {
+        named(if brief { &self.shown } else { &self.text }, table)
+    }
+}
+
+impl KeyExpression {
+    /// It as it stands among the keys of its index.
+    pub fn text(&self, table: &Table, brief: bool) -> String {
+        let text = self.formula.text(table, brief);
+        if self.is_call { text } else { format!("({text})") }
+    }
+}
+
+impl Table {
+    /// Whether a constraint of it has this name.
+    pub fn has_constraint(&self, name: &str) -> bool {
+        self.primary_key_name == name
+            || self.checks.iter().any(|check| check.name == name)
+            || self.foreign_keys.iter().any(|key| key.name == name)
+            || self.indexes.iter().any(|index| index.is_constraint && index.name == name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::descriptor::tests::flights;
+
+    #[test]
+    fn columns_are_known_by_their_numbers() {
+        let condition = r#"(($2 > 1) AND ("a$1"($3) <> 'it''s $1'::text) AND ($2 < 9))"#.to_owned();
+        let check = Check {
+            oid: 1,
+            name: "c".into(),
+            shown: condition.clone(),
+            condition,
+            ..Check::default()
+        };
+        assert_eq!(check.columns(), [2, 3]);
+        let mut table = flights();
+        table.columns[1].name = "Flight".into();
+        assert_eq!(
+            check.text(&table, true),
+            r#"(("Flight" > 1) AND ("a$1"(delay) <> 'it''s $1'::text) AND ("Flight" < 9))"#
+        );
+    }
+}

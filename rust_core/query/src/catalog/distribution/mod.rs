@@ -1,0 +1,314 @@
+//! How a table is spread over shards, and which shard holds a key.
+//!
+//! A shard is a set of its own: shard `i` of a table lies in set `first_set + i`, and set `n` is Raft group
+//! `n + 1`. The 16 high bits of a hash choose the shard. Routing is a pure function of the key:
+//!
+//! ```text
+//! row with a primary key                     the hash of the distribution column inside the key
+//! row without one                            the hash bits, which are appended to the hidden row id
+//! index with the distribution column         the hash of that column inside the entry's key
+//! other index, not unique                    as the row key behind the index columns
+//! other index, unique (a *global* index)     the hash of the entry's whole key
+//! ```
+//!
+//! So every entry lies in the shard of its row, except those of a global index.
+
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+
+use minicbor::decode::Error as DecodeError;
+use minicbor::encode::{Error as EncodeError, Write};
+use minicbor::{Decoder, Encoder};
+use phantom_base::sync::Arc;
+use phantom_types::codec::key;
+use phantom_types::{Datum, TypeId};
+
+use super::descriptor::{counted, skip};
+use super::{Index, Table};
+
+/// The first set that holds a shard.
+pub const FIRST_SHARD_SET: u32 = 2;
+/// The most shards of one table.
+pub const SHARD_COUNT_MAX: u32 = 256;
+
+const REFERENCE: u8 = 1;
+const HASH: u8 = 2;
+
+/// Where the rows of a table are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Distribution {
+    /// In the set of its descriptor.
+    #[default]
+    Local,
+    /// The same, marked by `create_reference_table`. Every node has a replica of that set.
+    Reference,
+    /// Spread over shards by the hash of a column.
+    Hash(Sharding),
+}
+
+/// The shards of a distributed table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sharding {
+    /// The number of the distribution column.
+    pub column: u16,
+    /// The set of shard 0.
+    pub first_set: u32,
+    /// The number of shards, from 1 to `SHARD_COUNT_MAX`.
+    pub count: u32,
+    /// In the relation of an index, which has no columns: how its keys are routed.
+    entries: Option<EntryRoute>,
+    /// In the descriptor of one relation of a running query: the only sets that it reads, sorted.
+    narrowed: Option<Arc<[u32]>>,
+}
+
+/// How the entries of an index are routed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum EntryRoute {
+    /// By the last of these leading columns.
+    Column(Arc<[TypeId]>),
+    /// By the hash bits of the hidden row id at the end.
+    HiddenId,
+    /// By the whole key; these are the index columns.
+    Global(Arc<[TypeId]>),
+}
+
+impl Sharding {
+    /// `count` shards from `first_set` on, by the column of this number.
+    pub fn new(column: u16, first_set: u32, count: u32) -> Self {
+        Self { column, first_set, count, entries: None, narrowed: None }
+    }
+
+    /// The sets of all shards.
+    pub fn sets(&self) -> Range<u32> {
+        self.first_set..self.first_set + self.count
+    }
+
+    /// The set that holds rows with this value in the distribution column. The value must have the column's
+    /// type, or one with the same keys (any integer for an integer).
+    pub fn set_of_value(&self, value: &Datum) -> u32 {
+        self.set_of_bits(high_bits(key::hash(value)))
+    }
+
+    /// The set that holds rows with this text in the distribution column.
+    pub fn set_of_text(&self, text: &str) -> u32 {
+        self.set_of_value(&Datum::text(text))
+    }
+
+    /// The hash bits that a shard holds, as a range within `0..65_536`.
+    pub fn bits_of_shard(&self, shard: u32) -> Range<u32> {
+        let first = |shard: u32| (shard << 16).div_ceil(self.count);
+        first(shard)..first(shard + 1)
+    }
+
+    fn set_of_bits(&self, bits: u16) -> u32 {
+        self.first_set + ((u32::from(bits) * self.count) >> 16)
+    }
+
+    fn set_of_bytes(&self, bytes: &[u8]) -> u32 {
+        self.set_of_bits(high_bits(key::hash_encoded(bytes)))
+    }
+}
+
+impl Distribution {
+    /// The distribution of the relation that holds the entries of an index.
+    pub(super) fn of_index(index: &Index, table: &Table) -> Self {
+        let Some(sharding) = table.sharding() else { return table.distribution.clone() };
+        let types = index.parts().map(|(key, expression)| {
+            expression.map_or_else(|| table.column_type(key.column), |expression| expression.ty)
+        });
+        let route = match index.columns().position(|column| column == sharding.column) {
+            Some(at) => EntryRoute::Column(types.take(at + 1).collect()),
+            None if index.is_unique => EntryRoute::Global(types.collect()),
+            None if table.primary_key.is_empty() => EntryRoute::HiddenId,
+            None => EntryRoute::Column(types.chain(table.routing_types(sharding)).collect()),
+        };
+        Self::Hash(Sharding { entries: Some(route), ..sharding.clone() })
+    }
+
+    /// Writes null, [1] for a reference table, or [2, column, first set, count].
+    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
+        match self {
+            Self::Local => out.null(),
+            Self::Reference => out.array(1)?.u8(REFERENCE),
+            Self::Hash(Sharding { column, first_set, count, .. }) => {
+                out.array(4)?.u8(HASH)?.u16(*column)?.u32(*first_set)?.u32(*count)
+            }
+        }
+        .map(drop)
+    }
+
+    /// Reads the distribution of a table that is not local, and checks it against the table's columns.
+    pub(super) fn read(input: &mut Decoder<'_>, table: &Table) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        match input.u8()? {
+            REFERENCE => skip(input, fields, 1).map(|()| Self::Reference),
+            HASH => {
+                let (column, first_set, count) = (input.u16()?, input.u32()?, input.u32()?);
+                skip(input, fields, 4)?;
+                let is_valid = table.column(column).is_some()
+                    && (table.primary_key.is_empty() || table.primary_key.contains(&column))
+                    && (1..=SHARD_COUNT_MAX).contains(&count)
+                    && (FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX).contains(&first_set);
+                let sharding = is_valid.then(|| Sharding::new(column, first_set, count));
+                sharding.map(Self::Hash).ok_or_else(|| DecodeError::message("invalid sharding"))
+            }
+            other => Err(DecodeError::message(format!("{other} is no distribution"))),
+        }
+    }
+}
+
+impl Index {
+    /// Whether its entries may lie in other shards than their rows: it is unique, the table is distributed, and
+    /// the distribution column is none of its key columns.
+    pub fn is_global(&self, table: &Table) -> bool {
+        let lacks = |sharding: &Sharding| self.columns().all(|column| column != sharding.column);
+        self.is_unique && table.sharding().is_some_and(lacks)
+    }
+}
+
+/// All of these also work on the relation of an index (`Index::relation`).
+impl Table {
+    /// Its shards, if it is distributed.
+    pub fn sharding(&self) -> Option<&Sharding> {
+        match &self.distribution {
+            Distribution::Hash(sharding) => Some(sharding),
+            Distribution::Local | Distribution::Reference => None,
+        }
+    }
+
+    /// Whether it is spread over shards. A reference table is not.
+    pub fn is_distributed(&self) -> bool {
+        self.sharding().is_some()
+    }
+
+    /// The sets that hold its rows.
+    pub fn sets(&self) -> Range<u32> {
+        self.sharding().map_or(self.colocation..self.colocation + 1, Sharding::sets)
+    }
+
+    /// Whether a query reads this set of it: all of `sets`, unless the descriptor is `narrowed`.
+    pub fn reads_set(&self, set: u32) -> bool {
+        let narrowed = self.sharding().and_then(|sharding| sharding.narrowed.as_ref());
+        narrowed.map_or_else(|| self.sets().contains(&set), |it| it.binary_search(&set).is_ok())
+    }
+
+    /// The sets that a query reads of it, ascending.
+    pub fn read_sets(&self) -> impl Iterator<Item = u32> {
+        self.sets().filter(|set| self.reads_set(*set))
+    }
+
+    /// A copy for a query that reads only those of its sets for which `is_read` holds. Global indexes
+    /// are left out, because their entries lie in other shards than their rows.
+    #[must_use]
+    pub fn narrowed(&self, is_read: impl Fn(u32) -> bool) -> Self {
+        let mut table = self.clone();
+        if let Distribution::Hash(sharding) = &mut table.distribution {
+            sharding.narrowed = Some(self.read_sets().filter(|set| is_read(*set)).collect());
+            table.indexes.retain(|index| !index.is_global(self));
+        }
+        table
+    }
+
+    /// The set that holds a key. Bytes that are no key of it get some set of the table.
+    pub fn set_of(&self, key: &[u8]) -> u32 {
+        let Some(sharding) = self.sharding() else { return self.colocation };
+        let is_hidden = match &sharding.entries {
+            None => self.primary_key.is_empty(),
+            Some(route) => *route == EntryRoute::HiddenId,
+        };
+        if is_hidden {
+            return sharding.set_of_bits(key.last_chunk().map_or(0, |it| u16::from_be_bytes(*it)));
+        }
+        let column = self.routing_column(sharding, key);
+        sharding.set_of_bytes(column.and_then(|column| key.get(column)).unwrap_or(key))
+    }
+
+    /// The sets that may hold keys from `start`, included, to `end`, not included: one if all of those keys
+    /// have the same distribution value, else all.
+    pub fn sets_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Range<u32> {
+        let only = || {
+            let (sharding, start, end) = (self.sharding()?, start?, end?);
+            let hashed = match &sharding.entries {
+                Some(EntryRoute::Global(types)) => 0..unique_key_len(types, start)?,
+                _ => self.routing_column(sharding, start)?,
+            };
+            let is_within = ends_within(start.get(..hashed.end)?, end);
+            is_within.then_some(sharding.set_of_bytes(start.get(hashed)?))
+        };
+        only().map_or_else(|| self.sets(), |set| set..set + 1)
+    }
+
+    /// Whether assigning a column may give a row another key.
+    pub fn is_key_column(&self, attnum: u16) -> bool {
+        self.primary_key.contains(&attnum) || self.sharding().is_some_and(|it| it.column == attnum)
+    }
+
+    /// The key of a new row of a table without a primary key: its id, and the hash bits if it is distributed.
+    #[inline]
+    pub fn hidden_key(&self, mut id: Vec<u8>, row: &[Datum]) -> Vec<u8> {
+        if let Some(sharding) = self.sharding() {
+            let value = row.get(usize::from(sharding.column) - 1).expect("a row has all columns");
+            id.extend(high_bits(key::hash(value)).to_be_bytes());
+        }
+        id
+    }
+
+    /// The key of such a row after an update: the same id, with the hash bits of the new values.
+    #[inline]
+    pub fn updated_hidden_key(&self, key: &[u8], row: &[Datum]) -> Vec<u8> {
+        let id = key.split_last_chunk::<2>().filter(|_| self.is_distributed());
+        self.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), row)
+    }
+
+    /// Where the distribution column lies in a key, if keys have it and this one is long enough.
+    fn routing_column(&self, sharding: &Sharding, key: &[u8]) -> Option<Range<usize>> {
+        match &sharding.entries {
+            None => last_column(self.routing_types(sharding), key),
+            Some(EntryRoute::Column(types)) => last_column(types.iter().copied(), key),
+            Some(EntryRoute::HiddenId | EntryRoute::Global(_)) => None,
+        }
+    }
+
+    /// The types of the primary key's columns, through the distribution column.
+    fn routing_types(&self, sharding: &Sharding) -> impl Iterator<Item = TypeId> {
+        let at = self.primary_key.iter().position(|column| *column == sharding.column);
+        let columns = self.primary_key.iter().take(at.map_or(0, |at| at + 1));
+        columns.map(|column| self.column_type(*column))
+    }
+
+    fn column_type(&self, attnum: u16) -> TypeId {
+        self.column(attnum).expect("a descriptor's keys name its columns").ty
+    }
+}
+
+fn high_bits(hash: u64) -> u16 {
+    (hash >> 48) as u16
+}
+
+/// Where the last of a key's leading columns lies.
+fn last_column(types: impl Iterator<Item = TypeId>, key: &[u8]) -> Option<Range<usize>> {
+    let mut last: Option<Range<usize>> = None;
+    for ty in types {
+        let start = last.map_or(0, |last| last.end);
+        last = Some(start..start + key::column_len(ty, key.get(start..)?)?);
+    }
+    last
+}
+
+/// The length of the index columns in a key of a unique index. `None` with a NULL, since a row key may follow.
+fn unique_key_len(types: &[TypeId], key: &[u8]) -> Option<usize> {
+    types.iter().try_fold(0, |start, ty| {
+        let end = start + key::column_len(*ty, key.get(start..)?)?;
+        (!key::is_null(key.get(start..end)?)).then_some(end)
+    })
+}
+
+/// Whether `end` is at most the first key after all that begin with `prefix`.
+fn ends_within(prefix: &[u8], end: &[u8]) -> bool {
+    let Some(last) = prefix.iter().rposition(|byte| *byte != 0xFF) else { return true };
+    let (kept, raised) = prefix.split_at(last);
+    let after = kept.iter().copied().chain(raised.first().map(|byte| byte + 1));
+    end.iter().copied().le(after)
+}

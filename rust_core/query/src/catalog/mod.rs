@@ -1,0 +1,40 @@
+//! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
+
+mod check;
+mod collation;
+mod descriptor;
+mod distribution;
+mod enumeration;
+mod namespace;
+mod object;
+mod pieces;
+mod roles;
+mod rules;
+mod sequence;
+mod snapshot;
+mod statistics;
+pub mod system;
+mod view;
+
+pub use check::REGCLASS_CAST;
+pub use collation::Collation;
+pub use descriptor::{Column, ColumnDefault, Hnsw, Identity, KeyPrefixes, Table, layout_of};
+pub use distribution::{Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, Sharding};
+pub use enumeration::Enumeration;
+pub use namespace::CATALOG_SET;
+pub use namespace::Namespace;
+pub use object::Object;
+pub use phantom_types::FIRST_USER_OID;
+pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
+pub use roles::database::{Database, FIRST_DATABASE, PLACE_MARK, schema_shown};
+pub use roles::{Attribute, Membership, POSTGRES, Role};
+pub use rules::write_formulas;
+pub use rules::{
+    Check, Comment, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression, Referential,
+};
+pub use rules::{more_fields, write_more};
+pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
+pub use snapshot::CatalogSnapshot;
+pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};
+pub use system::NOBODYS;
+pub use view::{View, ViewTable, ViewType};

@@ -1,0 +1,238 @@
+//! Catalog objects of every kind.
+//!
+//! Each is a row of one relation, in CBOR that starts with the same fields: format, OID, version,
+//! storage id, colocation set, kind, schema, name.
+//!
+//! An object has a *schema key* that holds its version, and names that are unique in its schema.
+//! The names of schemas live in the schema whose name is empty.
+
+use std::convert::Infallible;
+
+use minicbor::decode::Error as DecodeError;
+use minicbor::encode::Error as WriteError;
+use minicbor::{Decoder, Encoder};
+use phantom_base::{Error, sqlstate};
+
+use super::descriptor::{Table, counted};
+use super::enumeration::Enumeration;
+use super::namespace::{CATALOG_SET, Namespace};
+use super::roles::Role;
+use super::roles::database::Database;
+
+/// The kind of a schema; tables and sequences have those before it.
+pub(super) const NAMESPACE: u8 = 3;
+/// That of a role.
+pub(super) const ROLE: u8 = 8;
+/// That of an enumerated type.
+pub(super) const ENUMERATION: u8 = 9;
+/// That of a database.
+pub(super) const DATABASE: u8 = 10;
+
+/// Something that the catalog describes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most are tables")]
+pub enum Object {
+    /// A table, or a sequence.
+    Table(Table),
+    /// A schema.
+    Namespace(Namespace),
+    /// A role.
+    Role(Role),
+    /// An enumerated type.
+    Enumeration(Enumeration),
+    /// A database.
+    Database(Database),
+}
+
+impl From<Table> for Object {
+    fn from(table: Table) -> Self {
+        Self::Table(table)
+    }
+}
+
+impl From<Namespace> for Object {
+    fn from(namespace: Namespace) -> Self {
+        Self::Namespace(namespace)
+    }
+}
+
+impl From<Role> for Object {
+    fn from(role: Role) -> Self {
+        Self::Role(role)
+    }
+}
+
+impl From<Enumeration> for Object {
+    fn from(enumeration: Enumeration) -> Self {
+        Self::Enumeration(enumeration)
+    }
+}
+
+impl From<Database> for Object {
+    fn from(database: Database) -> Self {
+        Self::Database(database)
+    }
+}
+
+impl Object {
+    /// Its OID; never reused.
+    pub fn oid(&self) -> u32 {
+        match self {
+            Self::Table(table) => table.oid,
+            Self::Namespace(namespace) => namespace.oid,
+            Self::Role(role) => role.oid,
+            Self::Enumeration(of) => of.oid,
+            Self::Database(database) => database.oid,
+        }
+    }
+
+    /// Raised by each change.
+    pub fn version(&self) -> u32 {
+        match self {
+            Self::Table(table) => table.version,
+            Self::Namespace(namespace) => namespace.version,
+            Self::Role(role) => role.version,
+            Self::Enumeration(of) => of.version,
+            Self::Database(database) => database.version,
+        }
+    }
+
+    /// The colocation set whose group has its schema key.
+    pub fn colocation(&self) -> u32 {
+        match self {
+            Self::Table(table) => table.colocation,
+            _ => CATALOG_SET,
+        }
+    }
+
+    /// The table that it is.
+    pub fn table(&self) -> Option<&Table> {
+        match self {
+            Self::Table(table) => Some(table),
+            _ => None,
+        }
+    }
+
+    /// The schema that it is in, if it is in one.
+    pub fn schema(&self) -> Option<&str> {
+        match self {
+            Self::Table(table) => Some(&table.schema),
+            Self::Enumeration(of) => Some(&of.schema),
+            Self::Namespace(_) | Self::Role(_) | Self::Database(_) => None,
+        }
+    }
+
+    /// The names that it takes, each with the schema that has it: a table takes those of its indexes too.
+    pub fn names(&self) -> Vec<(String, String)> {
+        match self {
+            Self::Table(table) => {
+                let indexes = table.indexes.iter().map(|index| &index.name);
+                let names = [&table.name].into_iter().chain(indexes);
+                names.map(|name| (table.schema.clone(), name.clone())).collect()
+            }
+            Self::Namespace(namespace) => vec![(String::new(), namespace.name.clone())],
+            Self::Role(role) => vec![(Role::SCHEMA.to_owned(), role.name.clone())],
+            Self::Enumeration(of) => vec![(Enumeration::names_of(&of.schema), of.name.clone())],
+            Self::Database(database) => vec![(Database::SCHEMA.to_owned(), database.name.clone())],
+        }
+    }
+
+    /// Its CBOR form.
+    pub fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Table(table) => table.encode(),
+            Self::Namespace(namespace) => encoded(|out| namespace.write(out)),
+            Self::Role(role) => encoded(|out| role.write(out)),
+            Self::Enumeration(of) => encoded(|out| of.write(out)),
+            Self::Database(database) => encoded(|out| database.write(out)),
+        }
+    }
+
+    /// Reads the CBOR form.
+    ///
+    /// # Errors
+    /// `0A000` for a newer format, `XX001` for bytes that are not a descriptor.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
+        let mut input = Decoder::new(bytes);
+        let read = match kind(bytes) {
+            Ok(NAMESPACE) => Namespace::read(&mut input).map(Self::Namespace),
+            Ok(ROLE) => Role::read(&mut input).map(Self::Role),
+            Ok(ENUMERATION) => Enumeration::read(&mut input).map(Self::Enumeration),
+            Ok(DATABASE) => Database::read(&mut input).map(Self::Database),
+            _ => return Table::decode(bytes).map(Self::Table),
+        };
+        read.map_err(|error| {
+            let message = format!("descriptor does not decode: {error}");
+            Error::new(sqlstate::DATA_CORRUPTED, message)
+        })
+    }
+}
+
+fn encoded(
+    write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Result<(), WriteError<Infallible>>,
+) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    write(&mut Encoder::new(&mut bytes)).expect("a Vec takes every write");
+    bytes
+}
+
+/// What a descriptor says it is of.
+fn kind(bytes: &[u8]) -> Result<u8, DecodeError> {
+    let mut input = Decoder::new(bytes);
+    counted(&mut input)?;
+    (0..5).try_for_each(|_| input.skip())?;
+    input.u8()
+}
+
+#[cfg(test)]
+mod tests {
+    use phantom_types::Label;
+
+    use super::*;
+    use crate::catalog::descriptor::tests::flights;
+    use crate::catalog::{Access, Membership};
+
+    #[test]
+    fn each_kind_comes_back_and_cut_ones_are_refused() {
+        let name = "sales".to_owned();
+        let comment = Some("what is sold".to_owned());
+        let namespace =
+            Namespace { oid: 16_500, version: 3, name, comment, is_dropped: false, access: None };
+        let access = Some(Access::of(20_000));
+        let silent = Namespace { comment: None, is_dropped: true, access, ..namespace.clone() };
+        let membership = Membership { role: 10, is_admin: true, grantor: 10 };
+        let text = |text: &str| Some(text.to_owned());
+        let role = Role {
+            oid: 16_600,
+            version: 1,
+            name: "ada".to_owned(),
+            attributes: 18,
+            connection_limit: -1,
+            valid_until: Some(i64::MAX),
+            password: text("SCRAM-SHA-256$.."),
+            member_of: vec![membership, Membership { is_admin: false, ..membership }],
+            settings: vec![("work_mem".to_owned(), "4MB".to_owned())],
+            comment: text("hers"),
+        };
+        let plain = Role { valid_until: None, password: None, comment: None, ..role.clone() };
+        let label = |oid, position| Label { oid, position, text: format!("label {oid}") };
+        let mood = Enumeration {
+            oid: 16_702,
+            version: 1,
+            schema: "public".to_owned(),
+            name: "mood".to_owned(),
+            labels: vec![label(16_704, 7), label(16_705, 9)].into(),
+            comment: None,
+            access: Access::default(),
+        };
+        let (name, access) = ("shop".to_owned(), Access::of(20_000));
+        let shop = Database { oid: 16_800, version: 2, name, comment: text("all"), access };
+        let objects = [flights().into(), Object::from(namespace), silent.into(), mood.into()];
+        let of_cluster = [Object::from(role), plain.into(), shop.into()];
+        for object in objects.into_iter().chain(of_cluster) {
+            let bytes = object.encode();
+            assert!((0..bytes.len()).all(|end| Object::decode(&bytes[..end]).is_err()));
+            assert_eq!(Object::decode(&bytes), Ok(object));
+        }
+    }
+}

@@ -1,0 +1,547 @@
+//! The indexes and constraints in a table's descriptor.
+//!
+//! An index is a separate relation, whose entries are written in the same transaction as the row
+//! (`docs/internals/catalog.md`).
+
+use minicbor::data::Type;
+use minicbor::decode::Error as DecodeError;
+use minicbor::encode::{Error as EncodeError, Write};
+use minicbor::{Decoder, Encoder};
+use phantom_types::{Datum, TypeId};
+
+use super::descriptor::{Hnsw, Table, counted, skip};
+use super::{Collation, Distribution};
+
+/// An index, or what keeps a UNIQUE constraint.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Index {
+    /// Its OID; never reused.
+    pub oid: u32,
+    /// The relation number of its entries, in the colocation set of its table.
+    pub storage_id: u32,
+    /// Its name, which no other relation of the schema has.
+    pub name: String,
+    /// Its columns in key order.
+    pub keys: Vec<IndexKey>,
+    /// Whether no two rows have equal values in all of them, NULLs aside.
+    pub is_unique: bool,
+    /// Whether it is that of a UNIQUE constraint, and goes with it.
+    pub is_constraint: bool,
+    /// NULLS NOT DISTINCT: two NULLs are equal too.
+    pub nulls_are_equal: bool,
+    /// What stands in place of its columns of number 0, in key order.
+    pub expressions: Vec<KeyExpression>,
+    /// WHERE: rows of which it is not true have no entries.
+    pub condition: Option<Formula>,
+    /// `USING hnsw`: the index has no entries, and replicas derive it from the rows.
+    pub hnsw: Option<Hnsw>,
+    /// The columns of INCLUDE. They are only recorded: entries do not hold them.
+    pub included: Vec<u16>,
+}
+
+/// A column of an index. Its order is what DDL says of it; entries ascend, whatever it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IndexKey {
+    /// The column's number; 0 is an expression.
+    pub column: u16,
+    /// DESC.
+    pub descending: bool,
+    /// NULLS FIRST.
+    pub nulls_first: bool,
+}
+
+/// Something over the columns of a table, as it stands in a statement; `$3` is the third column, whatever
+/// it is called.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Formula {
+    /// With all brackets.
+    pub text: String,
+    /// With no more than are needed, as it is shown to people.
+    pub shown: String,
+}
+
+/// A key of an index that is no column.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyExpression {
+    /// What it is called where the index is shown as a relation.
+    pub name: String,
+    /// The type of its values.
+    pub ty: TypeId,
+    /// Their collation.
+    pub collation: Collation,
+    /// What it is.
+    pub formula: Formula,
+    /// Whether it is a call, which needs no brackets in an index.
+    pub is_call: bool,
+}
+
+/// A CHECK constraint.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Check {
+    /// Its OID; never reused.
+    pub oid: u32,
+    /// Its name, which no other constraint of the table has.
+    pub name: String,
+    /// What is not false of any row, as it stands in a statement; `$3` is the third column, whatever it
+    /// is called.
+    pub condition: String,
+    /// The same with no more brackets than are needed, as it is shown to people.
+    pub shown: String,
+    /// NOT VALID: it may be false of rows that are older than it.
+    pub is_unproven: bool,
+}
+
+/// A FOREIGN KEY constraint: rows have NULL in one of the columns, or there is a row of the parent with
+/// equal values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ForeignKey {
+    /// Its OID; never reused.
+    pub oid: u32,
+    /// Its name, which no other constraint of the table has.
+    pub name: String,
+    /// The columns' numbers.
+    pub columns: Vec<u16>,
+    /// The OID of the table that is referred to.
+    pub parent: u32,
+    /// The columns there, one for each: those of its primary key or of a unique index, in some order.
+    pub parent_columns: Vec<u16>,
+    /// What becomes of rows whose parent is deleted.
+    pub on_delete: Referential,
+    /// What becomes of rows whose parent gets other values.
+    pub on_update: Referential,
+    /// Of its columns those that SET NULL and SET DEFAULT of ON DELETE are about; none are all.
+    pub set_columns: Vec<u16>,
+    /// When it is checked.
+    pub deferral: Deferral,
+    /// MATCH FULL: a row has NULL in all of its columns, or in none.
+    pub is_full: bool,
+    /// NOT VALID: rows that are older than it may be against it.
+    pub is_unproven: bool,
+}
+
+/// When a foreign key is checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Deferral {
+    /// At the end of each statement.
+    #[default]
+    Never,
+    /// DEFERRABLE: the same, unless SET CONSTRAINTS puts it off.
+    Possible,
+    /// INITIALLY DEFERRED: when its transaction commits, unless SET CONSTRAINTS asks for it before.
+    Initial,
+}
+
+/// What COMMENT ON says of a table or of a part of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Comment {
+    /// The system's relation that lists it: `pg_class`, or `pg_constraint`.
+    pub class: u32,
+    /// Its OID there; that of its table for a column.
+    pub oid: u32,
+    /// The column's number; 0 for all else.
+    pub column: u16,
+    /// The text.
+    pub text: String,
+}
+
+/// What a foreign key does to rows whose parent goes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Referential {
+    /// The statement is refused at its end.
+    #[default]
+    NoAction = 0,
+    /// The statement is refused.
+    Restrict = 1,
+    /// They go with it, or get its new values.
+    Cascade = 2,
+    /// They get NULLs.
+    SetNull = 3,
+    /// They get the defaults of their columns.
+    SetDefault = 4,
+}
+
+impl Referential {
+    const ALL: [Self; 5] =
+        [Self::NoAction, Self::Restrict, Self::Cascade, Self::SetNull, Self::SetDefault];
+
+    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let number = usize::from(input.u8()?);
+        Self::ALL.get(number).copied().ok_or_else(|| DecodeError::message("no referential action"))
+    }
+}
+
+type Written<W> = Result<(), EncodeError<<W as Write>::Error>>;
+
+/// What is said of a foreign key beside all else.
+const DEFERRABLE: u8 = 1;
+const DEFERRED: u8 = 2;
+const FULL: u8 = 4;
+const UNPROVEN: u8 = 8;
+
+impl Deferral {
+    /// What DEFERRABLE and INITIALLY DEFERRED say, or do not say.
+    pub fn said(is_deferrable: bool, is_deferred: bool) -> Self {
+        match (is_deferrable, is_deferred) {
+            (false, _) => Self::Never,
+            (true, false) => Self::Possible,
+            (true, true) => Self::Initial,
+        }
+    }
+
+    /// It in a number, 1: deferrable, 2: initially deferred.
+    pub fn flags(self) -> u8 {
+        match self {
+            Self::Never => 0,
+            Self::Possible => DEFERRABLE,
+            Self::Initial => DEFERRABLE | DEFERRED,
+        }
+    }
+
+    fn of(flags: u8) -> Self {
+        Self::said(flags & DEFERRABLE != 0, flags & DEFERRED != 0)
+    }
+}
+
+const DESCENDING: u8 = 1;
+const NULLS_FIRST: u8 = 2;
+
+impl Index {
+    /// Where its entries are: a relation beside the table, without columns of its own.
+    pub fn relation(&self, table: &Table) -> Table {
+        Table {
+            oid: self.oid,
+            version: table.version,
+            storage_id: self.storage_id,
+            colocation: table.colocation,
+            schema: table.schema.clone(),
+            name: self.name.clone(),
+            distribution: Distribution::of_index(self, table),
+            ..Table::default()
+        }
+    }
+
+    /// The numbers of its columns, in key order; 0 is an expression.
+    pub fn columns(&self) -> impl Iterator<Item = u16> {
+        self.keys.iter().map(|key| key.column)
+    }
+
+    /// Its keys in their order, with what stands in place of columns.
+    #[inline]
+    pub fn parts(&self) -> impl Iterator<Item = (IndexKey, Option<&KeyExpression>)> {
+        let mut expressions = self.expressions.iter();
+        self.keys
+            .iter()
+            .map(move |key| (*key, if key.column == 0 { expressions.next() } else { None }))
+    }
+
+    /// Whether it is over columns alone, and has an entry of each row.
+    pub fn is_plain(&self) -> bool {
+        self.expressions.is_empty() && self.condition.is_none()
+    }
+
+    /// Whether no two rows are equal in its columns, so that a foreign key can refer to them.
+    pub fn keeps_columns(&self) -> bool {
+        self.is_unique && self.is_plain()
+    }
+
+    /// The numbers of all columns that its keys are made of.
+    pub fn looked_up(&self) -> Vec<u16> {
+        let of_expressions = self.expressions.iter().flat_map(|it| it.formula.columns());
+        self.columns().filter(|column| *column != 0).chain(of_expressions).collect()
+    }
+
+    /// The numbers of all columns that decide on the entry of a row.
+    pub fn reads(&self) -> Vec<u16> {
+        let of_condition = self.condition.iter().flat_map(Formula::columns);
+        self.looked_up().into_iter().chain(of_condition).collect()
+    }
+
+    /// What it keeps of expressions: those that it is over, and its condition.
+    pub fn formulas(&self) -> impl Iterator<Item = &Formula> {
+        self.expressions.iter().map(|expression| &expression.formula).chain(&self.condition)
+    }
+
+    /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
+    /// not plain [expression..] and its condition or null, then the options of `hnsw` or null,
+    /// then the columns of INCLUDE. The flags of a column
+    /// are 1: descending, 2: NULLs first.
+    ///
+    /// # Errors
+    /// Those of the encoder.
+    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        let more = more_fields(self.hnsw, &self.included);
+        let is_short = self.is_plain() && more == 0;
+        out.array(if is_short { 7 } else { 9 + more })?;
+        out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
+        out.array(self.keys.len() as u64)?;
+        for key in &self.keys {
+            let descending = if key.descending { DESCENDING } else { 0 };
+            let nulls_first = if key.nulls_first { NULLS_FIRST } else { 0 };
+            out.array(2)?.u16(key.column)?.u8(descending | nulls_first)?;
+        }
+        out.bool(self.is_unique)?.bool(self.is_constraint)?.bool(self.nulls_are_equal)?;
+        if !is_short {
+            write_formulas(&self.expressions, self.condition.as_ref(), out)?;
+        }
+        write_more(self.hnsw, &self.included, out)
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let (oid, storage_id, name) = (input.u32()?, input.u32()?, input.str()?.to_owned());
+        let mut keys = Vec::new();
+        for _ in 0..counted(input)? {
+            let fields = counted(input)?;
+            let (column, flags) = (input.u16()?, input.u8()?);
+            skip(input, fields, 2)?;
+            let (descending, nulls_first) = (flags & DESCENDING != 0, flags & NULLS_FIRST != 0);
+            keys.push(IndexKey { column, descending, nulls_first });
+        }
+        let (is_unique, is_constraint) = (input.bool()?, input.bool()?);
+        let nulls_are_equal = input.bool()?;
+        let (mut expressions, mut condition) = (Vec::new(), None);
+        if fields > 7 {
+            for _ in 0..counted(input)? {
+                expressions.push(KeyExpression::read(input)?);
+            }
+            condition = Formula::read_optional(input)?;
+        }
+        if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
+            return Err(DecodeError::message("an index has as many expressions as it says"));
+        }
+        let hnsw = if fields > 9 { Hnsw::read(input)? } else { None };
+        let included = if fields > 10 { input.decode()? } else { Vec::new() };
+        skip(input, fields, 11)?;
+        let index = Self { oid, storage_id, name, keys, is_unique, hnsw, ..Self::default() };
+        Ok(Self { is_constraint, nulls_are_equal, expressions, condition, included, ..index })
+    }
+}
+
+/// The number of fields that `write_more` writes.
+pub fn more_fields<T>(hnsw: Option<Hnsw>, included: &[T]) -> u64 {
+    if included.is_empty() { u64::from(hnsw.is_some()) } else { 2 }
+}
+
+/// Writes the last fields of an index, as far as it has them: the options of `hnsw`, and INCLUDE.
+pub fn write_more<W: Write>(
+    hnsw: Option<Hnsw>,
+    included: &[impl minicbor::Encode<()>],
+    out: &mut Encoder<W>,
+) -> Written<W> {
+    match hnsw {
+        Some(hnsw) => hnsw.write(out)?,
+        None if included.is_empty() => {}
+        None => drop(out.null()?),
+    }
+    if included.is_empty() { Ok(()) } else { out.encode(included).map(drop) }
+}
+
+/// Writes what an index is over that is no column: [expression..], and its condition or null.
+///
+/// # Errors
+/// Those of the encoder.
+pub fn write_formulas<W: Write>(
+    expressions: &[KeyExpression],
+    condition: Option<&Formula>,
+    out: &mut Encoder<W>,
+) -> Written<W> {
+    out.array(expressions.len() as u64)?;
+    expressions.iter().try_for_each(|expression| expression.write(out))?;
+    match condition {
+        Some(condition) => condition.write(out),
+        None => out.null().map(drop),
+    }
+}
+
+impl Formula {
+    /// [text, text as it is shown]
+    pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        out.array(2)?.str(&self.text)?.str(&self.shown)?;
+        Ok(())
+    }
+
+    pub(super) fn read_optional(input: &mut Decoder<'_>) -> Result<Option<Self>, DecodeError> {
+        match input.datatype()? {
+            Type::Null => input.null().map(|()| None),
+            _ => Self::read(input).map(Some),
+        }
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let (text, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
+        skip(input, fields, 2)?;
+        Ok(Self { text, shown })
+    }
+}
+
+impl KeyExpression {
+    /// [name, type, collation, formula, call]
+    fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        out.array(5)?.str(&self.name)?.u32(self.ty.0)?.str(self.collation.name())?;
+        self.formula.write(out)?;
+        out.bool(self.is_call)?;
+        Ok(())
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let name = input.str()?.to_owned();
+        let (ty, collation) = (TypeId::from_oid(input.u32()?), Collation::known(input.str()?));
+        let unknown = || DecodeError::message("an index over values that this release has not");
+        let (ty, collation) = ty.zip(collation).ok_or_else(unknown)?;
+        let (formula, is_call) = (Formula::read(input)?, input.bool()?);
+        skip(input, fields, 5)?;
+        Ok(Self { name, ty, collation, formula, is_call })
+    }
+}
+
+impl Check {
+    /// Writes [oid, name, condition, condition as it is shown], and true if it is NOT VALID.
+    ///
+    /// # Errors
+    /// Those of the encoder.
+    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        out.array(if self.is_unproven { 5 } else { 4 })?.u32(self.oid)?.str(&self.name)?;
+        out.str(&self.condition)?.str(&self.shown)?;
+        if self.is_unproven { out.bool(true).map(drop) } else { Ok(()) }
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let (oid, name) = (input.u32()?, input.str()?.to_owned());
+        let (condition, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
+        let is_unproven = fields > 4 && input.bool()?;
+        skip(input, fields, 5)?;
+        Ok(Self { oid, name, condition, shown, is_unproven })
+    }
+}
+
+impl Comment {
+    /// Writes [class, oid, column, text].
+    ///
+    /// # Errors
+    /// Those of the encoder.
+    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        out.array(4)?.u32(self.class)?.u32(self.oid)?.u16(self.column)?.str(&self.text)?;
+        Ok(())
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let (class, oid, column) = (input.u32()?, input.u32()?, input.u16()?);
+        let text = input.str()?.to_owned();
+        skip(input, fields, 4)?;
+        Ok(Self { class, oid, column, text })
+    }
+}
+
+impl ForeignKey {
+    /// Whether every release knows all that it says.
+    pub fn is_plain(&self) -> bool {
+        let sets_default = [self.on_delete, self.on_update].contains(&Referential::SetDefault);
+        !sets_default && self.set_columns.is_empty() && self.flags() == 0
+    }
+
+    /// What is told of it in one number, 1: deferrable, 2: initially deferred, 4: MATCH FULL,
+    /// 8: NOT VALID.
+    pub fn flags(&self) -> u8 {
+        let full = if self.is_full { FULL } else { 0 };
+        self.deferral.flags() | full | if self.is_unproven { UNPROVEN } else { 0 }
+    }
+
+    /// What becomes of rows whose parent goes, or changes.
+    pub fn action(&self, by_delete: bool) -> Referential {
+        if by_delete { self.on_delete } else { self.on_update }
+    }
+
+    /// The columns that SET NULL and SET DEFAULT are about when a parent goes, or changes.
+    pub fn columns_set(&self, by_delete: bool) -> &[u16] {
+        if by_delete && !self.set_columns.is_empty() { &self.set_columns } else { &self.columns }
+    }
+
+    /// Writes [oid, name, columns, parent, its columns, on delete, on update], and as far as something is said of
+    /// them the columns that are set, and flags.
+    ///
+    /// # Errors
+    /// Those of the encoder.
+    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+        let fields = match (self.flags(), self.set_columns.as_slice()) {
+            (0, []) => 7,
+            (0, _) => 8,
+            _ => 9,
+        };
+        out.array(fields)?.u32(self.oid)?.str(&self.name)?;
+        write_numbers(&self.columns, out)?;
+        out.u32(self.parent)?;
+        write_numbers(&self.parent_columns, out)?;
+        out.u8(self.on_delete as u8)?.u8(self.on_update as u8)?;
+        if fields > 7 {
+            write_numbers(&self.set_columns, out)?;
+        }
+        if fields > 8 { out.u8(self.flags()).map(drop) } else { Ok(()) }
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let (oid, name) = (input.u32()?, input.str()?.to_owned());
+        let columns = read_numbers(input)?;
+        let (parent, parent_columns) = (input.u32()?, read_numbers(input)?);
+        let (on_delete, on_update) = (Referential::read(input)?, Referential::read(input)?);
+        let set_columns = if fields > 7 { read_numbers(input)? } else { Vec::new() };
+        let flags = if fields > 8 { input.u8()? } else { 0 };
+        skip(input, fields, 9)?;
+        if columns.len() != parent_columns.len() {
+            return Err(DecodeError::message("a foreign key refers to as many columns as it has"));
+        }
+        let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
+        let (deferral, is_full) = (Deferral::of(flags), flags & FULL != 0);
+        let is_unproven = flags & UNPROVEN != 0;
+        Ok(Self { on_update, set_columns, deferral, is_full, is_unproven, ..key })
+    }
+}
+
+fn write_numbers<W: Write>(numbers: &[u16], out: &mut Encoder<W>) -> Written<W> {
+    out.array(numbers.len() as u64)?;
+    for number in numbers {
+        out.u16(*number)?;
+    }
+    Ok(())
+}
+
+fn read_numbers(input: &mut Decoder<'_>) -> Result<Vec<u16>, DecodeError> {
+    (0..counted(input)?).map(|_| input.u16()).collect()
+}
+
+impl ForeignKey {
+    /// What a row has in its columns.
+    #[inline]
+    pub fn values<'r>(&self, row: &'r [Datum]) -> Vec<&'r Datum> {
+        let value = |column: &u16| row.get(usize::from(*column) - 1);
+        self.columns.iter().filter_map(value).collect()
+    }
+
+    /// Whether a row has NULL in some of its columns and not in all, and may not.
+    #[inline]
+    pub fn refuses_nulls(&self, row: &[Datum]) -> bool {
+        let nulls = || self.values(row).into_iter().filter(|value| value.is_null()).count();
+        self.is_full && (1..self.columns.len()).contains(&nulls())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_python_half_says_of_constraints_is_read_and_written() {
+        let golden = include_str!("../../../../tests/unit/catalog/flights_with_constraints.hex");
+        let byte = |at| u8::from_str_radix(&golden[at..at + 2], 16).unwrap();
+        let bytes: Vec<u8> = (0..golden.trim().len()).step_by(2).map(byte).collect();
+        let table = Table::decode(&bytes).unwrap();
+        let key = &table.foreign_keys[0];
+        assert_eq!((&*key.set_columns, key.deferral), (&[1][..], Deferral::Initial));
+        assert!(key.is_full && key.is_unproven && table.checks[0].is_unproven);
+        assert_eq!(table.encode(), bytes);
+    }
+}

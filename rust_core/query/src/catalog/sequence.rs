@@ -1,0 +1,170 @@
+//! A sequence as the catalog describes it, and its part of a descriptor's CBOR form.
+//!
+//! The current value is in a separate row, which is never rolled back.
+
+use minicbor::decode::Error as DecodeError;
+use minicbor::encode::Write;
+use minicbor::{Decoder, Encoder};
+use phantom_types::TypeId;
+
+use super::descriptor::{counted, skip};
+
+/// The OID of `nextval`.
+pub const NEXTVAL: u32 = 1574;
+/// Those of `setval`.
+pub const SETVAL: [u32; 2] = [1576, 1765];
+/// What a sequence shows as a relation: its last value, and whether that was given out.
+pub const STATE: [u32; 2] = [9060, 9061];
+
+/// What CREATE SEQUENCE says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sequence {
+    /// The type that its values fit: int2, int4 or int8.
+    pub ty: TypeId,
+    /// The first value.
+    pub start: i64,
+    /// What it begins with instead, since RESTART WITH.
+    pub restart: Option<i64>,
+    /// From one value to the next; negative for one that descends, never 0.
+    pub increment: i64,
+    /// The lowest value.
+    pub min: i64,
+    /// The highest value.
+    pub max: i64,
+    /// Whether it begins anew behind the last one.
+    pub cycles: bool,
+    /// CACHE; shown, and of no effect: leaders set values aside by themselves.
+    pub cache: i64,
+    /// The table and the column that it goes with, as that of a `serial` does.
+    pub owner: Option<(u32, u16)>,
+}
+
+impl Sequence {
+    /// Writes [type, start, increment, min, max, cycles, cache, [table, column] | null], and the value that
+    /// it was restarted with, if there is one.
+    ///
+    /// # Errors
+    /// Those of the encoder.
+    pub fn write<W: Write>(
+        &self,
+        out: &mut Encoder<W>,
+    ) -> Result<(), minicbor::encode::Error<W::Error>> {
+        out.array(8 + u64::from(self.restart.is_some()))?
+            .u32(self.ty.0)?
+            .i64(self.start)?
+            .i64(self.increment)?;
+        out.i64(self.min)?.i64(self.max)?.bool(self.cycles)?.i64(self.cache)?;
+        match self.owner {
+            Some((table, column)) => out.array(2)?.u32(table)?.u16(column)?,
+            None => out.null()?,
+        };
+        if let Some(restart) = self.restart {
+            out.i64(restart)?;
+        }
+        Ok(())
+    }
+
+    /// Reads what `write` has written.
+    ///
+    /// # Errors
+    /// For bytes that are none, or that could not be meant.
+    pub fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let fields = counted(input)?;
+        let ty = TypeId::from_oid(input.u32()?);
+        let (start, increment) = (input.i64()?, input.i64()?);
+        let (min, max) = (input.i64()?, input.i64()?);
+        let (cycles, cache) = (input.bool()?, input.i64()?);
+        let mut owner = None;
+        if input.datatype()? == minicbor::data::Type::Null {
+            input.null()?;
+        } else {
+            input.array()?;
+            owner = Some((input.u32()?, input.u16()?));
+        }
+        let restart = if fields > 8 { Some(input.i64()?) } else { None };
+        skip(input, fields, 9)?;
+        let is_within = |value: &i64| (min..=max).contains(value);
+        let Some(ty) = ty.filter(|_| increment != 0 && is_within(&start)) else {
+            return Err(DecodeError::message("a sequence that cannot be meant"));
+        };
+        Ok(Self { ty, start, restart, increment, min, max, cycles, cache, owner })
+    }
+
+    /// The values behind the last one that was set aside, or its first ones: up to `count`, and whether
+    /// they go to the end of the sequence.
+    pub fn following(&self, last: Option<i64>, count: u64) -> (i64, u64, bool) {
+        let within = self.min..=self.max;
+        let first = self.restart.unwrap_or(self.start);
+        let next = last.map_or(Some(first), |last| last.checked_add(self.increment));
+        let first = match next.filter(|next| within.contains(next)) {
+            Some(first) => first,
+            None if self.cycles && self.increment > 0 => self.min,
+            None if self.cycles => self.max,
+            // It stands behind its last value.
+            None => return (last.map_or(0, |last| last.wrapping_add(self.increment)), 0, true),
+        };
+        let end = if self.increment > 0 { self.max } else { self.min };
+        let room = (first.abs_diff(end) / self.increment.unsigned_abs()).saturating_add(1);
+        (first, count.min(room), room <= count)
+    }
+
+    /// The types that a sequence can have.
+    pub const TYPES: [TypeId; 3] = [TypeId::INT2, TypeId::INT4, TypeId::INT8];
+
+    /// One of which nothing is said: from 1 up.
+    pub fn of(ty: TypeId) -> Self {
+        let max = Self::range_of(ty).1;
+        let (start, restart, increment, min) = (1, None, 1, 1);
+        Self { ty, start, restart, increment, min, max, cycles: false, cache: 1, owner: None }
+    }
+
+    /// The lowest and the highest number of a type.
+    pub fn range_of(ty: TypeId) -> (i64, i64) {
+        match ty {
+            TypeId::INT2 => (i16::MIN.into(), i16::MAX.into()),
+            TypeId::INT4 => (i32::MIN.into(), i32::MAX.into()),
+            _ => (i64::MIN, i64::MAX),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sequence(increment: i64, (min, max): (i64, i64), cycles: bool) -> Sequence {
+        let (ty, start) = (TypeId::INT8, if increment > 0 { min } else { max });
+        let owner = Some((7, 1));
+        Sequence { ty, start, restart: None, increment, min, max, cycles, cache: 1, owner }
+    }
+
+    #[test]
+    fn values_follow_each_other_up_to_the_last() {
+        let up = sequence(3, (1, 10), false);
+        assert_eq!(up.following(None, 2), (1, 2, false));
+        assert_eq!(up.following(Some(4), 5), (7, 2, true));
+        assert_eq!(up.following(Some(10), 5), (13, 0, true));
+        let around = sequence(3, (1, 10), true);
+        assert_eq!(around.following(Some(4), 5), (7, 2, true));
+        assert_eq!(around.following(Some(10), 5), (1, 4, true));
+        let down = sequence(-1, (i64::MIN, -1), false);
+        assert_eq!(down.following(None, 5), (-1, 5, false));
+        assert_eq!(down.following(Some(i64::MIN), 5), (i64::MAX, 0, true));
+        let whole = sequence(1, (i64::MIN, i64::MAX), false);
+        assert_eq!(whole.following(Some(i64::MAX - 1), u64::MAX), (i64::MAX, 1, true));
+    }
+
+    #[test]
+    fn it_comes_back_as_it_was_written() {
+        let restarted = Sequence { restart: Some(3), ..sequence(1, (1, 5), false) };
+        assert_eq!(restarted.following(None, 2), (3, 2, false));
+        for sequence in [sequence(1, (1, 5), true), sequence(-2, (-9, 9), false), restarted] {
+            let mut bytes = Vec::new();
+            sequence.write(&mut Encoder::new(&mut bytes)).unwrap();
+            assert_eq!(Sequence::read(&mut Decoder::new(&bytes)).unwrap(), sequence);
+            for end in 0..bytes.len() {
+                assert!(Sequence::read(&mut Decoder::new(&bytes[..end])).is_err());
+            }
+        }
+    }
+}

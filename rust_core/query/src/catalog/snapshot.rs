@@ -1,0 +1,450 @@
+//! The catalog at one applied index of the system group: immutable, shared, cheap to replace. A new
+//! version shares with the one before it all pieces in which nothing has changed.
+
+use phantom_base::sync::Arc;
+use phantom_types::{FIRST_USER_OID, SCHEMAS, TypeId, quoted};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::descriptor::Table;
+use super::pieces::Pieces;
+use super::system::{self, numbers};
+use super::{Database, Enumeration, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role};
+use crate::catalog::Statistics;
+
+/// Bits of an OID that tables of one piece differ in.
+const TABLE_BITS: u32 = 6;
+/// Pieces of the names, by their hash.
+const NAME_PIECES: u64 = 1_024;
+
+/// The piece of a table: OIDs are given out in order, so that each fills up.
+fn piece_of(oid: u32) -> u32 {
+    oid >> TABLE_BITS
+}
+
+/// The piece of a name.
+fn name_piece((schema, name): &(String, String)) -> u32 {
+    let hash = xxh3_64(name.as_bytes()) ^ xxh3_64(schema.as_bytes()).rotate_left(1);
+    (hash % NAME_PIECES) as u32
+}
+
+/// Whether every database has a schema.
+fn is_systems(schema: &str) -> bool {
+    SCHEMAS.iter().any(|(_, known)| *known == schema)
+}
+
+/// The OIDs of what goes with a table.
+fn parts_of(table: &Table) -> impl Iterator<Item = u32> {
+    let indexes = table.indexes.iter().map(|index| index.oid);
+    indexes.chain(table.foreign_keys.iter().map(|key| key.oid))
+}
+
+/// The OIDs and names of a table's indexes, starting with that of its primary key.
+fn index_names(table: &Table) -> impl Iterator<Item = (u32, &str)> {
+    let has_key = !table.primary_key.is_empty();
+    let primary = has_key.then(|| (numbers::index_of(table.oid), table.primary_key_name.as_str()));
+    primary.into_iter().chain(table.indexes.iter().map(|index| (index.oid, index.name.as_str())))
+}
+
+/// All descriptors as of one applied index, or as a transaction sees them that has changed some.
+#[derive(Clone, Debug, Default)]
+pub struct CatalogSnapshot {
+    version: u64,
+    tables: Pieces<u32, Arc<Table>>,
+    namespaces: Pieces<u32, Arc<Namespace>>,
+    roles: Pieces<u32, Arc<Role>>,
+    enumerations: Pieces<u32, Arc<Enumeration>>,
+    databases: Pieces<u32, Arc<Database>>,
+    /// The database from which it is seen, if that is not the first.
+    seen_from: Option<u32>,
+    /// Of tables by their names and by those of their indexes, of schemas, of roles and of types.
+    names: Pieces<(String, String), u32>,
+    /// The tables of indexes and foreign keys, by the OIDs of these.
+    owners: Pieces<u32, u32>,
+    /// What ANALYZE has found out about tables, by their OIDs.
+    statistics: Pieces<u32, Arc<Statistics>>,
+}
+
+impl CatalogSnapshot {
+    /// The applied index of the catalog's group that it shows; 0 is the empty catalog.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The table of that name, a user's or the system's.
+    pub fn table(&self, schema: &str, name: &str) -> Option<&Arc<Table>> {
+        if let Some(relation) = system::named(schema, name) {
+            return Some(&relation.table);
+        }
+        // Keys own their text, so a look-up owns its too: only plan-cache misses come here.
+        let key = (schema.to_owned(), name.to_owned());
+        let table = self.table_by_oid(*self.names.get(name_piece(&key), &key)?);
+        table.filter(|table| table.name == name)
+    }
+
+    /// The table that has a name, or whose index has it.
+    pub fn holder(&self, schema: &str, name: &str) -> Option<&Arc<Table>> {
+        if let Some(relation) = system::named(schema, name) {
+            return Some(&relation.table);
+        }
+        let key = (schema.to_owned(), name.to_owned());
+        match self.names.get(name_piece(&key), &key) {
+            Some(oid) => self.table_by_oid(*oid),
+            // Release 0.1 let other relations have the names of primary keys.
+            None => self.tables().find(|table| {
+                !table.primary_key.is_empty()
+                    && table.primary_key_name == name
+                    && table.schema == schema
+            }),
+        }
+    }
+
+    /// The table of that OID, a user's or the system's.
+    pub fn table_by_oid(&self, oid: u32) -> Option<&Arc<Table>> {
+        if oid < FIRST_USER_OID {
+            return system::relation(oid).map(|relation| &relation.table);
+        }
+        self.tables.get(piece_of(oid), &oid)
+    }
+
+    /// Whether a table is here as it is. A version does not say that alone: a transaction that is rolled
+    /// back leaves its versions to the next, whose tables may be others.
+    pub fn holds(&self, table: &Arc<Table>) -> bool {
+        self.table_by_oid(table.oid).is_some_and(|now| Arc::ptr_eq(now, table) || now == table)
+    }
+
+    /// The index of that OID, and its table; not that of a primary key.
+    pub fn index_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &Index)> {
+        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        Some((table, table.indexes.iter().find(|index| index.oid == oid)?))
+    }
+
+    /// The OID of the table or index of that name.
+    pub fn relation_oid(&self, schema: &str, name: &str) -> Option<u32> {
+        self.table(schema, name).map(|table| table.oid).or_else(|| {
+            let mut indexes = index_names(self.holder(schema, name)?);
+            indexes.find(|(_, known)| *known == name).map(|(oid, _)| oid)
+        })
+    }
+
+    /// The schema and name of the table or index of that OID.
+    pub fn relation_name(&self, oid: u32) -> Option<(String, String)> {
+        let table = self.table_by_oid(oid);
+        table
+            .map(|table| (table.schema.clone(), table.name.clone()))
+            .or_else(|| self.index_name(oid))
+    }
+
+    /// The schema and name of an index, which may be that of a primary key.
+    fn index_name(&self, oid: u32) -> Option<(String, String)> {
+        let table = match numbers::table_of_index(oid) {
+            Some(table) => self.table_by_oid(table)?,
+            None => self.index_by_oid(oid)?.0,
+        };
+        let (_, name) = index_names(table).find(|(known, _)| *known == oid)?;
+        Some((table.schema.clone(), name.to_owned()))
+    }
+
+    /// The foreign key of that OID, and its table.
+    pub fn foreign_key_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &ForeignKey)> {
+        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        Some((table, table.foreign_keys.iter().find(|key| key.oid == oid)?))
+    }
+
+    /// What was said of the schema of that name.
+    pub fn namespace(&self, name: &str) -> Option<&Arc<Namespace>> {
+        // Most databases have none, and every statement asks.
+        self.namespaces.values().next()?;
+        let key = (String::new(), name.to_owned());
+        self.namespace_by_oid(*self.names.get(name_piece(&key), &key)?)
+    }
+
+    /// What was said of a schema, by its own OID.
+    pub fn namespace_by_oid(&self, oid: u32) -> Option<&Arc<Namespace>> {
+        self.namespaces.get(piece_of(oid), &oid)
+    }
+
+    /// All schemas with their OIDs: those that every database has, then those that somebody has made.
+    pub fn schemas(&self) -> impl Iterator<Item = (u32, &str)> {
+        let systems = SCHEMAS.iter().copied().filter(|(_, name)| self.has_schema(name));
+        let others = self.namespaces.values().map(|it| (it.oid, it.name.as_str()));
+        systems.chain(others.filter(|(_, name)| !is_systems(name)))
+    }
+
+    /// Whether a schema exists.
+    pub fn has_schema(&self, name: &str) -> bool {
+        self.namespace(name).map_or_else(|| is_systems(name), |it| !it.is_dropped)
+    }
+
+    /// The OID of a schema, be it there or have been there.
+    pub fn schema_oid(&self, name: &str) -> Option<u32> {
+        let systems = SCHEMAS.iter().find(|(_, known)| *known == name).map(|(oid, _)| *oid);
+        systems.or_else(|| self.namespace(name).map(|it| it.oid))
+    }
+
+    /// The role of that name.
+    pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
+        let key = (Role::SCHEMA.to_owned(), name.to_owned());
+        match self.names.get(name_piece(&key), &key) {
+            Some(oid) => self.role_by_oid(*oid),
+            None => self.known_roles().find(|role| role.name == name),
+        }
+    }
+
+    /// The role of that OID.
+    pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {
+        let said = self.roles.get(piece_of(oid), &oid);
+        said.or_else(|| Role::known().iter().find(|role| role.oid == oid))
+    }
+
+    /// All roles: those that every cluster has, and of which nobody has said anything, then others.
+    pub fn roles(&self) -> impl Iterator<Item = &Arc<Role>> {
+        self.known_roles().chain(self.roles.values())
+    }
+
+    fn known_roles(&self) -> impl Iterator<Item = &Arc<Role>> {
+        Role::known().iter().filter(|it| self.roles.get(piece_of(it.oid), &it.oid).is_none())
+    }
+
+    /// The database that it shows.
+    pub fn database(&self) -> &Arc<Database> {
+        let shown = self.database_by_oid(self.seen_from.unwrap_or(FIRST_DATABASE));
+        match shown {
+            Some(database) => database,
+            None => Database::first(),
+        }
+    }
+
+    /// The database of that OID.
+    pub fn database_by_oid(&self, oid: u32) -> Option<&Arc<Database>> {
+        let first = Some(Database::first()).filter(|first| first.oid == oid);
+        self.databases.get(piece_of(oid), &oid).or(first)
+    }
+
+    /// The database of that name.
+    pub fn database_named(&self, name: &str) -> Option<&Arc<Database>> {
+        self.databases().find(|database| database.name == name)
+    }
+
+    /// All databases, the first one before others.
+    pub fn databases(&self) -> impl Iterator<Item = &Arc<Database>> {
+        let first = self.database_by_oid(FIRST_DATABASE);
+        let others = self.databases.values().filter(|it| it.oid != FIRST_DATABASE);
+        first.into_iter().chain(others)
+    }
+
+    /// Whether there are others beside the first.
+    pub fn has_databases(&self) -> bool {
+        self.databases.values().any(|it| it.oid != FIRST_DATABASE)
+    }
+
+    /// What of all that there is somebody sees who is in a database.
+    #[must_use]
+    pub fn of_database(&self, database: u32) -> Self {
+        let seen = self.objects().filter_map(|object| object.seen_from(database));
+        let statistics = self.statistics.clone();
+        let none = Self { seen_from: Some(database), statistics, ..Self::default() };
+        none.with(self.version, seen.map(|object| (object.oid(), Some(object))).collect())
+    }
+
+    /// All that is described here.
+    pub fn objects(&self) -> impl Iterator<Item = Object> {
+        let oids = self.tables.values().map(|it| it.oid);
+        let oids = oids.chain(self.namespaces.values().map(|it| it.oid));
+        let oids = oids.chain(self.roles.values().map(|it| it.oid));
+        let oids = oids.chain(self.enumerations.values().map(|it| it.oid));
+        let oids = oids.chain(self.databases.values().map(|it| it.oid));
+        oids.filter_map(|oid| self.object_by_oid(oid))
+    }
+
+    /// The enumerated type of that name.
+    pub fn enumeration(&self, schema: &str, name: &str) -> Option<&Arc<Enumeration>> {
+        self.enumeration_named(&Enumeration::names_of(schema), name)
+    }
+
+    /// The enumerated type that has a name where types have theirs (`Enumeration::names_of`).
+    pub fn enumeration_named(&self, place: &str, name: &str) -> Option<&Arc<Enumeration>> {
+        // Most databases have none.
+        self.enumerations.values().next()?;
+        let key = (place.to_owned(), name.to_owned());
+        self.enumeration_by_oid(*self.names.get(name_piece(&key), &key)?)
+    }
+
+    /// The enumerated type of that OID.
+    pub fn enumeration_by_oid(&self, oid: u32) -> Option<&Arc<Enumeration>> {
+        self.enumerations.get(piece_of(oid), &oid)
+    }
+
+    /// Whether values of a type can be: of a user's it is there.
+    pub fn has_type(&self, ty: TypeId) -> bool {
+        ty.enumeration().is_none_or(|of| self.enumeration_by_oid(of.0).is_some())
+    }
+
+    /// What a type is called by whoever looks in `public` only.
+    pub fn type_name(&self, ty: TypeId) -> String {
+        let found = ty.enumeration().and_then(|of| self.enumeration_by_oid(of.0));
+        let Some(of) = found else { return ty.sql_name().to_owned() };
+        let schema = if of.schema == "public" { String::new() } else { quoted(&of.schema) + "." };
+        format!("{schema}{}{}", quoted(&of.name), if ty.is_array() { "[]" } else { "" })
+    }
+
+    /// All enumerated types in OID order.
+    pub fn enumerations(&self) -> impl Iterator<Item = &Arc<Enumeration>> {
+        self.enumerations.values()
+    }
+
+    /// Whether something has a name: in a schema, or as a schema.
+    pub fn has_name(&self, key: &(String, String)) -> bool {
+        let (schema, name) = key;
+        if schema.is_empty() {
+            return self.has_schema(name);
+        }
+        let is_of_others = !is_systems(schema) && self.namespaces.values().next().is_none();
+        !is_of_others && self.names.get(name_piece(key), key).is_some()
+    }
+
+    /// Whether there is anything of that OID: an index or a constraint too.
+    pub fn has_object(&self, oid: u32) -> bool {
+        self.owners.get(piece_of(oid), &oid).is_some()
+            || self.tables.get(piece_of(oid), &oid).is_some()
+            || self.namespace_by_oid(oid).is_some()
+            || self.role_by_oid(oid).is_some()
+            || self.database_by_oid(oid).is_some()
+            || TypeId(oid).enumeration().is_some_and(|of| self.enumeration_by_oid(of.0).is_some())
+            || self.index_name(oid).is_some()
+    }
+
+    /// What has that OID.
+    pub fn object_by_oid(&self, oid: u32) -> Option<Object> {
+        let table = self.tables.get(piece_of(oid), &oid).map(|it| Object::Table(Table::clone(it)));
+        let namespace = || self.namespace_by_oid(oid).map(|it| Namespace::clone(it).into());
+        let role = || self.roles.get(piece_of(oid), &oid).map(|it| Role::clone(it).into());
+        let of_types = || self.enumeration_by_oid(oid).map(|it| Enumeration::clone(it).into());
+        let database = || self.databases.get(piece_of(oid), &oid);
+        let database = || database().map(|it| Database::clone(it).into());
+        table.or_else(namespace).or_else(role).or_else(of_types).or_else(database)
+    }
+
+    /// What is known of the table of that OID.
+    pub fn statistics_by_oid(&self, oid: u32) -> Option<&Arc<Statistics>> {
+        self.statistics.get(piece_of(oid), &oid)
+    }
+
+    /// The same after some changes of what is known of tables: `None` is a removed row.
+    #[must_use]
+    pub fn with_statistics(&self, changes: Vec<(u32, Option<Arc<Statistics>>)>) -> Self {
+        let mut next = self.clone();
+        for (oid, change) in changes {
+            match change {
+                Some(statistics) => next.statistics.insert(piece_of(oid), oid, statistics),
+                None => drop(next.statistics.remove(piece_of(oid), &oid)),
+            }
+        }
+        next
+    }
+
+    /// All tables of users in OID order.
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.tables.values()
+    }
+
+    /// The snapshot after some changes of descriptors: `None` is a removed row.
+    #[must_use]
+    pub fn with<O: Into<Object>>(&self, version: u64, changes: Vec<(u32, Option<O>)>) -> Self {
+        assert!(version > self.version, "catalog {} was shown after {version}", self.version);
+        let mut next = self.clone();
+        next.version = version;
+        for (oid, change) in changes {
+            next.forget(oid);
+            let Some(object) = change.map(Into::into) else { continue };
+            assert_eq!(object.oid(), oid, "a descriptor is stored under its own OID");
+            for key in object.names() {
+                next.names.insert(name_piece(&key), key, oid);
+            }
+            match object {
+                Object::Table(table) => {
+                    for part in parts_of(&table) {
+                        next.owners.insert(piece_of(part), part, oid);
+                    }
+                    next.tables.insert(piece_of(oid), oid, Arc::new(table));
+                }
+                Object::Namespace(namespace) => {
+                    next.namespaces.insert(piece_of(oid), oid, Arc::new(namespace));
+                }
+                Object::Role(role) => next.roles.insert(piece_of(oid), oid, Arc::new(role)),
+                Object::Enumeration(of) => {
+                    next.enumerations.insert(piece_of(oid), oid, Arc::new(of));
+                }
+                Object::Database(database) => {
+                    next.databases.insert(piece_of(oid), oid, Arc::new(database));
+                }
+            }
+        }
+        next
+    }
+
+    /// Takes out what has this OID.
+    fn forget(&mut self, oid: u32) {
+        let Some(old) = self.object_by_oid(oid) else { return };
+        for key in old.names() {
+            let piece = name_piece(&key);
+            if self.names.get(piece, &key) == Some(&oid) {
+                self.names.remove(piece, &key);
+            }
+        }
+        for part in old.table().into_iter().flat_map(parts_of) {
+            self.owners.remove(piece_of(part), &part);
+        }
+        self.tables.remove(piece_of(oid), &oid);
+        self.namespaces.remove(piece_of(oid), &oid);
+        self.roles.remove(piece_of(oid), &oid);
+        self.enumerations.remove(piece_of(oid), &oid);
+        self.databases.remove(piece_of(oid), &oid);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::descriptor::tests::flights;
+
+    #[test]
+    fn a_table_is_found_by_its_newest_name_until_it_is_dropped() {
+        let table = flights();
+        let oid = table.oid;
+        let first = CatalogSnapshot::default().with(3, vec![(oid, Some(table.clone()))]);
+        assert!(first.table("public", "flights").is_some());
+        let renamed = Table { name: "trips".into(), version: 2, ..table.clone() };
+        let later = first.with(4, vec![(oid, Some(renamed))]);
+        assert!(later.table("public", "flights").is_none());
+        assert_eq!(later.table("public", "trips").map(|t| (t.oid, t.version)), Some((oid, 2)));
+        let dropped = later.with(5, vec![(oid, None::<Table>)]);
+        assert!(dropped.table_by_oid(oid).is_none() && dropped.table("public", "trips").is_none());
+        // Another of its name may come in the entry that drops it, whichever has the lower number.
+        for other in [oid - 1, oid + 1] {
+            let table = Table { oid: other, ..table.clone() };
+            let replaced = first.with(4, vec![(oid, None), (other, Some(table.clone()))]);
+            assert_eq!(replaced.table("public", "flights").map(|t| t.oid), Some(other));
+            let replaced = first.with(4, vec![(other, Some(table)), (oid, None)]);
+            assert_eq!(replaced.table("public", "flights").map(|t| t.oid), Some(other));
+        }
+        assert!(first.table("public", "flights").is_some(), "a snapshot never changes");
+    }
+
+    #[test]
+    fn a_change_copies_what_is_near_it_and_shares_the_rest() {
+        let table = |oid: u32| Table { oid, name: format!("t{oid}"), ..flights() };
+        let first = flights().oid;
+        let all = (first..first + 1_000).map(|oid| (oid, Some(table(oid)))).collect();
+        let before = CatalogSnapshot::default().with(3, all);
+        let changes = vec![(first + 7, None), (first + 2_000, Some(table(first + 2_000)))];
+        let after = before.with(4, changes);
+        assert!(after.tables.own_pieces(&before.tables) <= 2);
+        assert!(after.names.own_pieces(&before.names) <= 2);
+        assert!(after.table("public", &format!("t{}", first + 7)).is_none());
+        assert!(after.table("public", &format!("t{}", first + 2_000)).is_some());
+        let oids: Vec<u32> = after.tables().map(|table| table.oid).collect();
+        assert_eq!(oids.len(), 1_000);
+        assert!(oids.is_sorted(), "in OID order");
+        assert_eq!(before.tables().count(), 1_000, "a snapshot never changes");
+    }
+}

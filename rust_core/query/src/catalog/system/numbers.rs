@@ -1,0 +1,76 @@
+//! OIDs for objects without their own descriptor.
+//!
+//! A table takes two numbers: its OID, and its storage id, which TRUNCATE changes. Clients also
+//! expect stable OIDs for its primary key's index and constraint. These are the table's OID with a
+//! high bit set. Numbers are assigned in order, so a collision would take half a billion tables.
+
+/// The bit of an index.
+const INDEX: u32 = 1 << 30;
+/// The bit of a constraint.
+const CONSTRAINT: u32 = 1 << 29;
+
+/// `pg_class`, as what refers to its rows names it.
+pub const CLASSES: u32 = 1259;
+/// `pg_type`
+pub const TYPES: u32 = 1247;
+/// `pg_authid`
+pub const AUTHIDS: u32 = 1260;
+/// `pg_namespace`
+pub const SCHEMAS: u32 = 2615;
+/// `pg_rewrite`
+pub const RULES: u32 = 2618;
+/// `pg_attrdef`
+pub const DEFAULTS: u32 = 2604;
+/// `pg_constraint`
+pub const CONSTRAINTS: u32 = 2606;
+/// The access method of tables.
+pub const HEAP: u32 = 2;
+/// The access method of indexes.
+pub const BTREE: u32 = 403;
+/// The access method of vector indexes.
+pub const HNSW: u32 = 9460;
+
+/// The index of a table's primary key.
+pub fn index_of(table: u32) -> u32 {
+    assert!(table < CONSTRAINT, "table {table} has a number of an index or a constraint");
+    table | INDEX
+}
+
+/// The constraint that is a table's primary key.
+pub fn constraint_of(table: u32) -> u32 {
+    assert!(table < CONSTRAINT, "table {table} has a number of an index or a constraint");
+    table | CONSTRAINT
+}
+
+/// The DEFAULT of a column. Nothing finds one by this number: it only has to be another one for each.
+pub fn default_of(table: u32, attnum: u16) -> u32 {
+    (table << 11 | u32::from(attnum)) | INDEX | CONSTRAINT
+}
+
+/// The table whose primary key an index is, if it is one.
+pub fn table_of_index(oid: u32) -> Option<u32> {
+    (oid & (INDEX | CONSTRAINT) == INDEX).then_some(oid & !INDEX)
+}
+
+/// The table whose primary key a constraint is, if it is one.
+pub fn table_of_constraint(oid: u32) -> Option<u32> {
+    (oid & (INDEX | CONSTRAINT) == CONSTRAINT).then_some(oid & !CONSTRAINT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_has_numbers_that_tell_its_table() {
+        let table = crate::catalog::FIRST_USER_OID;
+        let (index, constraint) = (index_of(table), constraint_of(table));
+        assert_eq!([table_of_index(index), table_of_constraint(constraint)], [Some(table); 2]);
+        for other in [table, constraint] {
+            assert_eq!(table_of_index(other), None);
+        }
+        for other in [table, index] {
+            assert_eq!(table_of_constraint(other), None);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Builds rows of system relations from named values and column defaults.
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_types::{Array, Column, Datum, Interval, TypeId};
+
+use super::Relation;
+
+/// A value, as the type of its column wants it.
+pub enum Cell<'a> {
+    /// NULL.
+    Null,
+    /// A `bool`.
+    Flag(bool),
+    /// An integer, an OID, or a time in microseconds.
+    Number(i64),
+    /// A `float4`.
+    Real(f32),
+    /// A string or a `"char"`.
+    Text(&'a str),
+    /// An array of integers or OIDs.
+    Numbers(Vec<i64>),
+    /// An array of strings.
+    Texts(Vec<&'a str>),
+    /// An array of `float4`.
+    Reals(Vec<f32>),
+}
+
+impl Cell<'_> {
+    /// What a text means as a value of a type.
+    pub fn read(ty: TypeId, text: &str) -> Datum {
+        let cell = match ty {
+            TypeId::BOOL => Cell::Flag(text == "t"),
+            _ if ty.is_text() || ty == TypeId::CHAR => Cell::Text(text),
+            _ => Cell::Number(if text == "-" { 0 } else { text.parse().expect("a number") }),
+        };
+        cell.datum(ty)
+    }
+
+    fn datum(&self, ty: TypeId) -> Datum {
+        const FITS: &str = "what is told of the catalog fits its columns";
+        match *self {
+            Self::Null => Datum::Null,
+            Self::Flag(flag) => Datum::Bool(flag),
+            Self::Text(text) if ty == TypeId::CHAR => {
+                Datum::Char(text.bytes().next().unwrap_or_default())
+            }
+            Self::Text(text) => Datum::text(text),
+            Self::Real(number) => Datum::Float4(number),
+            Self::Number(number) => match ty {
+                TypeId::OID => Datum::Oid(u32::try_from(number).expect(FITS)),
+                TypeId::INT2 => Datum::Int2(i16::try_from(number).expect(FITS)),
+                TypeId::INT4 => Datum::Int4(i32::try_from(number).expect(FITS)),
+                TypeId::INT8 => Datum::Int8(number),
+                TypeId::PG_LSN => Datum::Lsn(number.cast_unsigned()),
+                TypeId::INTERVAL => {
+                    Datum::Interval(Interval { months: 0, days: 0, micros: number })
+                }
+                TypeId::TIMESTAMPTZ => Datum::TimestampTz(number),
+                TypeId::FLOAT4 => Datum::Float4(i16::try_from(number).expect(FITS).into()),
+                _ => Datum::Registered(ty, u32::try_from(number).expect(FITS)),
+            },
+            Self::Numbers(ref numbers) => {
+                list(ty, numbers.iter().map(|number| Cell::Number(*number)))
+            }
+            Self::Reals(ref numbers) => list(ty, numbers.iter().map(|number| Cell::Real(*number))),
+            Self::Texts(ref texts) => list(ty, texts.iter().map(|text| Cell::Text(text))),
+        }
+    }
+}
+
+fn list<'a>(ty: TypeId, cells: impl Iterator<Item = Cell<'a>>) -> Datum {
+    let element = ty.element().expect("lists stand in columns of arrays");
+    let values: Vec<Datum> = cells.map(|cell| cell.datum(element)).collect();
+    // The lists of catalogs have one dimension though they be empty.
+    let array = if values.is_empty() && !ty.is_vector() {
+        Array::empty(ty)
+    } else {
+        Array::list(ty, Column::from_datums(element, &values))
+    };
+    Datum::Array(Arc::new(array))
+}
+
+impl From<bool> for Cell<'_> {
+    fn from(flag: bool) -> Self {
+        Self::Flag(flag)
+    }
+}
+
+impl From<f32> for Cell<'_> {
+    fn from(number: f32) -> Self {
+        Self::Real(number)
+    }
+}
+
+impl<'a> From<&'a str> for Cell<'a> {
+    fn from(text: &'a str) -> Self {
+        Self::Text(text)
+    }
+}
+
+impl<'a> From<&'a String> for Cell<'a> {
+    fn from(text: &'a String) -> Self {
+        Self::Text(text)
+    }
+}
+
+impl From<TypeId> for Cell<'_> {
+    fn from(ty: TypeId) -> Self {
+        Self::Number(ty.0.into())
+    }
+}
+
+impl From<usize> for Cell<'_> {
+    fn from(count: usize) -> Self {
+        Self::Number(i64::try_from(count).expect("nothing is counted that far"))
+    }
+}
+
+macro_rules! numbers {
+    ($($number:ty),+) => { $(
+        impl From<$number> for Cell<'_> {
+            fn from(number: $number) -> Self {
+                Self::Number(number.into())
+            }
+        }
+    )+ };
+}
+
+numbers!(u16, u32, i16, i32, i64);
+
+impl<'a, T: Into<Cell<'a>>> From<Option<T>> for Cell<'a> {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Null, Into::into)
+    }
+}
+
+/// A list of texts.
+pub fn texts(texts: &[String]) -> Cell<'_> {
+    Cell::Texts(texts.iter().map(String::as_str).collect())
+}
+
+/// The rows of a relation, as they are made.
+pub struct Rows {
+    relation: &'static Relation,
+    encoded: Vec<Vec<u8>>,
+}
+
+impl Rows {
+    /// None yet.
+    pub fn of(relation: &'static Relation) -> Self {
+        Self { relation, encoded: Vec::new() }
+    }
+
+    /// Adds a row that has these values in columns of these names.
+    ///
+    /// # Errors
+    /// `54000` for one that is too long.
+    pub fn add(&mut self, values: &[(&str, Cell<'_>)]) -> Result<()> {
+        let Relation { table, defaults, layout, .. } = self.relation;
+        let mut row = defaults.clone();
+        let mut from = 0;
+        for (name, value) in values {
+            // They come in the order of the columns, mostly.
+            let columns = table.columns.iter().enumerate();
+            let mut around = columns.clone().skip(from).chain(columns.take(from));
+            let (at, column) = around
+                .find(|(_, column)| column.name == *name)
+                .unwrap_or_else(|| panic!("{} has no column {name}", table.name));
+            *row.get_mut(at).expect("a default for each column") = value.datum(column.ty);
+            from = at + 1;
+        }
+        let mut bytes = Vec::new();
+        layout.encode(&row, &mut bytes)?;
+        self.encoded.push(bytes);
+        Ok(())
+    }
+
+    /// All of them.
+    pub fn finish(self) -> Arc<[Vec<u8>]> {
+        self.encoded.into()
+    }
+}

@@ -1,0 +1,58 @@
+//! Decides whether an equality can be tested by comparing encoded keys, as hash tables and indexes do.
+
+use phantom_types::{TypeId, catalog};
+
+use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
+
+/// Whether a function is the code of an operator `=`.
+pub fn is_equality(procedure: u32) -> bool {
+    catalog::operators_named("=").any(|operator| operator.procedure == procedure)
+}
+
+/// Whether values of both types lie in columns alike: equal, or both text.
+#[inline]
+pub fn same_form(a: TypeId, b: TypeId) -> bool {
+    a == b || (a.is_text() && b.is_text())
+}
+
+/// Whether equal values of both types have equal keys.
+#[inline]
+pub fn same_keys(a: TypeId, b: TypeId) -> bool {
+    same_form(a, b) || (a.is_integer() && b.is_integer()) || (a.is_float() && b.is_float())
+}
+
+/// What `value = ANY (query)` looks for, and the query, if its rows are the same for every value and equal
+/// values have equal keys.
+pub fn membership(subquery: &Subquery) -> Option<(&Expr, Query)> {
+    let query = &subquery.nested.query;
+    let [target] = query.targets.as_slice() else { return None };
+    let ExprKind::Call(equal, sides) = &target.expr.kind else { return None };
+    let [needle, member] = sides.as_slice() else { return None };
+    let is_comparison = subquery.kind == SubqueryKind::Any
+        && query.grouping.is_none()
+        && is_equality(*equal)
+        && same_keys(needle.ty, member.ty);
+    if !is_comparison {
+        return None;
+    }
+    // It is handed in, or known without any row.
+    let needle = match plain(needle).kind {
+        ExprKind::Column { relation, attnum } => {
+            let mut outer = subquery.nested.outer.iter();
+            &outer.find(|outer| (outer.relation, outer.attnum) == (relation, attnum))?.value
+        }
+        ExprKind::Const(_) | ExprKind::Param(_) => needle,
+        _ => return None,
+    };
+    let member = Target { expr: member.clone(), ..target.clone() };
+    let set = Nested::of(Query { targets: vec![member], ..query.clone() });
+    set.outer.is_empty().then_some((needle, set.query))
+}
+
+/// A value without the other names of its type.
+fn plain(expr: &Expr) -> &Expr {
+    match &expr.kind {
+        ExprKind::Relabel(of) => plain(of),
+        _ => expr,
+    }
+}

@@ -1,0 +1,112 @@
+//! Reservoir sampling: every row has the same chance of being kept, however many there are
+//! (algorithm R; Vitter, "Random Sampling with a Reservoir", 1985).
+
+use phantom_base::{Random, SeededRandom};
+
+/// So many rows tell 100 parts of a histogram apart with a small error, however large the table is (Chaudhuri,
+/// Motwani, Narasayya, "Random Sampling for Histogram Construction", 1998); PostgreSQL takes as many.
+const ROWS_MAX: usize = 30_000;
+/// Bytes of them all: of wide rows there are fewer.
+const BYTES_MAX: usize = 32 << 20;
+
+/// See the module.
+pub struct Sample {
+    /// The rows, each with how many were seen before it.
+    rows: Vec<(u64, Vec<u8>)>,
+    /// How many there may be.
+    most: usize,
+    bytes: usize,
+    seen: u64,
+    random: SeededRandom,
+}
+
+impl Sample {
+    /// No rows yet. One seed draws the same rows each time.
+    pub fn new(seed: u64) -> Self {
+        let random = SeededRandom::new(seed);
+        Self { rows: Vec::new(), most: ROWS_MAX, bytes: 0, seen: 0, random }
+    }
+
+    /// How many rows were seen.
+    pub fn seen(&self) -> u64 {
+        self.seen
+    }
+
+    /// Bytes of memory, for accounts.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes + self.rows.capacity() * size_of::<(u64, Vec<u8>)>()
+    }
+
+    /// Sees a row.
+    pub fn add(&mut self, row: &[u8]) {
+        let number = self.seen;
+        self.seen += 1;
+        if self.rows.len() < self.most {
+            self.rows.push((number, row.to_vec()));
+        } else {
+            let at = usize::try_from(self.random.below(self.seen)).unwrap_or(usize::MAX);
+            let Some(place) = self.rows.get_mut(at) else { return };
+            self.bytes -= place.1.len();
+            *place = (number, row.to_vec());
+        }
+        self.bytes += row.len();
+        if self.bytes > BYTES_MAX && self.rows.len() > 1 {
+            self.halve();
+        }
+    }
+
+    /// Lets half of the rows go, whichever.
+    fn halve(&mut self) {
+        self.most = self.rows.len().div_ceil(2);
+        while self.rows.len() > self.most {
+            let at = self.random.below(self.rows.len() as u64);
+            let (_, row) = self.rows.swap_remove(at as usize);
+            self.bytes -= row.len();
+        }
+    }
+
+    /// Puts the rows in the order in which they were seen.
+    pub fn sort(&mut self) {
+        self.rows.sort_unstable_by_key(|(number, _)| *number);
+    }
+
+    /// The rows.
+    pub fn rows(&self) -> Vec<&[u8]> {
+        self.rows.iter().map(|(_, row)| row.as_slice()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_rows_are_all_kept_and_of_many_each_part_is_there() {
+        let mut few = Sample::new(1);
+        (0..100_u32).for_each(|n| few.add(&n.to_be_bytes()));
+        few.sort();
+        assert_eq!(few.rows(), (0..100_u32).map(u32::to_be_bytes).collect::<Vec<_>>());
+        let mut many = Sample::new(1);
+        (0..300_000_u32).for_each(|n| many.add(&n.to_be_bytes()));
+        many.sort();
+        assert_eq!((many.rows().len(), many.seen()), (ROWS_MAX, 300_000));
+        for tenth in 0..10 {
+            let is_in = |row: &&&[u8]| {
+                u32::from_be_bytes((**row).try_into().expect("as it was put in")) / 30_000 == tenth
+            };
+            let count = many.rows().iter().filter(is_in).count();
+            assert!((2_700..3_300).contains(&count), "{count} of part {tenth}");
+        }
+    }
+
+    #[test]
+    fn wide_rows_are_fewer() {
+        let mut sample = Sample::new(1);
+        let row = vec![0; 1 << 20];
+        (0..200).for_each(|_| sample.add(&row));
+        assert!(sample.size_bytes() <= BYTES_MAX + (2 << 20), "{} bytes", sample.size_bytes());
+        assert!(sample.rows().len() >= 16, "{} rows", sample.rows().len());
+        sample.add(&vec![0; 2 * BYTES_MAX]);
+        assert!(!sample.rows().is_empty());
+    }
+}

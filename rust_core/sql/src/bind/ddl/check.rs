@@ -1,0 +1,329 @@
+//! CHECK constraints: their stored form, and binding them for a write.
+//!
+//! A condition is stored as PostgreSQL prints it, so its meaning does not depend on settings or on
+//! later name resolution. Defining a constraint verifies that this text can be parsed again.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ConstrType};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Checked, Expr, ExprKind, shown};
+use phantom_query::catalog::{Check, Table};
+use phantom_types::quoted;
+
+use crate::bind::expr::location_of;
+use crate::bind::scope::{Range, Scope};
+use crate::bind::{Binder, inner, words};
+use crate::parse;
+use crate::schema::{Action, Step, TableName, object_name};
+
+pub(in crate::bind) const WHERE: &str = "check constraints";
+
+impl Binder<'_> {
+    /// The constraints that are defined for a table, which has all its columns; they have no numbers yet.
+    ///
+    /// # Errors
+    /// `42710` for a name that is taken, `0A000` for what cannot be known of a row by itself.
+    pub(super) fn new_checks(
+        &mut self,
+        table: &Table,
+        constraints: &[protobuf::Constraint],
+    ) -> Result<Vec<Check>> {
+        let mut checks: Vec<Check> = Vec::with_capacity(constraints.len());
+        for constraint in constraints {
+            if constraint.is_no_inherit {
+                return Err(self.unsupported(constraint.location, "NO INHERIT"));
+            }
+            let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
+            let (condition, shown) = self.kept_condition(table, node)?;
+            let (name, is_unproven) = (constraint.conname.clone(), constraint.skip_validation);
+            let mut check = Check { oid: 0, name, condition, shown, is_unproven };
+            let is_taken = |name: &str| checks.iter().any(|other| other.name == name);
+            if check.name.is_empty() {
+                let names = check.columns();
+                let column = match names.as_slice() {
+                    [only] => table.column(*only).map_or("", |column| &column.name),
+                    _ => "",
+                };
+                let schema =
+                    || self.context.catalog.tables().filter(|it| it.schema == table.schema);
+                let names = (0..).map(|n| match n {
+                    0 => object_name(&table.name, column, "check"),
+                    n => object_name(&table.name, column, &format!("check{n}")),
+                });
+                let mut free = names.filter(|name| {
+                    !is_taken(name) && !schema().any(|table| table.has_constraint(name))
+                });
+                check.name = free.next().expect("some number is free");
+            } else if is_taken(&check.name) {
+                let message = format!("check constraint \"{}\" already exists", check.name);
+                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            checks.push(check);
+        }
+        Ok(checks)
+    }
+
+    /// The two texts of a condition over the columns of a table.
+    fn kept_condition(&mut self, table: &Table, node: &Node) -> Result<(String, String)> {
+        let table = Arc::new(table.clone());
+        let asked = std::mem::take(&mut self.asks_session);
+        let bound = self.check_condition(&table, node)?;
+        if std::mem::replace(&mut self.asks_session, asked) {
+            let what = "the role or the schema of a session in a CHECK constraint";
+            return Err(self.unsupported(location_of(node), what));
+        }
+        let names = |expr: &Expr| match expr.kind {
+            ExprKind::Column { attnum, .. } => format!("${attnum}"),
+            _ => String::new(),
+        };
+        let check = Check {
+            oid: 0,
+            name: String::new(),
+            condition: shown(&bound, false, &names),
+            shown: shown(&bound, true, &names),
+            is_unproven: false,
+        };
+        if self.bound_check(&table, &check).is_err() {
+            return Err(self.unsupported(
+                location_of(node),
+                "a condition that cannot be read again in a CHECK constraint",
+            ));
+        }
+        Ok((check.condition, check.shown))
+    }
+
+    fn check_condition(&mut self, table: &Arc<Table>, node: &Node) -> Result<Expr> {
+        self.over_table(table, |binder| {
+            let bound = binder.condition(node, "CHECK", WHERE)?;
+            binder.assign_each([&mut bound.clone()])?;
+            Ok(bound)
+        })
+    }
+
+    /// Binds something over the columns of a table, which is relation 0 there, and of nothing else.
+    pub(in crate::bind) fn over_table<T>(
+        &mut self,
+        table: &Arc<Table>,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.over_range(Range::of_table(&table.name, Arc::clone(table)), bind)
+    }
+
+    /// The same for a table under the name that a statement gives it.
+    pub(in crate::bind) fn over_range<T>(
+        &mut self,
+        range: Range,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let scope = std::mem::replace(&mut self.scope, Scope::of(0, &range, false));
+        let range = self.ranges.insert(0, range);
+        let outer = std::mem::take(&mut self.outer);
+        let bound = bind(self);
+        (self.scope, self.outer) = (scope, outer);
+        match range {
+            Some(range) => drop(self.ranges.insert(0, range)),
+            None => drop(self.ranges.remove(&0)),
+        }
+        bound
+    }
+
+    /// The condition of a constraint that a table has.
+    fn bound_check(&mut self, table: &Arc<Table>, check: &Check) -> Result<Expr> {
+        let value = parsed(&check.text(table, false))?;
+        // Places in it are none of this statement.
+        self.check_condition(table, &value).map_err(|error| error.with_position(0))
+    }
+
+    /// What is not false of any row of a table, in the order in which PostgreSQL looks at it.
+    pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
+        let mut checks: Vec<&Check> = table.checks.iter().collect();
+        checks.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut conditions = Vec::with_capacity(checks.len());
+        for check in checks {
+            let condition = self.bound_check(table, check)?;
+            conditions.push(Checked { name: check.name.clone(), condition });
+        }
+        if !conditions.is_empty() {
+            let exprs = conditions.iter_mut().map(|check| &mut check.condition);
+            self.over_table(table, |binder| binder.assign_each(exprs))?;
+        }
+        Ok(conditions)
+    }
+}
+
+impl Binder<'_> {
+    /// A CHECK constraint that ALTER TABLE adds.
+    ///
+    /// # Errors
+    /// `0A000` for constraints of other kinds.
+    pub(super) fn added_constraint(
+        &self,
+        constraint: &protobuf::Constraint,
+    ) -> Result<protobuf::Constraint> {
+        let kind = constraint.contype();
+        if kind == ConstrType::ConstrCheck {
+            return Ok(constraint.clone());
+        }
+        let absent = words::constraint(kind);
+        Err(self.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
+    }
+
+    /// Adds CHECK constraints to what ALTER TABLE does: they are over the table as all else leaves it.
+    /// Returns what looks for rows that they do not let in.
+    pub(super) fn add_checks(
+        &mut self,
+        (schema, name): &TableName,
+        actions: &mut Vec<Action>,
+        (constraints, if_exists): (&[protobuf::Constraint], bool),
+    ) -> Result<Vec<Step>> {
+        if constraints.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Some(table) = self.context.catalog.table(schema, name) else {
+            let message = format!("relation \"{name}\" does not exist");
+            let missing = Error::new(sqlstate::UNDEFINED_TABLE, message);
+            return if if_exists { Ok(Vec::new()) } else { Err(missing) };
+        };
+        let table = table_after(table, actions);
+        // PostgreSQL has no places for these.
+        let checks = self.new_checks(&table, constraints).map_err(|it| it.with_position(0))?;
+        let proven = checks.iter().filter(|check| !check.is_unproven);
+        let steps = proven.map(|check| probe(&table, check)).collect();
+        actions.extend(checks.into_iter().map(Action::AddCheck));
+        Ok(steps)
+    }
+}
+
+/// A table with the columns and CHECK constraints that some actions leave it.
+pub(super) fn table_after(table: &Table, actions: &[Action]) -> Table {
+    let mut table = table.clone();
+    for action in actions {
+        match action {
+            Action::AddColumn { column, .. } if table.attnum(&column.name).is_none() => {
+                table.columns.push(column.clone());
+            }
+            Action::DropColumn { name, .. } => {
+                let mut columns = table.columns.iter_mut();
+                if let Some(column) = columns.find(|column| column.name == *name) {
+                    column.is_dropped = true;
+                }
+            }
+            Action::SetType(new) => {
+                for column in table.columns.iter_mut().filter(|it| it.name == new.column) {
+                    (column.ty, column.typmod, column.collation) =
+                        (new.ty, new.typmod, new.collation);
+                }
+            }
+            Action::DropConstraint { name, .. } => {
+                table.checks.retain(|check| check.name != *name);
+            }
+            _ => {}
+        }
+    }
+    table
+}
+
+/// What looks for rows that are against CHECK constraints which ALTER TABLE validates.
+pub(super) fn validating(table: Option<&Arc<Table>>, actions: &[Action]) -> Vec<Step> {
+    let Some(table) = table else { return Vec::new() };
+    let is_validated = |check: &&Check| {
+        let mut actions = actions.iter();
+        check.is_unproven
+            && actions
+                .any(|it| matches!(it, Action::ValidateConstraint(name) if *name == check.name))
+    };
+    table.checks.iter().filter(is_validated).map(|check| probe(table, check)).collect()
+}
+
+/// An expression that was kept as a text.
+///
+/// # Errors
+/// `XX000` for anything else.
+pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
+    let parsed = parse::parse(&format!("SELECT {text}"))?;
+    let value = match parsed.first().map(|statement| &statement.node) {
+        Some(Node::SelectStmt(select)) => match inner(select.target_list.first()) {
+            Some(Node::ResTarget(target)) => inner(target.val.as_deref()),
+            _ => None,
+        },
+        _ => None,
+    };
+    value.cloned().ok_or_else(|| Error::internal(format!("{text} is no expression")))
+}
+
+/// What finds a row of a table that a new constraint does not let in.
+fn probe(table: &Table, check: &Check) -> Step {
+    let (schema, name) = (quoted(&table.schema), quoted(&table.name));
+    let condition = check.text(table, false);
+    let message = format!(
+        "check constraint \"{}\" of relation \"{}\" is violated by some row",
+        check.name, table.name
+    );
+    let refusal = Error::new(sqlstate::CHECK_VIOLATION, message)
+        .with_table(&table.schema, &table.name)
+        .with_constraint(&check.name);
+    let text = format!("SELECT 1 FROM {schema}.{name} WHERE NOT ({condition}) LIMIT 1");
+    Step { refusal: Some(refusal), ..Step::of(text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::bind::tests::{bind_with, refused};
+    use crate::schema::SchemaChange;
+    use crate::statement::Body;
+
+    #[test]
+    fn a_condition_is_kept_by_numbers_of_columns() {
+        let bound = bind_with("create table t (a int4 check (b > a), b int4)", &[]).unwrap();
+        let Body::Schema(SchemaChange::CreateTable(table)) = bound.body else { panic!("a table") };
+        let [check] = table.checks.as_slice() else { panic!("one") };
+        assert_eq!((&*check.name, &*check.condition), ("t_check", "($2 > $1)"));
+        assert_eq!((&*check.shown, check.columns()), ("$2 > $1", vec![2, 1]));
+    }
+
+    /// What is printed is read again, or it would have been refused.
+    #[test]
+    fn conditions_of_all_forms_can_be_kept() {
+        let wrong: Vec<String> = [
+            "i + 1 > 2 * (i - 3) / 4; i - (i - 1) = 1; -i < 5; i % 2 = 0",
+            "n between 1 and 100.5; i not between -5 and -1",
+            "t in ('a', 'b') or v in ('a', 'b') or i not in (1, 2, 3) or i in (1, 2.5)",
+            "t like 'a%'; t not ilike '%b'; t ~ '^a'; t !~* 'B$'",
+            "not b; b is not true or b is unknown; i is distinct from 5",
+            "case when i > 0 then n > 0 else true end; case i when 1 then b end",
+            "coalesce(i, 0) >= 0; greatest(i, 3) > 2; nullif(i, 1) > 0",
+            "d <= '2020-01-01'::date + 5; w < '1 day 02:00'; d > '2020-01-01'",
+            "upper(t) = t; lower(v) = v; \"left\"(t, 1) = 'a'; length(btrim(t)) > 0",
+            "c = 'abc'; t::varchar(5) = 'abc'; v::char(2) = c; i::text <> 'x'",
+            "a[1] > 0; 3 = any (a); a[1:2] <> '{}'; i = any (array[1, 2])",
+            "t::int > 1; n::int < 5; 1e10 > i; n::numeric(5,2) > 0",
+            "t collate \"C\" > 'a'",
+            "z > now(); d <= current_date; extract(year from d) > 2000",
+            "z at time zone 'UTC' > '2020-01-01'; z > '2020-01-01 12:00+02'",
+            "t || 'x' || v <> 'it''s \\'; t || i <> ''",
+            "array_length(a, 1) < 5; a || 5 <> array[1]",
+            "(i > 0) = (n > 0); (i > 0) is true; i is not null",
+            "t <> all ('{a,b}'); not (t = any ('{a,b}'))",
+        ]
+        .into_iter()
+        .flat_map(|text| text.split("; "))
+        .filter_map(|condition| {
+            let columns = "i int4, n numeric(10,2), t text, v varchar(20), c char(3), b bool, \
+                           d date, z timestamptz, a int4[], w interval";
+            let text = format!("create table t ({columns}, check ({condition}))");
+            bind_with(&text, &[]).err().map(|error| format!("{condition}: {error}"))
+        })
+        .collect();
+        assert_eq!(wrong, Vec::<String>::new());
+    }
+
+    #[test]
+    fn what_each_session_reads_otherwise_is_refused() {
+        let what = "the role or the schema of a session in a CHECK constraint is not supported";
+        for condition in ["a <> current_user", "a = current_schema()"] {
+            let (_, _, message) = refused(&format!("create table t (a text check ({condition}))"));
+            assert_eq!(message, what);
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Columns of CREATE TABLE: types, constraints, and the sequences that go with them.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ConstrType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::generated;
+use super::table::refuse_key_options;
+use crate::bind::expr::collation::is_collatable;
+use crate::bind::names::SYSTEM_COLUMNS;
+use crate::bind::{Binder, inner, strings_of, words};
+use crate::schema::foreign_keys::NewForeignKey;
+
+/// A PRIMARY KEY or UNIQUE constraint.
+#[derive(Default)]
+pub(in crate::bind) struct Key {
+    pub columns: Vec<String>,
+    /// Its name, if it was said.
+    pub name: String,
+    /// Where it stands.
+    pub location: i32,
+    pub is_primary: bool,
+    /// NULLS NOT DISTINCT.
+    pub nulls_are_equal: bool,
+    /// The columns of INCLUDE.
+    pub included: Vec<String>,
+}
+
+/// The constraints of a table, as they are met.
+#[derive(Default)]
+pub(in crate::bind) struct Constraints {
+    pub keys: Vec<Key>,
+    pub foreign_keys: Vec<NewForeignKey>,
+    /// CHECK, which is over the whole row.
+    pub checks: Vec<protobuf::Constraint>,
+}
+
+impl Key {
+    /// # Errors
+    /// `0A000` for options that are absent.
+    pub fn of(constraint: &protobuf::Constraint, columns: Vec<String>) -> Result<Self> {
+        refuse_key_options(constraint)?;
+        Ok(Self {
+            columns,
+            name: constraint.conname.clone(),
+            location: constraint.location,
+            is_primary: constraint.contype() == ConstrType::ConstrPrimary,
+            nulls_are_equal: constraint.nulls_not_distinct,
+            included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
+        })
+    }
+}
+
+/// A column that CREATE TABLE defines.
+pub(in crate::bind) struct Defined {
+    pub column: Column,
+    /// The sequence that is made with it.
+    pub sequence: Option<(Identity, Sequence)>,
+    /// The expression of a generated column, which is bound once all columns are known.
+    pub generation: Option<Node>,
+    /// Whether it was said that it takes NULL.
+    takes_null: bool,
+}
+
+impl Binder<'_> {
+    pub(super) fn column_definition(
+        &mut self,
+        definition: &protobuf::ColumnDef,
+        table: &str,
+        found: &mut Constraints,
+    ) -> Result<Defined> {
+        let name = &definition.colname;
+        if SYSTEM_COLUMNS.contains(&name.as_str()) {
+            let message = format!("column name \"{name}\" conflicts with a system column name");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        let type_name = definition.type_name.as_ref().expect("a column has a type");
+        let serial = serial_type(type_name);
+        let (ty, typmod) = match serial {
+            Some(ty) => (ty, NO_TYPMOD),
+            None => self.type_name(type_name)?,
+        };
+        if ty == TypeId::VOID {
+            let message = format!("column \"{name}\" has pseudo-type void");
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        let not_null = definition.is_not_null || serial.is_some();
+        let mut defined = Defined {
+            column: Column { typmod, not_null, ..Column::new(name, ty) },
+            sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
+            generation: None,
+            takes_null: false,
+        };
+        if let Some(collate) = &definition.coll_clause {
+            defined.column.collation = self.collation_named(collate)?;
+            if !is_collatable(ty) {
+                let message = format!("collations are not supported by type {}", self.called(ty));
+                return Err(self.error(sqlstate::DATATYPE_MISMATCH, collate.location, message));
+            }
+        }
+        let absent = match definition {
+            _ if !definition.compression.is_empty() => "COMPRESSION",
+            _ if !definition.storage_name.is_empty() => "STORAGE",
+            _ if !definition.fdwoptions.is_empty() => "OPTIONS of a column",
+            _ => "",
+        };
+        if !absent.is_empty() {
+            return Err(self.unsupported(definition.location, absent));
+        }
+        let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
+        for constraint in &definition.constraints {
+            let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
+            let key = found.foreign_keys.last_mut();
+            match (constraint.contype(), key.filter(|_| before == ConstrType::ConstrForeign)) {
+                (
+                    kind @ (ConstrType::ConstrAttrDeferrable
+                    | ConstrType::ConstrAttrNotDeferrable
+                    | ConstrType::ConstrAttrDeferred
+                    | ConstrType::ConstrAttrImmediate),
+                    Some(key),
+                ) => {
+                    let said = when.say(kind).map_err(|message| {
+                        self.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
+                    });
+                    key.deferral = said?;
+                }
+                (kind, _) => {
+                    self.column_constraint(constraint, &mut defined, table, found)?;
+                    (before, when) = (kind, Timing::default());
+                }
+            }
+        }
+        Ok(defined)
+    }
+
+    fn column_constraint(
+        &mut self,
+        constraint: &protobuf::Constraint,
+        defined: &mut Defined,
+        table: &str,
+        found: &mut Constraints,
+    ) -> Result<()> {
+        self.refuse_second_source(constraint, defined, table)?;
+        let column = &mut defined.column;
+        let location = constraint.location;
+        match constraint.contype() {
+            ConstrType::ConstrNotnull if constraint.is_no_inherit => {
+                return Err(self.unsupported(location, "NO INHERIT"));
+            }
+            ConstrType::ConstrNotnull if !defined.takes_null => column.not_null = true,
+            ConstrType::ConstrNull if !column.not_null => defined.takes_null = true,
+            ConstrType::ConstrNotnull | ConstrType::ConstrNull => {
+                let message = format!(
+                    "conflicting NULL/NOT NULL declarations for column \"{}\" of table \"{table}\"",
+                    column.name
+                );
+                // That of a serial is written nowhere.
+                let is_serial = matches!(defined.sequence, Some((Identity::Serial, _)));
+                let location = if is_serial { -1 } else { location };
+                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+            }
+            ConstrType::ConstrCheck => found.checks.push(constraint.clone()),
+            ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
+                found.keys.push(Key::of(constraint, vec![column.name.clone()])?);
+            }
+            ConstrType::ConstrForeign => {
+                let columns = vec![column.name.clone()];
+                found.foreign_keys.push(self.foreign_key(constraint, columns)?);
+            }
+            ConstrType::ConstrGenerated if constraint.generated_kind == "s" => {
+                defined.generation = inner(constraint.raw_expr.as_deref()).cloned();
+                column.generated = Some(generated::UNBOUND);
+            }
+            ConstrType::ConstrGenerated => {
+                return Err(self
+                    .unsupported(location, "a virtual generated column")
+                    .with_hint("Add STORED."));
+            }
+            ConstrType::ConstrDefault => {
+                let value = inner(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
+                let text = self.default_text(value, column)?;
+                column.default = text.map(ColumnDefault::Expression);
+            }
+            ConstrType::ConstrIdentity => {
+                let identity = match constraint.generated_when.as_str() {
+                    "a" => Identity::Always,
+                    _ => Identity::ByDefault,
+                };
+                if !Sequence::TYPES.contains(&column.ty) {
+                    let message = "identity column type must be smallint, integer, or bigint";
+                    return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                }
+                let sequence = self.sequence_options(&constraint.options, Some(column.ty))?;
+                defined.sequence = Some((identity, sequence));
+                column.not_null = true;
+            }
+            other => return Err(self.unsupported(location, words::constraint(other))),
+        }
+        Ok(())
+    }
+
+    /// A column has at most one of a default, an identity and a generation expression.
+    fn refuse_second_source(
+        &self,
+        constraint: &protobuf::Constraint,
+        defined: &Defined,
+        table: &str,
+    ) -> Result<()> {
+        use ConstrType::{ConstrDefault, ConstrGenerated, ConstrIdentity};
+        let first = match defined.sequence {
+            Some((Identity::ByDefault | Identity::Always, _)) => ConstrIdentity,
+            Some(_) => ConstrDefault,
+            None if defined.column.default.is_some() => ConstrDefault,
+            None if defined.generation.is_some() => ConstrGenerated,
+            None => return Ok(()),
+        };
+        let what = match (first, constraint.contype()) {
+            (ConstrGenerated, ConstrGenerated) => "multiple generation clauses",
+            (ConstrGenerated, ConstrDefault) | (ConstrDefault, ConstrGenerated) => {
+                "both default and generation expression"
+            }
+            (ConstrGenerated, ConstrIdentity) | (ConstrIdentity, ConstrGenerated) => {
+                "both identity and generation expression"
+            }
+            (_, ConstrDefault | ConstrIdentity) => "multiple default values",
+            _ => return Ok(()),
+        };
+        let name = &defined.column.name;
+        let message = format!("{what} specified for column \"{name}\" of table \"{table}\"");
+        Err(self.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
+    }
+}
+
+/// What stands behind a constraint of when it is checked.
+#[derive(Default)]
+struct Timing {
+    is_deferrable: Option<bool>,
+    is_deferred: Option<bool>,
+}
+
+impl Timing {
+    /// Takes one more word of it; returns what all of them come to, or why they make no sense.
+    fn say(&mut self, word: ConstrType) -> std::result::Result<Deferral, &'static str> {
+        let (said, value) = match word {
+            ConstrType::ConstrAttrDeferrable => (&mut self.is_deferrable, true),
+            ConstrType::ConstrAttrNotDeferrable => (&mut self.is_deferrable, false),
+            ConstrType::ConstrAttrDeferred => (&mut self.is_deferred, true),
+            _ => (&mut self.is_deferred, false),
+        };
+        if said.replace(value).is_some() {
+            return Err(match word {
+                ConstrType::ConstrAttrDeferrable | ConstrType::ConstrAttrNotDeferrable => {
+                    "multiple DEFERRABLE/NOT DEFERRABLE clauses not allowed"
+                }
+                _ => "multiple INITIALLY IMMEDIATE/DEFERRED clauses not allowed",
+            });
+        }
+        match (self.is_deferrable, self.is_deferred) {
+            (Some(false), Some(true)) => {
+                Err("constraint declared INITIALLY DEFERRED must be DEFERRABLE")
+            }
+            (_, Some(true)) => Ok(Deferral::Initial),
+            (Some(true), _) => Ok(Deferral::Possible),
+            _ => Ok(Deferral::Never),
+        }
+    }
+}
+
+/// The type of a column that is called `serial`, or one of its like.
+fn serial_type(name: &protobuf::TypeName) -> Option<TypeId> {
+    let is_plain = name.array_bounds.is_empty() && name.typmods.is_empty() && !name.setof;
+    match strings_of(&name.names).as_slice() {
+        ["smallserial" | "serial2"] if is_plain => Some(TypeId::INT2),
+        ["serial" | "serial4"] if is_plain => Some(TypeId::INT4),
+        ["bigserial" | "serial8"] if is_plain => Some(TypeId::INT8),
+        _ => None,
+    }
+}

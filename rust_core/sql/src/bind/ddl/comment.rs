@@ -1,0 +1,130 @@
+//! COMMENT ON a table, column, constraint, index or sequence. The comment is stored with its table.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ObjectType};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, SqlState, sqlstate};
+use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
+use phantom_query::catalog::{Comment, Table};
+
+use crate::bind::{Binder, inner, strings_of, words};
+use crate::schema::{Action, AlterTable, EnumerationAction, SchemaChange};
+use crate::statement::Body;
+
+impl Binder<'_> {
+    pub(in crate::bind) fn comment(&mut self, comment: &protobuf::CommentStmt) -> Result<Body> {
+        let kind = comment.objtype();
+        let absent = || Error::unsupported(format!("COMMENT ON {}", words::object(kind)));
+        let said = Some(comment.comment.clone()).filter(|text| !text.is_empty());
+        if kind == ObjectType::ObjectType {
+            let action = EnumerationAction::Comment(said);
+            return self.change_type(comment.object.as_deref(), action);
+        }
+        let list = match inner(comment.object.as_deref()) {
+            Some(Node::List(list)) => list,
+            Some(Node::String(name)) => match kind {
+                ObjectType::ObjectSchema => return Ok(Self::comment_on_schema(&name.sval, said)),
+                ObjectType::ObjectExtension => return self.comment_on_extension(&name.sval, said),
+                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, said)),
+                _ => return Err(absent()),
+            },
+            _ => return Err(absent()),
+        };
+        let mut names = strings_of(&list.items);
+        let part = match kind {
+            ObjectType::ObjectColumn | ObjectType::ObjectTabconstraint => names.pop(),
+            ObjectType::ObjectTable
+            | ObjectType::ObjectSequence
+            | ObjectType::ObjectIndex
+            | ObjectType::ObjectView => None,
+            _ => return Err(absent()),
+        };
+        let text = comment.comment.clone();
+        let (table, (class, oid, column)) = match (kind, part) {
+            (ObjectType::ObjectIndex, _) => {
+                let (table, index) = self.commented_index(&names)?;
+                (table, (CLASSES, index, 0))
+            }
+            (ObjectType::ObjectTabconstraint, Some(name)) => {
+                let table = self.commented(&names)?;
+                let message =
+                    || format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
+                let oid = constraint_named(&table, name);
+                let oid = oid.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, message()))?;
+                (table, (CONSTRAINTS, oid, 0))
+            }
+            (_, Some(column)) => {
+                let table = self.commented(&names)?;
+                let message =
+                    || format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+                let attnum = table.attnum(column);
+                let attnum =
+                    attnum.ok_or_else(|| missing(sqlstate::UNDEFINED_COLUMN, message()))?;
+                let oid = table.oid;
+                (table, (CLASSES, oid, attnum))
+            }
+            (_, None) => {
+                let table = self.commented(&names)?;
+                let (wanted, is_it) = match kind {
+                    ObjectType::ObjectSequence => ("sequence", table.sequence.is_some()),
+                    ObjectType::ObjectView => ("view", table.view.is_some()),
+                    _ => ("table", table.sequence.is_none() && table.view.is_none()),
+                };
+                if !is_it {
+                    let message = format!("\"{}\" is not a {wanted}", table.name);
+                    return Err(missing(sqlstate::WRONG_OBJECT_TYPE, message));
+                }
+                let oid = table.oid;
+                (table, (CLASSES, oid, 0))
+            }
+        };
+        let names = vec![(table.schema.clone(), table.name.clone())];
+        let comment = Action::Comment(Comment { class, oid, column, text });
+        let alter = AlterTable::only(names, Some(table), comment);
+        Ok(Body::Schema(SchemaChange::AlterTable(alter)))
+    }
+
+    /// A schema, if one is named, and what is found by a name in it.
+    fn found<T>(&self, names: &[&str], find: impl Fn(&str, &str) -> Option<T>) -> Result<T> {
+        let found = match *names {
+            [name] => self.along_path(name, |schema| find(schema, name)),
+            [.., schema, name] => find(self.schema_meant(schema), name),
+            [] => None,
+        };
+        found.ok_or_else(|| {
+            let message = format!("relation \"{}\" does not exist", names.join("."));
+            missing(sqlstate::UNDEFINED_TABLE, message)
+        })
+    }
+
+    pub(super) fn commented(&self, names: &[&str]) -> Result<Arc<Table>> {
+        self.found(names, |schema, name| self.context.catalog.table(schema, name).cloned())
+    }
+
+    pub(in crate::bind) fn commented_index(&self, names: &[&str]) -> Result<(Arc<Table>, u32)> {
+        self.found(names, |schema, name| {
+            let mut tables = self.context.catalog.tables().filter(|table| table.schema == schema);
+            tables.find_map(|table| {
+                let is_key = table.primary_key_name == name && !table.primary_key.is_empty();
+                let own = || table.indexes.iter().find(|index| index.name == name);
+                let index = if is_key { Some(index_of(table.oid)) } else { own().map(|it| it.oid) };
+                Some((Arc::clone(table), index?))
+            })
+        })
+    }
+}
+
+fn missing(code: SqlState, message: String) -> Error {
+    Error::new(code, message)
+}
+
+fn constraint_named(table: &Table, name: &str) -> Option<u32> {
+    if table.primary_key_name == name && !table.primary_key.is_empty() {
+        return Some(constraint_of(table.oid));
+    }
+    let checks = table.checks.iter().map(|check| (&check.name, check.oid));
+    let keys = table.foreign_keys.iter().map(|key| (&key.name, key.oid));
+    let unique = table.indexes.iter().filter(|index| index.is_constraint);
+    let unique = unique.map(|index| (&index.name, constraint_of(index.oid)));
+    checks.chain(keys).chain(unique).find(|(known, _)| *known == name).map(|(_, oid)| oid)
+}

@@ -1,0 +1,181 @@
+//! DEFAULT: the value of a column that a statement omits.
+//!
+//! A default is checked when it is defined, stored as text, and bound again by each statement that uses it.
+//! Relations in it are stored by OID, as in `nextval('16390'::regclass)`, so renames and the search path do
+//! not affect it. Defaults that earlier releases stored with a name are still resolved by that name.
+
+use pg_query::protobuf::node::Node;
+use pg_query::{DeparseOptions, protobuf};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, shown};
+use phantom_query::catalog::{Column, ColumnDefault, REGCLASS_CAST, Table};
+use phantom_types::{Datum, TypeId};
+
+use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::location_of;
+use crate::bind::{Binder, inner};
+use crate::parse;
+
+/// What stands before an expression to make a statement of it.
+const SELECT: &str = "SELECT ";
+
+impl Binder<'_> {
+    /// The value that a column of a table gets where none is given.
+    pub(in crate::bind) fn column_default(&mut self, table: &Table, attnum: u16) -> Result<Expr> {
+        let column = table.column(attnum).expect("the caller looked it up");
+        match &column.default {
+            None => Ok(Expr::null(column.ty)),
+            Some(ColumnDefault::Sequence(sequence, _)) => {
+                let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
+                let sequence = Expr::constant(sequence, TypeId::REGCLASS);
+                let next = self.call_by_name(&["nextval"], vec![sequence], -1)?;
+                self.coerce(next, column.ty, column.typmod, Context::Assignment, -1)
+            }
+            Some(ColumnDefault::Expression(text)) => self.default_of_text(text, column),
+        }
+    }
+
+    /// The value of a DEFAULT that was kept as a text.
+    pub(super) fn default_of_text(&mut self, text: &str, column: &Column) -> Result<Expr> {
+        let parsed = parse::parse(&format!("{SELECT}{text}"))?;
+        let Some(Node::SelectStmt(select)) = parsed.first().map(|statement| &statement.node) else {
+            return Err(Error::internal("a default is no expression"));
+        };
+        let Some(Node::ResTarget(target)) = inner(select.target_list.first()) else {
+            return Err(Error::internal("a default is no expression"));
+        };
+        let value = inner(target.val.as_deref()).expect("a target has a value");
+        // Places in it are none of this statement.
+        self.default_value(value, column).map_err(|error| error.with_position(0))
+    }
+
+    /// The text of a DEFAULT that a column can have; none for NULL.
+    ///
+    /// # Errors
+    /// `0A000` for what cannot be known when a row is made, `42804` for a value of another type.
+    pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
+        let bound = self.default_value(value, column)?;
+        if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
+            return Ok(None);
+        }
+        if let Node::TypeCast(cast) = value
+            && matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_)))
+            && let Some(constant) = cast_constant(&bound)
+        {
+            return Ok(Some(shown(constant, false, &|_| String::new())));
+        }
+        if bound.any(&mut |expr| expr.ty.enumeration().is_some()) {
+            // Types and labels may get other names.
+            let text = shown(&bound, false, &|_| String::new());
+            if self.default_of_text(&text, column).is_err() {
+                let what = "a DEFAULT with an enumerated type that cannot be read again";
+                return Err(self.unsupported(location_of(value), what));
+            }
+            return Ok(Some(text));
+        }
+        self.with_relation_oids(text_of(value)?, column).map(Some)
+    }
+
+    /// Replaces the `regclass` literals in the text of a default by the OIDs that they name now.
+    fn with_relation_oids(&mut self, mut text: String, column: &Column) -> Result<String> {
+        if std::mem::take(&mut self.relation_literals).is_empty() {
+            return Ok(text);
+        }
+        self.default_of_text(&text, column)?;
+        for (location, oid) in std::mem::take(&mut self.relation_literals).into_iter().rev() {
+            let start = usize::try_from(location).ok().and_then(|at| at.checked_sub(SELECT.len()));
+            let literal =
+                start.and_then(|start| Some(start..start + literal_length(text.get(start..)?)?));
+            let literal = literal.ok_or_else(|| Error::internal("a default has lost a literal"))?;
+            text.replace_range(literal, &format!("'{oid}'{REGCLASS_CAST}"));
+        }
+        Ok(text)
+    }
+
+    pub(super) fn default_value(&mut self, value: &Node, column: &Column) -> Result<Expr> {
+        let scope = std::mem::take(&mut self.scope);
+        let clause = self.no_aggregates_in.replace("DEFAULT expressions");
+        let sets = self.no_sets_in.replace("DEFAULT expressions");
+        let bound = self.expr(value);
+        (self.scope, self.no_aggregates_in, self.no_sets_in) = (scope, clause, sets);
+        let location = location_of(value);
+        let refused = |what: &str| {
+            let message = format!("cannot use {what} in DEFAULT expression");
+            Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+        };
+        let bound = match bound {
+            Err(error)
+                if [sqlstate::UNDEFINED_COLUMN, sqlstate::UNDEFINED_TABLE]
+                    .contains(&error.sqlstate) =>
+            {
+                return Err(refused("column reference").with_position(error.position));
+            }
+            bound => bound?,
+        };
+        if bound.has_subquery() {
+            return Err(self.located(location, refused("subquery")));
+        }
+        if !can_coerce(bound.ty, column.ty, Context::Assignment) {
+            return Err(self.wrong_default_type(column, bound.ty));
+        }
+        self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
+    }
+
+    /// The error for a default or a generation expression of a type that its column does not take.
+    pub(super) fn wrong_default_type(&self, column: &Column, ty: TypeId) -> Error {
+        let message = format!(
+            "column \"{}\" is of type {} but default expression is of type {}",
+            column.name,
+            self.called(column.ty),
+            self.called(ty)
+        );
+        Error::new(sqlstate::DATATYPE_MISMATCH, message)
+            .with_hint("You will need to rewrite or cast the expression.")
+    }
+}
+
+/// The text of an expression.
+///
+/// # Errors
+/// `XX000` for one that cannot be written.
+pub(in crate::bind) fn text_of(expression: &Node) -> Result<String> {
+    let node = |node| protobuf::Node { node: Some(node) };
+    let target = protobuf::ResTarget {
+        val: Some(Box::new(node(expression.clone()))),
+        ..protobuf::ResTarget::default()
+    };
+    let select = protobuf::SelectStmt {
+        target_list: vec![node(Node::ResTarget(Box::new(target)))],
+        limit_option: protobuf::LimitOption::Default as i32,
+        op: protobuf::SetOperation::SetopNone as i32,
+        ..protobuf::SelectStmt::default()
+    };
+    let text = Node::SelectStmt(Box::new(select)).deparse(DeparseOptions::default());
+    let text = text.map_err(|error| Error::internal(format!("an expression: {error}")))?;
+    Ok(text.strip_prefix(SELECT).unwrap_or(&text).to_owned())
+}
+
+/// The length of the string literal that starts a deparsed text, including a cast to `regclass`.
+fn literal_length(text: &str) -> Option<usize> {
+    let mut rest = text.strip_prefix('E').unwrap_or(text).strip_prefix('\'')?;
+    loop {
+        rest = rest.split_once('\'')?.1;
+        match rest.strip_prefix('\'') {
+            Some(after_doubled_quote) => rest = after_doubled_quote,
+            None => break,
+        }
+    }
+    let casts = [REGCLASS_CAST, "::pg_catalog.regclass"];
+    let rest = casts.iter().find_map(|cast| rest.strip_prefix(cast)).unwrap_or(rest);
+    Some(text.len() - rest.len())
+}
+
+/// The constant below the casts that a column's type brings.
+fn cast_constant(expr: &Expr) -> Option<&Expr> {
+    match &expr.kind {
+        ExprKind::Const(_) => Some(expr),
+        ExprKind::Call(_, of) => cast_constant(of.first()?),
+        ExprKind::Relabel(of) | ExprKind::CastByText(of) => cast_constant(of),
+        _ => None,
+    }
+}

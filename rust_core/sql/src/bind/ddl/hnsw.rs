@@ -1,0 +1,140 @@
+//! Binds `CREATE INDEX .. USING hnsw`, with pgvector's options and errors.
+
+use std::ops::RangeInclusive;
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::Hnsw;
+use phantom_types::vector::distance::Metric;
+
+use crate::bind::{Binder, inner, strings_of};
+use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange};
+use crate::statement::Body;
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+/// The error for `USING ivfflat`.
+pub(super) fn no_ivfflat() -> Error {
+    Error::unsupported("an index USING ivfflat")
+        .with_hint("Use USING hnsw, with the same operator class and without the option lists.")
+}
+
+/// The only key of the index, which is a plain column.
+fn column_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
+    let lacks = |what: &str| {
+        let message = format!("access method \"hnsw\" does not support {what}");
+        Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
+    };
+    let (Some(Node::IndexElem(key)), 1) =
+        (inner(create.index_params.first()), create.index_params.len())
+    else {
+        return lacks("multicolumn indexes");
+    };
+    match () {
+        () if create.unique => lacks("unique indexes"),
+        () if !create.index_including_params.is_empty() => lacks("included columns"),
+        () if key.ordering() != SortByDir::SortbyDefault => lacks("ASC/DESC options"),
+        () if key.nulls_ordering() != SortByNulls::SortbyNullsDefault => {
+            lacks("NULLS FIRST/LAST options")
+        }
+        () if !create.table_space.is_empty() => Err(Error::unsupported("TABLESPACE")),
+        () if create.where_clause.is_some() => Err(Error::unsupported(
+            "a partial index USING hnsw",
+        )
+        .with_hint("Index the whole column: a query with a filter still returns all its rows.")),
+        () if key.expr.is_some() => {
+            Err(Error::unsupported("an index USING hnsw over an expression")
+                .with_hint("Index a column of type vector(n)."))
+        }
+        () => Ok(key),
+    }
+}
+
+fn metric_of(key: &protobuf::IndexElem) -> Result<Metric> {
+    let hint = "Use vector_l2_ops, vector_ip_ops or vector_cosine_ops.";
+    let words = strings_of(&key.opclass);
+    let name = match words[..] {
+        [] => {
+            let message =
+                "data type vector has no default operator class for access method \"hnsw\"";
+            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(hint));
+        }
+        [name] | ["public" | "pg_catalog", name] => name.to_owned(),
+        _ => words.join("."),
+    };
+    let own = name.strip_prefix("ru").unwrap_or(&name);
+    Metric::ALL.into_iter().find(|metric| metric.operator_class() == own).ok_or_else(|| {
+        let absent = ["vector_l1_ops", "halfvec_", "sparsevec_", "bit_"];
+        if absent.iter().any(|start| name.starts_with(start)) {
+            return Error::unsupported(format!("operator class {name}")).with_hint(hint);
+        }
+        let message =
+            format!("operator class \"{name}\" does not exist for access method \"hnsw\"");
+        Error::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(hint)
+    })
+}
+
+fn number_of(option: &DefElem, range: &RangeInclusive<u16>) -> Result<u16> {
+    let text = match inner(option.arg.as_deref()) {
+        Some(Node::Integer(number)) => number.ival.to_string(),
+        Some(Node::Float(number)) => number.fval.clone(),
+        Some(Node::String(text)) => text.sval.clone(),
+        Some(Node::TypeName(word)) => strings_of(&word.names).join("."),
+        _ => "true".to_owned(),
+    };
+    let name = &option.defname;
+    let number: i32 = text
+        .trim()
+        .parse()
+        .map_err(|_| invalid(format!("invalid value for integer option \"{name}\": {text}")))?;
+    u16::try_from(number).ok().filter(|number| range.contains(number)).ok_or_else(|| {
+        let (least, most) = (range.start(), range.end());
+        invalid(format!("value {text} out of bounds for option \"{name}\""))
+            .with_detail(format!("Valid values are between \"{least}\" and \"{most}\"."))
+    })
+}
+
+fn options_of(metric: Metric, options: &[protobuf::Node]) -> Result<Hnsw> {
+    let mut hnsw = Hnsw { metric, m: None, ef_construction: None };
+    for option in options {
+        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let name = option.defname.as_str();
+        let (value, range) = match name {
+            "m" => (&mut hnsw.m, 2..=100),
+            "ef_construction" => (&mut hnsw.ef_construction, 4..=1_000),
+            _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
+        };
+        if value.replace(number_of(option, &range)?).is_some() {
+            return Err(invalid(format!("parameter \"{name}\" specified more than once")));
+        }
+    }
+    if hnsw.build_candidates() < 2 * hnsw.links() {
+        return Err(invalid("ef_construction must be greater than or equal to 2 * m"));
+    }
+    Ok(hnsw)
+}
+
+impl Binder<'_> {
+    /// The column's type is checked with the new descriptor (`Table::check_hnsw`).
+    pub(super) fn create_hnsw(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
+        let table =
+            self.changed_name(create.relation.as_ref().expect("CREATE INDEX names a table"))?;
+        let key = column_of(create)?;
+        let index = NewIndex {
+            name: create.idxname.clone(),
+            keys: vec![NewIndexKey {
+                column: key.name.clone(),
+                descending: false,
+                nulls_first: false,
+            }],
+            hnsw: Some(options_of(metric_of(key)?, &create.options)?),
+            ..NewIndex::default()
+        };
+        let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
+        let create = CreateIndex { table, index, over: None, if_not_exists, is_alone };
+        Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+    }
+}

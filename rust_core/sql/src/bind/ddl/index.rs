@@ -1,0 +1,325 @@
+//! Binds CREATE INDEX, index expressions and the predicates of partial indexes.
+//!
+//! Expressions and predicates are stored like CHECK conditions (`check`), and bound again for each
+//! statement on the table. Writes evaluate them and scans match them against their conditions, so
+//! they must be immutable.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SortByDir, SortByNulls};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_exec::bare;
+use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Relation, depth, is_call, shown};
+use phantom_query::catalog::{Collation, Formula, Index, KeyExpression, Table};
+use phantom_types::{Datum, TypeId};
+
+use super::check::parsed;
+use super::column::Key;
+use super::table::{check_order, check_width, is_of_storage};
+use crate::bind::expr::{fold, location_of};
+use crate::bind::names::key_name;
+use crate::bind::{Binder, inner, strings_of, words};
+use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
+use crate::statement::Body;
+
+/// What PostgreSQL calls the two in its errors.
+pub(in crate::bind) const EXPRESSIONS: &str = "index expressions";
+pub(in crate::bind) const PREDICATES: &str = "index predicates";
+
+/// Operator classes that order texts by their bytes, as all indexes do.
+const OF_BYTES: [&str; 3] = ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
+
+impl Key {
+    /// The index of a UNIQUE constraint.
+    pub fn into_index(self) -> NewIndex {
+        let key = |column| NewIndexKey { column, descending: false, nulls_first: false };
+        NewIndex {
+            name: self.name,
+            keys: self.columns.into_iter().map(key).collect(),
+            is_unique: true,
+            is_constraint: true,
+            nulls_are_equal: self.nulls_are_equal,
+            included: self.included,
+            ..NewIndex::default()
+        }
+    }
+}
+
+/// What an index is to be over.
+struct Over {
+    /// It as it is evaluated.
+    expr: Expr,
+    collation: Collation,
+    is_call: bool,
+    /// It as it is kept.
+    formula: Formula,
+}
+
+impl Binder<'_> {
+    pub(in crate::bind) fn create_index(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
+        let absent = match create {
+            _ if create.access_method == "hnsw" => return self.create_hnsw(create),
+            _ if create.access_method == "ivfflat" => return Err(super::hnsw::no_ivfflat()),
+            _ if !matches!(create.access_method.as_str(), "" | "btree") => {
+                return Err(self.absent_method(&create.access_method));
+            }
+            _ if !create.table_space.is_empty() => "TABLESPACE",
+            _ if !create.options.iter().all(is_of_storage) => "WITH options of an index",
+            _ => "",
+        };
+        if !absent.is_empty() {
+            return Err(Error::unsupported(absent));
+        }
+        let range = create.relation.as_ref().expect("CREATE INDEX names a table");
+        let name = self.changed_name(range)?;
+        let table = self.context.catalog.table(&name.0, &name.1).cloned();
+        let mut index = NewIndex {
+            name: create.idxname.clone(),
+            is_unique: create.unique,
+            nulls_are_equal: create.nulls_not_distinct,
+            ..NewIndex::default()
+        };
+        let mut formulas = IndexFormulas::default();
+        if let Some(condition) = inner(create.where_clause.as_deref()) {
+            let over = self.index_formula(known(table.as_ref(), &name)?, condition, PREDICATES)?;
+            // One that is true of all rows is none.
+            if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
+                (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
+            }
+        }
+        for element in &create.index_params {
+            let Some(Node::IndexElem(element)) = inner(Some(element)) else {
+                return Err(Error::unsupported(words::of(inner(Some(element)))));
+            };
+            self.add_key(element, (&name, table.as_ref()), (&mut index, &mut formulas))?;
+        }
+        index.included =
+            create.index_including_params.iter().map(included).collect::<Result<_>>()?;
+        check_width(index.keys.len() + index.included.len())?;
+        index.name_expressions();
+        let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
+        let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
+        let create = CreateIndex { table: name, index, over, if_not_exists, is_alone };
+        Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+    }
+
+    fn absent_method(&self, name: &str) -> Error {
+        if ["hash", "gist", "gin", "spgist", "brin"].contains(&name) {
+            return Error::unsupported(format!("an index USING {name}"));
+        }
+        let message = format!("access method \"{name}\" does not exist");
+        self.error(sqlstate::UNDEFINED_OBJECT, -1, message)
+    }
+
+    /// Adds a column or an expression to the keys of an index.
+    fn add_key(
+        &mut self,
+        element: &protobuf::IndexElem,
+        (name, table): (&TableName, Option<&Arc<Table>>),
+        (index, formulas): (&mut NewIndex, &mut IndexFormulas),
+    ) -> Result<()> {
+        let mut column = element.name.clone();
+        let mut of = None;
+        if let Some(node) = inner(element.expr.as_deref()) {
+            let table = known(table, name)?;
+            let over = self.index_formula(table, node, EXPRESSIONS)?;
+            let own = match over.expr.kind {
+                ExprKind::Column { attnum, .. } => table.column(attnum),
+                _ => None,
+            };
+            of = Some((over.expr.ty, over.collation));
+            if let Some(own) = own {
+                // One in brackets is one all the same.
+                column.clone_from(&own.name);
+                check_collation(own.collation, over.collation)?;
+            } else {
+                let (formula, is_call) = (over.formula, over.is_call);
+                let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
+                index.expressions.push(KeyExpression { name, ty, collation, formula, is_call });
+                formulas.expressions.push(over.expr);
+            }
+        } else if let Some(table) = table {
+            let own = table.attnum(&column).and_then(|attnum| table.column(attnum));
+            let own = own.ok_or_else(|| {
+                let message = format!("column \"{column}\" does not exist");
+                Error::new(sqlstate::UNDEFINED_COLUMN, message)
+            })?;
+            of = Some((own.ty, own.collation));
+        }
+        if let Some((ty, _)) = of {
+            check_order(ty)?;
+        }
+        if !element.collation.is_empty() {
+            let wanted = Collation::named(&strings_of(&element.collation), self.database())?;
+            of.map_or(Ok(()), |(_, collation)| check_collation(collation, wanted))?;
+        }
+        if !element.opclass.is_empty() {
+            let name = strings_of(&element.opclass).join(".");
+            if !OF_BYTES.contains(&name.as_str()) {
+                return Err(Error::unsupported(format!("operator class {name}")));
+            }
+        }
+        let descending = element.ordering() == SortByDir::SortbyDesc;
+        let nulls_first = match element.nulls_ordering() {
+            SortByNulls::SortbyNullsFirst => true,
+            SortByNulls::SortbyNullsLast => false,
+            _ => descending,
+        };
+        index.keys.push(NewIndexKey { column, descending, nulls_first });
+        Ok(())
+    }
+
+    /// Binds what an index is to be over.
+    ///
+    /// # Errors
+    /// `42P17` for what may have another value later.
+    fn index_formula(
+        &mut self,
+        table: &Arc<Table>,
+        node: &Node,
+        clause: &'static str,
+    ) -> Result<Over> {
+        let asked = std::mem::take(&mut self.asks_session);
+        let (bound, (settled, collation)) = self.over_table(table, |binder| {
+            let bound = binder.over_row(node, clause)?;
+            Ok((bound.clone(), binder.settled(bound)?))
+        })?;
+        let asks = std::mem::replace(&mut self.asks_session, asked);
+        let one = clause.trim_end_matches('s');
+        if asks || !settled.is_immutable() {
+            let message = format!("functions in {one} must be marked IMMUTABLE");
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+        if let Some(ty) = shown_by_settings(&settled) {
+            let what = format!("the text of type {} in an {one}", ty.sql_name());
+            return Err(self.unsupported(location_of(node), what));
+        }
+        let names = |expr: &Expr| match expr.kind {
+            ExprKind::Column { attnum, .. } => format!("${attnum}"),
+            _ => String::new(),
+        };
+        let formula =
+            Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
+        // What is read again is what later rows have.
+        let Ok(expr) = self.bound_formula(table, &formula, clause) else {
+            let what = format!("what cannot be read again in an {one}");
+            return Err(self.unsupported(location_of(node), what));
+        };
+        Ok(Over { expr, collation, is_call: is_call(&bound), formula })
+    }
+
+    /// Binds a part of an index over the columns in scope, and of nothing else.
+    pub(in crate::bind) fn over_row(&mut self, node: &Node, clause: &'static str) -> Result<Expr> {
+        if clause == PREDICATES {
+            return self.condition(node, "WHERE", clause);
+        }
+        let around = (self.no_aggregates_in.replace(clause), self.no_windows_in.replace(clause));
+        let bound = self.without_sets(clause, |binder| binder.expr(node));
+        (self.no_aggregates_in, self.no_windows_in) = around;
+        bound
+    }
+
+    /// An expression over relation 0 as it can be compared with others, and the collation of its value.
+    pub(in crate::bind) fn settled(&mut self, mut expr: Expr) -> Result<(Expr, Collation)> {
+        let collation = self.settle_collations(&mut expr)?;
+        fold::fold(&mut expr, self.context.eval)?;
+        depth::bound_alone(&mut expr)?;
+        Ok((bare(&expr, 0), collation))
+    }
+
+    fn bound_formula(
+        &mut self,
+        table: &Arc<Table>,
+        formula: &Formula,
+        clause: &'static str,
+    ) -> Result<Expr> {
+        let value = parsed(&formula.text(table, false))?;
+        let bound = self.over_table(table, |binder| {
+            let bound = binder.over_row(&value, clause)?;
+            binder.settled(bound)
+        });
+        // Places in it are none of this statement.
+        bound.map(|(expr, _)| expr).map_err(|error| error.with_position(0))
+    }
+
+    /// What an index that a table has is over, if that is no column.
+    pub(in crate::bind) fn formulas_of(
+        &mut self,
+        table: &Arc<Table>,
+        index: &Index,
+    ) -> Result<IndexFormulas> {
+        let mut expressions = Vec::with_capacity(index.expressions.len());
+        for expression in &index.expressions {
+            expressions.push(self.bound_formula(table, &expression.formula, EXPRESSIONS)?);
+        }
+        let condition = index.condition.as_ref();
+        let condition = condition.map(|formula| self.bound_formula(table, formula, PREDICATES));
+        Ok(IndexFormulas { index: index.oid, expressions, condition: condition.transpose()? })
+    }
+
+    /// The same of all indexes of some tables.
+    pub(in crate::bind) fn index_formulas(
+        &mut self,
+        relations: &[Relation],
+    ) -> Result<Vec<IndexFormulas>> {
+        let mut all: Vec<IndexFormulas> = Vec::new();
+        for relation in relations {
+            let table = self.context.catalog.table_by_oid(relation.table);
+            let Some(table) = table.filter(|table| table.has_formulas()).cloned() else { continue };
+            for index in table.indexes.iter().filter(|index| !index.is_plain()) {
+                if all.iter().all(|known| known.index != index.oid) {
+                    all.push(self.formulas_of(&table, index)?);
+                }
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// The name of a column of INCLUDE.
+fn included(node: &protobuf::Node) -> Result<String> {
+    let Some(Node::IndexElem(element)) = inner(Some(node)) else {
+        return Err(Error::unsupported(words::of(inner(Some(node)))));
+    };
+    let what = match element {
+        _ if element.expr.is_some() => {
+            let message = "expressions are not supported in included columns";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        _ if !element.collation.is_empty() => "a collation",
+        _ if !element.opclass.is_empty() => "an operator class",
+        _ if element.ordering() != SortByDir::SortbyDefault => "ASC/DESC options",
+        _ if element.nulls_ordering() != SortByNulls::SortbyNullsDefault => {
+            "NULLS FIRST/LAST options"
+        }
+        _ => return Ok(element.name.clone()),
+    };
+    let message = format!("including column does not support {what}");
+    Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message))
+}
+
+fn known<'t>(table: Option<&'t Arc<Table>>, (_, name): &TableName) -> Result<&'t Arc<Table>> {
+    let message = || format!("relation \"{name}\" does not exist");
+    table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, message()))
+}
+
+fn check_collation(own: Collation, wanted: Collation) -> Result<()> {
+    if own == wanted {
+        return Ok(());
+    }
+    Err(Error::unsupported("an index with a COLLATE of its own"))
+}
+
+/// A type whose texts, which an expression reads, depend on settings though PostgreSQL calls them immutable.
+fn shown_by_settings(expr: &Expr) -> Option<TypeId> {
+    let mut found = None;
+    expr.any(&mut |expr| {
+        if let ExprKind::CastByText(of) = &expr.kind
+            && (of.ty.is_float() || of.ty == TypeId::BYTEA)
+        {
+            found = Some(of.ty);
+        }
+        found.is_some()
+    });
+    found
+}

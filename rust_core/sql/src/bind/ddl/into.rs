@@ -1,0 +1,122 @@
+//! CREATE TABLE AS and SELECT INTO: creates a table with a query's columns, then inserts its rows,
+//! in one transaction.
+
+use pg_query::DeparseOptions;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ObjectType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::Column;
+use phantom_types::{TypeId, quoted};
+
+use super::table::refuse_absent_options;
+use crate::bind::query::nested::Selected;
+use crate::bind::temporary::on_commit;
+use crate::bind::{Binder, inner, strings_of, words};
+use crate::schema::{CreateTable, SchemaChange, Step};
+use crate::statement::Body;
+
+impl Binder<'_> {
+    /// CREATE TABLE .. AS.
+    pub(in crate::bind) fn create_table_as(
+        &mut self,
+        create: &protobuf::CreateTableAsStmt,
+    ) -> Result<Body> {
+        if create.objtype() != ObjectType::ObjectTable {
+            return Err(Error::unsupported(format!("CREATE {}", words::object(create.objtype()))));
+        }
+        let into = create.into.as_ref().expect("the grammar says where to");
+        let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+        self.table_of_query(query, into, create.if_not_exists)
+    }
+
+    /// SELECT .. INTO.
+    pub(in crate::bind) fn select_into(&mut self, select: &protobuf::SelectStmt) -> Result<Body> {
+        let into = select.into_clause.as_ref().expect("the caller looked");
+        let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
+        self.table_of_query(&Node::SelectStmt(Box::new(query)), into, false)
+    }
+
+    fn table_of_query(
+        &mut self,
+        query: &Node,
+        into: &protobuf::IntoClause,
+        if_not_exists: bool,
+    ) -> Result<Body> {
+        let range = into.rel.as_ref().expect("INTO names a table");
+        let like = protobuf::CreateStmt {
+            options: into.options.clone(),
+            tablespacename: into.table_space_name.clone(),
+            access_method: into.access_method.clone(),
+            ..protobuf::CreateStmt::default()
+        };
+        refuse_absent_options(&like)?;
+        let Selected { columns, .. } = self.inner_select(query, true)?;
+        if !self.parameters.is_empty() {
+            return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
+        }
+        let name = (self.creation_schema(range)?, range.relname.clone());
+        let on_commit = on_commit(into.on_commit(), &name.0)?;
+        let is_there = self.context.catalog.table(&name.0, &name.1).is_some();
+        let is_passed_over = is_there && if_not_exists;
+        let renamed = strings_of(&into.col_names);
+        if renamed.len() > columns.len() {
+            let message = "too many column names were specified";
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        }
+        let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+        for (at, column) in columns.iter().enumerate() {
+            let name = renamed.get(at).copied().unwrap_or(&column.name);
+            if !is_passed_over && made.iter().any(|known| known.name == name) {
+                let message = format!("column \"{name}\" specified more than once");
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+            }
+            let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+            if ty == TypeId::VOID {
+                let message = format!("column \"{name}\" has pseudo-type void");
+                return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+            }
+            let (typmod, collation) = (column.typmod, column.collation);
+            made.push(Column { typmod, collation, ..Column::new(name, ty) });
+        }
+        let mut steps = Vec::new();
+        if !into.skip_data && !is_passed_over {
+            let text = self.query_text()?;
+            let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
+            steps.push(Step::of(text));
+        }
+        Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
+            prefixes: phantom_query::catalog::KeyPrefixes::default(),
+            search_mapping: None,
+            like: Vec::new(),
+            comments: Vec::new(),
+            name,
+            columns: made,
+            primary_key: Vec::new(),
+            primary_key_name: String::new(),
+            sequences: Vec::new(),
+            indexes: Vec::new(),
+            checks: Vec::new(),
+            foreign_keys: Vec::new(),
+            of_query: Some(steps),
+            if_not_exists,
+            on_commit,
+            position: 0,
+        })))
+    }
+
+    /// The query of the statement that was bound. It is run when the table is there, which may have the name of
+    /// one that it reads.
+    fn query_text(&mut self) -> Result<String> {
+        let query = match self.with_schemas()? {
+            Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),
+            Node::SelectStmt(select) => {
+                let query = protobuf::SelectStmt { into_clause: None, ..*select };
+                Some(Node::SelectStmt(Box::new(query)))
+            }
+            _ => None,
+        };
+        let query = query.ok_or_else(|| Error::internal("a table is made of no query"))?;
+        let text = query.deparse(DeparseOptions::default());
+        text.map_err(|error| Error::internal(format!("a query: {error}")))
+    }
+}

@@ -1,0 +1,163 @@
+//! `CREATE TABLE (LIKE source ..)`: copies columns, and on request their defaults, constraints and indexes.
+
+use pg_query::protobuf;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
+use phantom_query::catalog::{
+    Column, ColumnDefault, Comment, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence, Table,
+};
+
+use super::column::{Constraints, Key};
+use super::table::add_column;
+use crate::bind::Binder;
+use crate::schema::{CreateTable, NewIndex, NewIndexKey};
+
+/// The bits of PostgreSQL's `TableLikeOption` that have a meaning here.
+#[derive(Clone, Copy)]
+enum Including {
+    Comments = 1,
+    Constraints = 1 << 2,
+    Defaults = 1 << 3,
+    Generated = 1 << 4,
+    Identity = 1 << 5,
+    Indexes = 1 << 6,
+}
+
+/// A LIKE clause.
+pub(in crate::bind) struct Like {
+    source: Arc<Table>,
+    options: u32,
+    /// The number of columns that precede the copies in the new table.
+    offset: usize,
+}
+
+impl Binder<'_> {
+    /// Copies the columns and the primary key. The rest follows the table's own constraints (`Like::add_rules`).
+    pub(in crate::bind) fn like(
+        &mut self,
+        clause: &protobuf::TableLikeClause,
+        table: &mut CreateTable,
+        found: &mut Constraints,
+    ) -> Result<Like> {
+        let range = clause.relation.as_ref().expect("LIKE names a table");
+        let source = match self.relation(&range.schemaname, &range.relname) {
+            Some(other) if other.kind() != "table" => other,
+            _ => self.look_up(range)?,
+        };
+        if source.sequence.is_some() {
+            let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
+            return Err(self
+                .error(sqlstate::WRONG_OBJECT_TYPE, range.location, message)
+                .with_detail("This operation is not supported for sequences."));
+        }
+        self.rests_on.push(Arc::clone(&source));
+        table.like.push((source.schema.clone(), source.name.clone()));
+        let like = Like { source, options: clause.options, offset: table.columns.len() };
+        for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {
+            let identity = self.identity_of(column).filter(|_| like.has(Including::Identity));
+            add_column(table, like.column(column), identity)?;
+            table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
+        }
+        if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
+            let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
+            found.keys.push(Key { columns, location: -1, is_primary: true, ..Key::default() });
+        }
+        Ok(like)
+    }
+
+    /// A new sequence with the options of an identity column's.
+    fn identity_of(&self, column: &Column) -> Option<(Identity, Sequence)> {
+        let Some(ColumnDefault::Sequence(oid, identity)) = column.default else { return None };
+        let sequence = self.context.catalog.table_by_oid(oid)?.sequence?;
+        (identity != Identity::Serial)
+            .then_some((identity, Sequence { restart: None, owner: None, ..sequence }))
+    }
+}
+
+impl Like {
+    fn has(&self, option: Including) -> bool {
+        self.options & option as u32 != 0
+    }
+
+    /// The name of a column of the source; empty for 0, which stands for an expression.
+    fn name(&self, attnum: u16) -> String {
+        self.source.column(attnum).map_or_else(String::new, |column| column.name.clone())
+    }
+
+    /// The number in the new table of a column of the source.
+    fn number(&self, attnum: u16) -> u16 {
+        let up_to = self.source.columns.iter().take(attnum.into());
+        let number = self.offset + up_to.filter(|column| !column.is_dropped).count();
+        u16::try_from(number).expect("two tables have fewer columns")
+    }
+
+    fn column(&self, column: &Column) -> Column {
+        let default = match column.default.as_ref().filter(|_| self.has(Including::Defaults)) {
+            // The copy of a `serial` shares its sequence.
+            Some(ColumnDefault::Sequence(oid, Identity::Serial)) => {
+                Some(ColumnDefault::Expression(format!("nextval('{oid}'{REGCLASS_CAST})")))
+            }
+            Some(ColumnDefault::Sequence(..)) | None => None,
+            expression => expression.cloned(),
+        };
+        let generated = column.generated.as_ref().filter(|_| self.has(Including::Generated));
+        let generated = generated.map(|formula| formula.renumbered(&|at| self.number(at)));
+        Column { default, generated, missing: None, ..column.clone() }
+    }
+
+    fn index(&self, index: &Index) -> NewIndex {
+        let number = |attnum| self.number(attnum);
+        let keys = index.keys.iter().map(|key| NewIndexKey {
+            column: self.name(key.column),
+            descending: key.descending,
+            nulls_first: key.nulls_first,
+        });
+        let expressions = index.expressions.iter().map(|expression| KeyExpression {
+            formula: expression.formula.renumbered(&number),
+            ..expression.clone()
+        });
+        NewIndex {
+            name: String::new(),
+            keys: keys.collect(),
+            is_unique: index.is_unique,
+            is_constraint: index.is_constraint,
+            nulls_are_equal: index.nulls_are_equal,
+            expressions: expressions.collect(),
+            condition: index.condition.as_ref().map(|condition| condition.renumbered(&number)),
+            hnsw: index.hnsw,
+            included: index.included.iter().map(|attnum| self.name(*attnum)).collect(),
+        }
+    }
+
+    /// The copy of a comment on a part of the source, for the new part at `position`.
+    fn comment(&self, of: (u32, u32, u16), position: usize) -> Option<Comment> {
+        let mut comments = self.source.comments.iter().filter(|_| self.has(Including::Comments));
+        let comment = comments.find(|it| (it.class, it.oid, it.column) == of)?;
+        let column = if comment.column == 0 { 0 } else { self.number(comment.column) };
+        Some(Comment { oid: u32::try_from(position).ok()?, column, ..comment.clone() })
+    }
+
+    /// Copies CHECK constraints and indexes, as far as the clause asks for them.
+    ///
+    /// # Errors
+    /// `42710` if the name of a constraint is taken.
+    pub(super) fn add_rules(&self, table: &mut CreateTable) -> Result<()> {
+        for check in self.source.checks.iter().filter(|_| self.has(Including::Constraints)) {
+            if table.checks.iter().any(|other| other.name == check.name) {
+                let message = format!(
+                    "constraint \"{}\" for relation \"{}\" already exists",
+                    check.name, table.name.1
+                );
+                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            table.checks.push(check.renumbered(&|attnum| self.number(attnum)));
+            table.comments.extend(self.comment((CONSTRAINTS, check.oid, 0), table.checks.len()));
+        }
+        for index in self.source.indexes.iter().filter(|_| self.has(Including::Indexes)) {
+            table.indexes.push(self.index(index));
+            table.comments.extend(self.comment((CLASSES, index.oid, 0), table.indexes.len()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,130 @@
+//! Binds CREATE, ALTER and DROP SCHEMA. Further checks follow when the change
+//! runs.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, DropBehavior, ObjectType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::PLACE_MARK;
+use phantom_types::is_temporary;
+
+use super::alter::altered_kind;
+use crate::bind::temporary::refuse_moves;
+use crate::bind::{Binder, inner, string_of, words};
+use crate::schema::{Action, AlterTable, EnumerationAction, NamespaceChange, SchemaChange};
+use crate::statement::Body;
+
+/// Schemas that the system needs.
+const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
+
+impl Binder<'_> {
+    pub(in crate::bind) fn create_schema(
+        &self,
+        create: &protobuf::CreateSchemaStmt,
+    ) -> Result<Body> {
+        self.known_role(create.authrole.as_ref())?;
+        let owner = create.authrole.as_ref().map(|role| self.role_name(role)).transpose()?;
+        if !create.schema_elts.is_empty() {
+            return Err(Error::unsupported("CREATE SCHEMA with what is to be in it")
+                .with_hint("Make the schema first, then its tables."));
+        }
+        let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
+        let name = name.unwrap_or(&create.schemaname).clone();
+        check_name(&name)?;
+        let if_not_exists = create.if_not_exists;
+        Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
+    }
+
+    pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {
+        let (old, new) = (&rename.subname, &rename.newname);
+        check_name(new)?;
+        if is_temporary(old) {
+            return Err(Error::unsupported("another name for a temporary schema"));
+        }
+        if NEEDED.contains(&old.as_str()) {
+            let message = format!("permission denied: \"{old}\" is a system schema");
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+        Ok(change(NamespaceChange::Rename([old.clone(), new.clone()])))
+    }
+
+    /// ALTER SCHEMA and ALTER TYPE .. OWNER TO.
+    pub(in crate::bind) fn set_owner(&self, alter: &protobuf::AlterOwnerStmt) -> Result<Body> {
+        let kind = alter.object_type();
+        if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
+            self.known_role(Some(owner))?;
+            let action = EnumerationAction::SetOwner(self.role_name(owner)?);
+            return self.change_type(alter.object.as_deref(), action);
+        }
+        let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
+            (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
+        else {
+            return Err(Error::unsupported(format!("ALTER {} .. OWNER TO", words::object(kind))));
+        };
+        self.known_role(Some(owner))?;
+        Ok(change(NamespaceChange::SetOwner(name.sval.clone(), self.role_name(owner)?)))
+    }
+
+    /// ALTER TABLE and ALTER TYPE .. SET SCHEMA.
+    pub(in crate::bind) fn set_schema(
+        &self,
+        alter: &protobuf::AlterObjectSchemaStmt,
+    ) -> Result<Body> {
+        let kind = alter.object_type();
+        if kind == ObjectType::ObjectType {
+            let action = EnumerationAction::SetSchema(alter.newschema.clone());
+            return self.change_type(alter.object.as_deref(), action);
+        }
+        let (Some(range), Some(said)) = (&alter.relation, altered_kind(kind)) else {
+            return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
+        };
+        let name = self.changed_name(range)?;
+        self.check_kind(&name, said)?;
+        let schema = alter.newschema.clone();
+        refuse_moves(&name.0)?;
+        refuse_moves(&schema)?;
+        self.check_schema(&schema)?;
+        if NEEDED.contains(&schema.as_str()) {
+            let message = "cannot move objects into or out of system schemas";
+            return Err(Error::unsupported(message));
+        }
+        let bound = self.context.catalog.table(&name.0, &name.1).cloned();
+        let moved = (schema.clone(), name.1.clone());
+        let names = if moved == name { vec![name] } else { vec![name, moved] };
+        let (action, if_exists) = (Action::SetSchema(schema), alter.missing_ok);
+        let alter = AlterTable { said, if_exists, ..AlterTable::only(names, bound, action) };
+        Ok(Body::Schema(SchemaChange::AlterTable(alter)))
+    }
+
+    pub(in crate::bind) fn drop_schemas(drop: &protobuf::DropStmt) -> Result<Body> {
+        let names: Vec<String> =
+            drop.objects.iter().filter_map(string_of).map(str::to_owned).collect();
+        if let Some(name) = names.iter().find(|name| NEEDED.contains(&name.as_str())) {
+            let message =
+                format!("cannot drop schema {name} because it is required by the database system");
+            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
+        }
+        let cascades = drop.behavior() == DropBehavior::DropCascade;
+        Ok(change(NamespaceChange::Drop { names, if_exists: drop.missing_ok, cascades }))
+    }
+
+    pub(super) fn comment_on_schema(name: &str, text: Option<String>) -> Body {
+        change(NamespaceChange::Comment(name.to_owned(), text))
+    }
+}
+
+fn change(change: NamespaceChange) -> Body {
+    Body::Schema(SchemaChange::Namespace(change))
+}
+
+/// # Errors
+/// `42939` for a name that the system keeps for itself.
+fn check_name(name: &str) -> Result<()> {
+    if name.contains(PLACE_MARK) {
+        return Err(Error::new(sqlstate::INVALID_NAME, "a schema name with a control character"));
+    }
+    if !name.starts_with("pg_") {
+        return Ok(());
+    }
+    Err(Error::new(sqlstate::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
+        .with_detail("The prefix \"pg_\" is reserved for system schemas."))
+}

@@ -1,0 +1,178 @@
+//! The ALTER TABLE commands that write all rows anew: a primary key comes or goes, values get another type, or a
+//! new column has its own value in each row.
+//!
+//! The table gets empty storage, and its old rows form a hidden table until a step has copied them. One copy
+//! serves all commands of a statement.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
+use phantom_query::catalog::{Column, ColumnDefault, Comment, Table};
+use phantom_types::quoted;
+
+use crate::bind::{Binder, grouping_keys};
+use crate::schema::{Action, NewType, Step, TableName, object_name};
+
+/// The name of the table that holds the old rows of `table`. Nobody would choose it.
+pub(super) fn name_of_rows(table: &str) -> String {
+    object_name(table, "", "........pg.rows........")
+}
+
+impl Binder<'_> {
+    /// Adds what a rewrite needs to `actions`, if they need one, and returns its steps.
+    pub(super) fn rewriting(
+        &mut self,
+        (schema, name): &TableName,
+        actions: &mut Vec<Action>,
+    ) -> Result<Vec<Step>> {
+        let Some(table) = self.context.catalog.table(schema, name).cloned() else {
+            return Ok(Vec::new());
+        };
+        let mut steps = self.retyping(&table, actions)?;
+        let drops_key = self.note_dropped_key(&table, actions);
+        let moves = |action: &Action| match action {
+            Action::AddKey { .. } => true,
+            Action::SetType(new) => !new.keeps_rows,
+            _ => false,
+        };
+        if !drops_key && !actions.iter().any(moves) && !self.draws_for_rows(&table, actions)? {
+            return Ok(steps);
+        }
+        let old = name_of_rows(name);
+        let rows = format!("{}.{}", quoted(schema), quoted(&old));
+        steps.extend(null_probes(&table, &rows, actions));
+        steps.push(copy(&table, &rows, actions));
+        steps.push(Step::of(format!("DROP TABLE {rows}")));
+        actions.insert(0, Action::MoveRows(old));
+        Ok(steps)
+    }
+
+    /// Whether the actions drop the primary key. If so, its comments go too, and the views that rely on it are named.
+    fn note_dropped_key(&self, table: &Table, actions: &mut Vec<Action>) -> bool {
+        let drops = |action: &Action| match action {
+            Action::DropConstraint { name, .. } => *name == table.primary_key_name,
+            Action::DropColumn { name, .. } => {
+                table.attnum(name).is_some_and(|it| table.primary_key.contains(&it))
+            }
+            _ => false,
+        };
+        if table.primary_key.is_empty() || !actions.iter().any(drops) {
+            return false;
+        }
+        let catalog = self.context.catalog;
+        let readers = catalog.tables().filter(|it| {
+            it.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
+        });
+        let views = readers.filter(|view| grouping_keys(catalog, view).contains(&table.oid));
+        actions.insert(0, Action::KeyIsUsedBy(views.map(|view| view.oid).collect()));
+        for (class, oid) in
+            [(CONSTRAINTS, constraint_of(table.oid)), (CLASSES, index_of(table.oid))]
+        {
+            actions.push(Action::Comment(Comment { class, oid, column: 0, text: String::new() }));
+        }
+        true
+    }
+
+    /// Whether a column comes in which each row has a value of its own.
+    fn draws_for_rows(&mut self, table: &Table, actions: &[Action]) -> Result<bool> {
+        for action in actions {
+            match action {
+                Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
+                Action::AddColumn { column, .. }
+                    if column.generated.is_some() && table.attnum(&column.name).is_none() =>
+                {
+                    return Ok(true);
+                }
+                Action::AddColumn { column, missing: None, .. } => {
+                    if let Some(ColumnDefault::Expression(text)) = &column.default
+                        && table.attnum(&column.name).is_none()
+                        && self.default_of_text(text, column)?.draws()
+                    {
+                        return Ok(true);
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The columns whose values are copied from the old rows.
+fn copied_columns<'t>(table: &'t Table, actions: &'t [Action]) -> impl Iterator<Item = &'t Column> {
+    let is_left_out = |column: &Column| {
+        let drops =
+            |it: &Action| matches!(it, Action::DropColumn { name, .. } if *name == column.name);
+        !column.is_writable() || actions.iter().any(drops)
+    };
+    table.columns.iter().filter(move |column| !is_left_out(column))
+}
+
+/// The expression that computes a column's new value from the old row.
+fn new_value(column: &Column, actions: &[Action]) -> String {
+    let using = actions.iter().find_map(|action| match action {
+        Action::SetType(NewType { column: name, using, .. }) if *name == column.name => {
+            using.as_ref()
+        }
+        _ => None,
+    });
+    using.map_or_else(|| quoted(&column.name), |using| format!("({using})"))
+}
+
+/// The steps that look for NULL in the columns that no longer take it.
+fn null_probes(table: &Table, rows: &str, actions: &[Action]) -> Vec<Step> {
+    let requires = |column: &&Column| {
+        actions.iter().any(|action| match action {
+            Action::AddKey { columns, .. } => columns.contains(&column.name),
+            Action::SetNotNull(name) => *name == column.name,
+            _ => false,
+        })
+    };
+    let probe = |column: &Column| {
+        let (value, name) = (new_value(column, actions), quoted(&table.name));
+        let text = format!("SELECT 1 FROM {rows} AS {name} WHERE {value} IS NULL LIMIT 1");
+        Step { refusal: Some(null_values(table, &column.name)), ..Step::of(text) }
+    };
+    copied_columns(table, actions)
+        .filter(|column| !column.not_null)
+        .filter(requires)
+        .map(probe)
+        .collect()
+}
+
+/// The error for NULL in a column that is to be NOT NULL.
+pub(super) fn null_values(table: &Table, column: &str) -> Error {
+    let message =
+        format!("column \"{column}\" of relation \"{}\" contains null values", table.name);
+    let error = Error::new(sqlstate::NOT_NULL_VIOLATION, message);
+    error.with_table(&table.schema, &table.name).with_column(column)
+}
+
+/// The step that copies the old rows.
+fn copy(table: &Table, rows: &str, actions: &[Action]) -> Step {
+    let columns =
+        copied_columns(table, actions).map(|it| (quoted(&it.name), new_value(it, actions)));
+    let (names, values): (Vec<String>, Vec<String>) = columns.unzip();
+    let names = if names.is_empty() { String::new() } else { format!("({})", names.join(", ")) };
+    let (schema, name, values) = (quoted(&table.schema), quoted(&table.name), values.join(", "));
+    let text = format!(
+        "INSERT INTO {schema}.{name} {names} OVERRIDING SYSTEM VALUE SELECT {values} FROM {rows} AS {name}"
+    );
+    let refusal = actions.iter().find_map(|action| {
+        let Action::AddKey { name: key, .. } = action else { return None };
+        let error = Error::new(
+            sqlstate::UNIQUE_VIOLATION,
+            format!("could not create unique index \"{key}\""),
+        );
+        Some(error.with_table(&table.schema, &table.name).with_constraint(key))
+    });
+    Step { text, refusal, untouched: untouched_keys(table, actions) }
+}
+
+/// The table's foreign keys, except those that the statement validates. No value of their columns changes: that is
+/// refused.
+fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
+    let is_validated = |key: &str| {
+        actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))
+    };
+    table.foreign_keys.iter().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
+}

@@ -1,0 +1,67 @@
+//! What the catalog shows of a view: its query in current names, and the primary keys that it relies on.
+//!
+//! Both come from binding the stored text again, so they are right for views of every release. The system's
+//! relations ask from SQL workers, which cannot parse, so the work runs on the parser's own thread.
+
+use std::cell::RefCell;
+
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set};
+use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_types::{Draws, EvalContext, Meter};
+
+use super::notes::Notes;
+use super::print::Printer;
+use crate::bind::{Binder, Context};
+use crate::parse;
+use crate::settings::{Settings, version_text};
+
+/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
+pub(crate) fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
+    let stored = &view.view.as_ref()?.text;
+    let (catalog, view) = (catalog.clone(), Arc::clone(view));
+    let printed = parse::on_parser_thread(move || {
+        let (query, names, notes) = bind(&catalog, &view)?;
+        let Node::SelectStmt(query) = &query else {
+            return Err(Error::internal("a view has no query"));
+        };
+        Printer::new(&catalog, &view, &notes)?.print(query, &names)
+    });
+    // A view that no longer binds shows its text, from which its owner can mend it.
+    Some(format!(" {};", printed.as_ref().unwrap_or(stored)))
+}
+
+/// The OIDs of the tables whose primary keys a view's GROUP BY relies on.
+pub(crate) fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
+    if !view.view.as_ref().is_some_and(|view| view.text.contains("GROUP BY")) {
+        return Set::new();
+    }
+    let (catalog, view) = (catalog.clone(), Arc::clone(view));
+    let keys = parse::on_parser_thread(move || Ok(bind(&catalog, &view)?.2.grouping_keys));
+    keys.unwrap_or_default()
+}
+
+/// Binds a view's text. Returns its syntax tree, the names of its result columns, and the notes.
+fn bind(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Result<(Node, Vec<String>, Notes)> {
+    let text = view.view.as_ref().map_or("", |view| view.text.as_str());
+    let query =
+        parse::parse(text)?.pop().ok_or_else(|| Error::internal("a view has no query"))?.node;
+    let settings = Settings::new("");
+    let eval = EvalContext {
+        transaction_time: 0,
+        statement_time: 0,
+        format: Arc::clone(settings.format()),
+        database: Arc::clone(settings.database()),
+        server_version: version_text(),
+        meter: Meter::folding(),
+        draws: Draws::default(),
+    };
+    let mut binder =
+        Binder::new("", &[], Context { catalog, settings: &settings, role: "", eval: &eval })?;
+    binder.notes = Some(RefCell::default());
+    binder.views.push(Arc::clone(view));
+    let columns = binder.inner_select(&query, true)?.columns;
+    let notes = binder.notes.take().unwrap_or_default().into_inner();
+    Ok((query, columns.into_iter().map(|column| column.name).collect(), notes))
+}

@@ -1,0 +1,338 @@
+//! Views: CREATE VIEW, and expanding a view reference into its query.
+
+mod definition;
+mod notes;
+mod print;
+mod tokens;
+
+use pg_query::DeparseOptions;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, ViewCheckOption};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows};
+use phantom_query::catalog::{Column, FIRST_USER_OID, Table, View, ViewTable};
+use phantom_types::{Datum, Right, TypeId, is_temporary, quoted};
+
+use crate::bind::query::nested::Selected;
+use crate::bind::scope::Scope;
+use crate::bind::{Binder, inner, string_of};
+use crate::needs::Need;
+use crate::parse;
+use crate::schema::{CreateView, SchemaChange};
+use crate::statement::Body;
+pub(crate) use definition::{grouping_keys, view_definition};
+use notes::Literal;
+pub(in crate::bind) use notes::Notes;
+
+/// Views in one statement, those inside of views among them: a few that double each other would become a
+/// query without end.
+const VIEWS_MAX: usize = 500;
+/// Bytes of their texts together: each is parsed where it stands.
+const VIEW_BYTES_MAX: usize = 4 << 20;
+/// Views inside of each other, whose queries lie on one stack.
+const VIEWS_NESTED_MAX: usize = 64;
+
+impl Binder<'_> {
+    pub(in crate::bind) fn create_view(&mut self, create: &protobuf::ViewStmt) -> Result<Body> {
+        let range = create.view.as_ref().expect("CREATE VIEW names one");
+        let absent = match create {
+            _ if create.with_check_option() > ViewCheckOption::NoCheckOption => "WITH CHECK OPTION",
+            _ if !create.options.is_empty() => "WITH options of a view",
+            _ => "",
+        };
+        if !absent.is_empty() {
+            return Err(Error::unsupported(absent));
+        }
+        let node = inner(create.query.as_deref()).expect("the grammar gives a query");
+        if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
+            return Err(Error::unsupported("SELECT INTO in a view"));
+        }
+        let Selected { query, columns } = self.inner_select(node, true)?;
+        if !self.parameters.is_empty() {
+            return Err(Error::unsupported("a parameter in CREATE VIEW"));
+        }
+        let is_lasting = range.relpersistence == "p";
+        let mut read = self.read.iter().filter_map(|it| self.context.catalog.table_by_oid(it.oid));
+        let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
+        let mut range = range.clone();
+        if becomes_temporary {
+            "t".clone_into(&mut range.relpersistence);
+        }
+        let name = (self.creation_schema(&range)?, range.relname);
+        let names: Vec<&str> = create.aliases.iter().filter_map(string_of).collect();
+        if names.len() > columns.len() {
+            let message = "CREATE VIEW specifies more column names than columns";
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        }
+        let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+        for (at, column) in columns.iter().enumerate() {
+            let name = names.get(at).copied().unwrap_or(&column.name);
+            if made.iter().any(|known| known.name == name) {
+                let message = format!("column \"{name}\" specified more than once");
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+            }
+            let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+            let (typmod, collation) = (column.typmod, column.collation);
+            made.push(Column { typmod, collation, ..Column::new(name, ty) });
+        }
+        let (tables, types) = (self.seen_tables(&query), self.seen_types());
+        let view = View { text: self.view_text()?, tables, types };
+        let bound = self.context.catalog.table(&name.0, &name.1).cloned();
+        if let Some(old) = bound.as_ref().filter(|old| create.replace && old.view.is_some()) {
+            self.check_columns(&old.columns, &made)?;
+        }
+        let (columns, replaces) = (made, create.replace);
+        let create = CreateView { name, columns, view, replaces, becomes_temporary, bound };
+        Ok(Body::Schema(SchemaChange::CreateView(Box::new(create))))
+    }
+
+    /// The query of the CREATE VIEW that was bound.
+    fn view_text(&mut self) -> Result<String> {
+        let Node::ViewStmt(create) = self.with_schemas()? else {
+            return Err(Error::internal("CREATE VIEW with schemas is another statement"));
+        };
+        let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+        let text = query.deparse(DeparseOptions::default());
+        text.map_err(|error| Error::internal(format!("a query: {error}")))
+    }
+
+    /// The statement that was bound, with the schema of each table that it names: where it is read again, the
+    /// names alone may mean something else.
+    pub(super) fn with_schemas(&mut self) -> Result<Node> {
+        let mut text = self.text.to_owned();
+        let mut places = std::mem::take(&mut self.unqualified);
+        places.sort_unstable();
+        places.dedup();
+        for (at, schema) in places.iter().rev() {
+            text.insert_str(*at, &format!("{}.", quoted(schema)));
+        }
+        let statement = parse::parse(&text)?.into_iter().next();
+        statement.map(|it| it.node).ok_or_else(|| Error::internal("a statement has gone"))
+    }
+
+    /// What a query has read, with the columns that it uses.
+    fn seen_tables(&mut self, query: &Query) -> Vec<ViewTable> {
+        // The bound query lacks what EXISTS ignores, but the text still names it.
+        let mut used =
+            self.first_use.keys().map(|(_, relation, attnum)| (*relation, *attnum)).collect();
+        columns_of(query, &mut used);
+        let used: Set<(u32, u16)> = used
+            .into_iter()
+            .filter_map(|(relation, attnum)| {
+                Some((self.relations.get(usize::from(relation))?.table, attnum))
+            })
+            .collect();
+        let mut tables = std::mem::take(&mut self.read);
+        for table in &mut tables {
+            let columns = used.iter().filter(|(oid, _)| *oid == table.oid);
+            table.used = columns.map(|(_, attnum)| *attnum).collect();
+        }
+        tables
+    }
+
+    /// Notes a table that the statement itself names, and not a view in it.
+    pub(in crate::bind) fn reads(&mut self, range: &protobuf::RangeVar, table: &Table) {
+        if !self.views.is_empty() || table.oid < FIRST_USER_OID {
+            return;
+        }
+        if let (true, Ok(at)) = (range.schemaname.is_empty(), usize::try_from(range.location)) {
+            self.unqualified.push((at, table.schema.clone()));
+        }
+        if self.read.iter().any(|known| known.oid == table.oid && known.schema == table.schema) {
+            return;
+        }
+        let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
+        self.read.push(ViewTable {
+            schema: table.schema.clone(),
+            name: table.name.clone(),
+            oid: table.oid,
+            columns: columns.map(|(attnum, column)| (attnum, column.name.clone())).collect(),
+            used: Vec::new(),
+        });
+    }
+
+    /// The value of a literal of a type like `regclass`, if the view that is being read decides it.
+    pub(in crate::bind) fn literal_in_view(
+        &self,
+        ty: TypeId,
+        text: &str,
+        location: i32,
+    ) -> Option<Expr> {
+        let view = self.views.last()?.view.as_ref()?;
+        let mut oid = None;
+        if ty == TypeId::REGCLASS {
+            self.note(|notes| {
+                notes.literals.insert(location, Literal::Relation(text.into()));
+            });
+            oid = view.relation_of_literal(text);
+        }
+        // No session looks names up for the printer, and it needs no values.
+        let is_name = [TypeId::REGCLASS, TypeId::REGTYPE, TypeId::REGNAMESPACE, TypeId::REGROLE]
+            .contains(&ty.element().unwrap_or(ty));
+        let value = oid
+            .map(|oid| Datum::Registered(ty, oid))
+            .or((is_name && self.is_printing()).then_some(Datum::Null));
+        value.map(|value| Expr::constant(value, ty))
+    }
+
+    /// Notes the labels that a literal names.
+    pub(in crate::bind) fn note_labels(&self, location: i32, labels: &Expr) {
+        if let ExprKind::Const(value) = &labels.kind {
+            self.note(|notes| {
+                notes.literals.insert(location, Literal::Labels(value.clone()));
+            });
+        }
+    }
+
+    /// Whether a column counts for a list of column aliases. In a view, those do that were there at its creation.
+    pub(in crate::bind) fn takes_alias(&self, table: &Table, attnum: u16) -> bool {
+        let view = self.views.last().and_then(|it| it.view.as_ref());
+        let mut seen =
+            view.iter().flat_map(|view| &view.tables).filter(|it| it.oid == table.oid).peekable();
+        if seen.peek().is_none() {
+            return table.column(attnum).is_some_and(|column| !column.is_dropped);
+        }
+        seen.any(|it| it.columns.iter().any(|(known, _)| *known == attnum))
+    }
+
+    /// What a name means in the view that is being read, if one is.
+    pub(in crate::bind) fn in_view(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
+        let view = self.views.last()?.view.as_ref()?;
+        let mut tables = view.tables.iter();
+        let seen = tables.find(|table| table.schema == schema && table.name == name)?;
+        let now = self.context.catalog.table_by_oid(seen.oid)?;
+        let mut table = Table::clone(now);
+        for (attnum, column) in (1..).zip(&mut table.columns) {
+            match seen.columns.iter().find(|(known, _)| *known == attnum) {
+                Some((_, name)) if !column.is_dropped => column.name.clone_from(name),
+                _ => column.is_dropped = true,
+            }
+        }
+        Some(Arc::new(table))
+    }
+
+    /// A view in FROM: its query, under its name.
+    pub(in crate::bind) fn range_view(
+        &mut self,
+        range: &protobuf::RangeVar,
+    ) -> Result<Option<(JoinTree, Scope)>> {
+        let found = self.relation(&range.schemaname, &range.relname);
+        let Some(table) = found.filter(|table| table.view.is_some()) else { return Ok(None) };
+        let view = table.view.as_ref().expect("it was just looked at");
+        self.reads(range, &table);
+        self.check_views(&table)?;
+        let by = self.views.last().map(|outer| outer.access.owner);
+        let rights = Right::Select as u16;
+        let place = self.seen.views.len();
+        self.seen.views.push(Need { of: table.oid, rights, any: false, by });
+        let mut statements = parse::parse(&view.text)?.into_iter();
+        let query = statements.next().expect("CREATE VIEW has written a query");
+        let common = std::mem::take(&mut self.common);
+        let outer = std::mem::take(&mut self.outer);
+        self.views.push(Arc::clone(&table));
+        let bound = self.inner_select(&query.node, true);
+        self.views.pop();
+        (self.common, self.outer) = (common, outer);
+        let Selected { query, mut columns } = bound?;
+        for (column, of_view) in columns.iter_mut().zip(&table.columns) {
+            of_view.name.clone_into(&mut column.name);
+        }
+        for ((attnum, column), _) in (1..).zip(&mut columns).zip(&table.columns) {
+            column.origin = (table.oid, attnum);
+        }
+        let mut rows = Rows::Query(Box::new(Nested::of(query)));
+        let seen = table.columns.iter().filter(|column| !column.is_dropped).count();
+        if columns.len() > seen {
+            // Inside of another view it has the columns of then.
+            let all = columns.clone();
+            let mut first = self.inside(|binder| Ok(binder.select_from(rows, all)))?.query;
+            first.targets.truncate(seen);
+            columns.truncate(seen);
+            rows = Rows::Query(Box::new(Nested::of(first)));
+        }
+        let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
+            aliasname: range.relname.clone(),
+            colnames: Vec::new(),
+        });
+        self.rests_on.push(self.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
+        // Whoever runs it looks whether the view is still this one, as with tables.
+        self.add_relation(&table)?;
+        let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;
+        self.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
+        Ok(Some((tree, scope)))
+    }
+
+    /// # Errors
+    /// `42P17` for a view that reads itself, `54001` for views that are too deep, `54000` for too many.
+    fn check_views(&self, table: &Table) -> Result<()> {
+        if self.views.iter().any(|outer| outer.oid == table.oid) {
+            let message =
+                format!("infinite recursion detected in rules for relation \"{}\"", table.name);
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+        if self.views.len() >= VIEWS_NESTED_MAX {
+            let message = format!("views can read each other {VIEWS_NESTED_MAX} deep");
+            return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
+        }
+        let views = self.views.iter().map(|it| &**it).chain([table]);
+        let texts = views.filter_map(|it| it.view.as_ref()).map(|view| view.text.as_str());
+        parse::check_depth_of([self.text].into_iter().chain(texts))?;
+        if self.rests_on.len() >= VIEWS_MAX {
+            let message = format!("a query can use at most {VIEWS_MAX} views");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        let all = self.rests_on.iter().map(|it| &**it).chain([table]);
+        let bytes: usize = all.filter_map(|it| it.view.as_ref()).map(|it| it.text.len()).sum();
+        if bytes > VIEW_BYTES_MAX {
+            let message = format!("the views of a query can have at most {VIEW_BYTES_MAX} bytes");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        Ok(())
+    }
+}
+
+/// The columns of tables that a query reads, anywhere.
+fn columns_of(query: &Query, used: &mut Set<(u16, u16)>) {
+    query.for_each_expr(&mut |expr| {
+        expr.any(&mut |expr| {
+            if let ExprKind::Column { relation, attnum } = expr.kind
+                && relation < DERIVED
+            {
+                used.insert((relation, attnum));
+            }
+            false
+        });
+    });
+    query.for_each_query(&mut |inside| columns_of(inside, used));
+}
+
+impl Binder<'_> {
+    /// Whether a view can get other columns: those that it has stay.
+    ///
+    /// # Errors
+    /// `42P16` if they do not.
+    fn check_columns(&self, old: &[Column], new: &[Column]) -> Result<()> {
+        let refused = |message: String| Error::new(sqlstate::INVALID_TABLE_DEFINITION, message);
+        if new.len() < old.len() {
+            return Err(refused("cannot drop columns from view".to_owned()));
+        }
+        for (old, new) in old.iter().zip(new) {
+            if old.name != new.name {
+                let names = format!("\"{}\" to \"{}\"", old.name, new.name);
+                let hint =
+                    "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.";
+                let message = format!("cannot change name of view column {names}");
+                return Err(refused(message).with_hint(hint));
+            }
+            if (old.ty, old.typmod) != (new.ty, new.typmod) {
+                let shown = |column: &Column| self.called_with(column.ty, column.typmod);
+                let types = format!("from {} to {}", shown(old), shown(new));
+                let message =
+                    format!("cannot change data type of view column \"{}\" {types}", old.name);
+                return Err(refused(message));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,321 @@
+//! Prints a view's query so that it means, in today's catalog, what it meant when the view was created.
+//!
+//! - Stars are expanded and columns are qualified, so columns that were added later change nothing.
+//! - Tables, columns, types and labels get their current names. Result columns keep theirs through AS.
+//! - Where a name cannot change, as in USING, a list of column aliases restores the old one.
+//! - Printing a view that was created from the printed text gives that text again.
+
+use pg_query::DeparseOptions;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{ResTarget, SelectStmt};
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_types::{Array, Column, Datum, SessionFormat, TypeId, format, quoted};
+
+use super::notes::{Literal, Notes, Reference, Source};
+use super::tokens::Editor;
+use crate::bind::{inner, strings_of};
+use crate::parse;
+
+/// The current names of a table in FROM.
+struct Renamed {
+    /// What qualifies its columns.
+    item: String,
+    /// Its columns, by number.
+    columns: Map<u16, String>,
+}
+
+/// One printing of a view.
+pub(super) struct Printer<'a> {
+    catalog: &'a CatalogSnapshot,
+    view: &'a Table,
+    notes: &'a Notes,
+    editor: Editor<'a>,
+    renamed: Map<u16, Renamed>,
+}
+
+impl<'a> Printer<'a> {
+    pub fn new(catalog: &'a CatalogSnapshot, view: &'a Table, notes: &'a Notes) -> Result<Self> {
+        let editor = Editor::new(view.view.as_ref().map_or("", |view| &view.text))?;
+        Ok(Self { catalog, view, notes, editor, renamed: Map::new() })
+    }
+
+    /// The text of the query, whose result columns have `names` by themselves.
+    pub fn print(mut self, query: &SelectStmt, names: &[String]) -> Result<String> {
+        self.print_sources();
+        self.print_references();
+        self.print_catalog_names();
+        let has_names = self.name_results(query, names);
+        let mut text = self.editor.finish();
+        if !has_names {
+            let names: Vec<String> = self.view.columns.iter().map(|it| quoted(&it.name)).collect();
+            text = format!("SELECT v.{} FROM ({text}) v({})", names.join(", v."), names.join(", "));
+        }
+        let statement =
+            parse::parse(&text)?.pop().ok_or_else(|| Error::internal("a view has gone"))?;
+        let text = statement.node.deparse(DeparseOptions::default());
+        text.map_err(|error| Error::internal(format!("a view: {error}")))
+    }
+
+    /// Rewrites each table in FROM, and chooses the names of its columns.
+    fn print_sources(&mut self) {
+        let notes = self.notes;
+        let references = notes.columns.values().map(|(_, it)| it);
+        let references = references.chain(notes.stars.values().flat_map(|(_, all)| all));
+        let bare = references.filter(|it| it.item.is_none()).map(|it| &it.name);
+        let fixed: Set<String> = bare.chain(&notes.fixed_names).cloned().collect();
+        // A new name must not make a new pair of columns for a NATURAL join.
+        let is_natural = self.editor.has_word("NATURAL");
+        let mut taken = if is_natural { notes.column_names.clone() } else { fixed.clone() };
+        let mut item_names = notes.item_names.clone();
+        // FOR UPDATE OF names items too.
+        let keeps_items = self.editor.has_word("OF");
+        for (relation, source) in &notes.sources {
+            let Some(table) = self.catalog.table_by_oid(source.oid) else { continue };
+            let item = match &source.range.alias {
+                Some(alias) => &alias.aliasname,
+                None if !keeps_items && item_names.insert(table.name.clone()) => &table.name,
+                None => &source.range.relname,
+            };
+            let columns = column_names(source, table, &fixed, &taken);
+            if is_natural {
+                taken.extend(columns.values().cloned());
+            }
+            let renamed = Renamed { item: item.clone(), columns };
+            self.print_source(source, table, &renamed);
+            self.renamed.insert(*relation, renamed);
+        }
+    }
+
+    fn print_source(&mut self, source: &Source, table: &Table, renamed: &Renamed) {
+        let parts = if source.range.catalogname.is_empty() { 2 } else { 3 };
+        let Some(mut tokens) = self.editor.name_at(source.range.location, parts) else { return };
+        if let Some(alias) = &source.range.alias {
+            tokens.end += 1 + usize::from(self.editor.word(tokens.end) == "AS");
+            tokens.end += if alias.colnames.is_empty() { 0 } else { 2 * alias.colnames.len() + 1 };
+        }
+        let differs = |(attnum, name): &(&u16, &String)| {
+            table.column(**attnum).is_some_and(|column| column.name != **name)
+        };
+        let last = renamed.columns.iter().rfind(differs).map_or(0, |(attnum, _)| *attnum);
+        let aliases: Vec<String> = renamed.columns.range(..=last).map(|it| quoted(it.1)).collect();
+        let mut words = vec![format!("{}.{}", quoted(&table.schema), quoted(&table.name))];
+        if renamed.item != table.name || !aliases.is_empty() {
+            words.push(quoted(&renamed.item));
+        }
+        if !aliases.is_empty() {
+            words.push(format!("({})", aliases.join(", ")));
+        }
+        self.editor.replace(tokens, words.join(" "));
+    }
+
+    /// The current text of a reference, and the name that it gives to a result column.
+    fn reference(&self, reference: &Reference) -> (String, String) {
+        let Some(item) = &reference.item else {
+            return (quoted(&reference.name), reference.name.clone());
+        };
+        let (relation, attnum) = reference.column.unzip();
+        let renamed = relation.and_then(|relation| self.renamed.get(&relation));
+        let item = renamed.map_or(item, |it| &it.item);
+        let name = renamed.zip(attnum).and_then(|(it, attnum)| it.columns.get(&attnum));
+        let name = name.unwrap_or(&reference.name);
+        (format!("{}.{}", quoted(item), quoted(name)), name.clone())
+    }
+
+    fn print_references(&mut self) {
+        let notes = self.notes;
+        // The old names of the columns whose names have changed, by their tokens.
+        let mut changed: Map<usize, &str> = Map::new();
+        for (location, (parts, reference)) in
+            notes.columns.iter().filter(|it| it.1.1.item.is_some())
+        {
+            let Some(tokens) = self.editor.name_at(*location, *parts) else { continue };
+            // The binder also binds short texts of its own, whose locations mean nothing here.
+            let written = self.editor.word(tokens.end - 1);
+            if written != reference.name && written != crate::copy::quoted(&reference.name) {
+                continue;
+            }
+            let (text, name) = self.reference(reference);
+            if name != reference.name {
+                changed.insert(tokens.start, &reference.name);
+            }
+            self.editor.replace(tokens, text);
+        }
+        for (location, name) in &notes.unnamed_targets {
+            let Some(tokens) = self.editor.target_at(*location) else { continue };
+            if changed.range(tokens.clone()).any(|(_, old)| old == name) {
+                self.editor.append(tokens, format!(" AS {}", quoted(name)));
+            }
+        }
+        for (location, (_, columns)) in &notes.stars {
+            let names: Vec<&str> = columns.iter().map(|it| it.name.as_str()).collect();
+            self.print_star(*location, &names);
+        }
+        for (location, (parts, relation)) in &notes.rows {
+            let tokens = self.editor.name_at(*location, *parts);
+            if let Some((tokens, renamed)) = tokens.zip(self.renamed.get(relation)) {
+                self.editor.replace(tokens, format!("{}.*", quoted(&renamed.item)));
+            }
+        }
+    }
+
+    /// Expands a star into result columns of these names. A subquery with two columns of one name keeps its
+    /// star, whose meaning cannot change. Returns whether there is no such subquery.
+    fn print_star(&mut self, location: i32, names: &[&str]) -> bool {
+        let Some((parts, columns)) = self.notes.stars.get(&location) else { return false };
+        let ambiguous = columns.iter().filter(|it| it.is_ambiguous);
+        let whole: Set<&String> = ambiguous.filter_map(|it| it.item.as_ref()).collect();
+        let (mut targets, mut printed) = (Vec::with_capacity(columns.len()), Set::new());
+        for (column, wanted) in columns.iter().zip(names) {
+            match (column.item.as_ref().filter(|item| whole.contains(item)), self.reference(column))
+            {
+                (Some(item), _) if printed.insert(item) => {
+                    targets.push(format!("{}.*", quoted(item)));
+                }
+                (Some(_), _) => {}
+                (None, (text, name)) if name == *wanted => targets.push(text),
+                (None, (text, _)) => targets.push(format!("{text} AS {}", quoted(wanted))),
+            }
+        }
+        if let Some(tokens) = self.editor.name_at(location, *parts).filter(|_| !targets.is_empty())
+        {
+            self.editor.replace(tokens, targets.join(", "));
+        }
+        whole.is_empty()
+    }
+
+    /// Rewrites the names of types, and the literals that name labels and relations.
+    fn print_catalog_names(&mut self) {
+        for (location, ty) in &self.notes.types {
+            let found = self.catalog.enumeration_by_oid(ty.0);
+            if let Some((tokens, ty)) = self.editor.name_at(*location, 2).zip(found) {
+                self.editor.replace(tokens, format!("{}.{}", quoted(&ty.schema), quoted(&ty.name)));
+            }
+        }
+        for (location, literal) in &self.notes.literals {
+            let text = match literal {
+                Literal::Labels(value) => self.labels(value),
+                Literal::Relation(name) => self.relation(name),
+            };
+            if let Some((tokens, text)) = self.editor.name_at(*location, 1).zip(text) {
+                self.editor.replace(tokens, format!("'{}'", text.replace('\'', "''")));
+            }
+        }
+    }
+
+    /// The current text of a label, or of an array of labels.
+    fn labels(&self, value: &Datum) -> Option<String> {
+        match value {
+            Datum::Registered(ty, position) => {
+                let labels = &self.catalog.enumeration_by_oid(ty.0)?.labels;
+                labels.iter().find(|it| it.position == *position).map(|it| it.text.clone())
+            }
+            Datum::Array(array) => {
+                let labels = (0..array.len()).map(|at| self.labels(&array.elements().datum(at)));
+                let labels: Vec<Datum> =
+                    labels.map(|it| it.map_or(Datum::Null, |it| Datum::text(&it))).collect();
+                let labels = Column::from_datums(TypeId::TEXT, &labels);
+                let array =
+                    Array::new(TypeId::TEXT_ARRAY, array.dimensions().to_vec(), labels).ok()?;
+                let mut text = String::new();
+                format::write_text(
+                    &Datum::Array(array.into()),
+                    &SessionFormat::default(),
+                    &mut text,
+                );
+                Some(text)
+            }
+            _ => None,
+        }
+    }
+
+    /// The qualified name of the relation that a `regclass` literal means. Earlier releases did not record it,
+    /// so their literals are looked up as with the default search path.
+    fn relation(&self, literal: &str) -> Option<String> {
+        let table = match self.view.view.as_ref()?.relation_of_literal(literal) {
+            Some(oid) => self.catalog.table_by_oid(oid),
+            None => self
+                .catalog
+                .tables()
+                .find(|it| it.schema == "public" && quoted(&it.name) == literal),
+        };
+        table.map(|table| format!("{}.{}", quoted(&table.schema), quoted(&table.name)))
+    }
+
+    /// Gives the result columns the names of the view's columns. Returns false if the query has no place for them.
+    fn name_results(&mut self, query: &SelectStmt, names: &[String]) -> bool {
+        let wanted: Vec<&str> = self.view.columns.iter().map(|it| it.name.as_str()).collect();
+        let is_renamed = !names.iter().eq(&wanted);
+        // A name in GROUP BY would mean a table's column, once one has that name.
+        for (location, (at, is_of_grouping)) in &self.notes.outputs {
+            if let Some(tokens) =
+                self.editor.name_at(*location, 1).filter(|_| is_renamed || *is_of_grouping)
+            {
+                self.editor.replace(tokens, (at + 1).to_string());
+            }
+        }
+        let mut first = query;
+        while let Some(left) = &first.larg {
+            first = left;
+        }
+        if !is_renamed || !first.values_lists.is_empty() {
+            return !is_renamed;
+        }
+        let (mut at, mut has_places) = (0, true);
+        for target in &first.target_list {
+            let Some(Node::ResTarget(target)) = inner(Some(target)) else { continue };
+            if let Some((_, columns)) = self.notes.stars.get(&target.location) {
+                has_places &=
+                    self.print_star(target.location, wanted.get(at..).unwrap_or_default());
+                at += columns.len();
+                continue;
+            }
+            if let Some(name) =
+                wanted.get(at).filter(|it| names.get(at).is_some_and(|own| own != *it))
+            {
+                self.name_target(target, name);
+            }
+            at += 1;
+        }
+        has_places
+    }
+
+    fn name_target(&mut self, target: &ResTarget, name: &str) {
+        let Some(tokens) = self.editor.target_at(target.location) else { return };
+        if target.name.is_empty() {
+            self.editor.append(tokens, format!(" AS {}", quoted(name)));
+        } else {
+            self.editor.replace(tokens.end - 1..tokens.end, quoted(name));
+        }
+    }
+}
+
+/// The names under which the printed query sees a table's columns. A column keeps its old name if that is an alias
+/// or among `fixed`. Any other column has its current name, with a suffix if that is new and `taken`.
+fn column_names(
+    source: &Source,
+    table: &Table,
+    fixed: &Set<String>,
+    taken: &Set<String>,
+) -> Map<u16, String> {
+    let aliases =
+        source.range.alias.as_ref().map(|it| strings_of(&it.colnames)).unwrap_or_default();
+    let columns = || (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
+    let mut names: Map<u16, String> = Map::new();
+    for (attnum, column) in columns() {
+        let stays = |old: &&String| {
+            **old == column.name || fixed.contains(*old) || aliases.contains(&old.as_str())
+        };
+        names.extend(source.columns.get(&attnum).filter(stays).map(|old| (attnum, old.clone())));
+    }
+    for (attnum, column) in columns() {
+        if names.contains_key(&attnum) {
+            continue;
+        }
+        let numbered = (1..).map(|n| crate::schema::object_name(&column.name, "", &n.to_string()));
+        let is_free = |name: &String| !taken.contains(name) && !names.values().any(|it| it == name);
+        let name = std::iter::once(column.name.clone()).chain(numbered).find(is_free);
+        names.insert(attnum, name.expect("some number is free"));
+    }
+    names
+}

@@ -1,0 +1,265 @@
+//! Binds UPDATE and DELETE, and the clauses that writes share: WHERE, SET, RETURNING.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_exec::Concerns;
+use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, Target};
+use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
+
+use crate::bind::ddl::generated;
+use crate::bind::query::nested::Selected;
+use crate::bind::{Binder, inner, words};
+
+impl Binder<'_> {
+    /// Binds an INSERT, UPDATE or DELETE, which may stand in WITH.
+    pub(in crate::bind) fn write(&mut self, node: &Node) -> Result<Selected> {
+        match node {
+            Node::InsertStmt(insert) => self.insert_statement(insert),
+            Node::UpdateStmt(update) => self.update_statement(update),
+            Node::DeleteStmt(delete) => self.delete_statement(delete),
+            other => Err(Error::unsupported(words::of(Some(other)))),
+        }
+    }
+
+    fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<Selected> {
+        let range = update.relation.as_ref().expect("UPDATE names a table");
+        let table = self.range_variable(range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
+        let with = self.with_clause(update.with_clause.as_ref())?;
+        let mut from = vec![JoinTree::Relation(target)];
+        from.extend(self.bind_from(&update.from_clause)?);
+        self.scope = scope.beside(std::mem::take(&mut self.scope))?;
+        // PostgreSQL binds SET last, and all of its values before it brings one to its column.
+        let filter = self.write_filter(update.where_clause.as_deref())?;
+        let targets = self.returning(update.returning_clause.as_ref())?;
+        let assignments = self.set_clause(&update.target_list, &table)?;
+        let command = Command::Update { assignments };
+        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
+        self.write_query(&table, query)
+    }
+
+    /// The new values of columns.
+    pub(super) fn set_clause(
+        &mut self,
+        list: &[protobuf::Node],
+        table: &Table,
+    ) -> Result<Vec<(u16, Expr)>> {
+        let mut values = Vec::with_capacity(list.len());
+        for item in list {
+            let Some(Node::ResTarget(target)) = inner(Some(item)) else {
+                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            };
+            let value = match inner(target.val.as_deref()) {
+                Some(Node::MultiAssignRef(part)) => Some(self.part_of_row(part, target.location)?),
+                other => other,
+            };
+            values.push((target, self.assigned(value, "UPDATE")?));
+        }
+        let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
+        let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
+        let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
+        for (target, value) in values {
+            if !target.indirection.is_empty() {
+                self.assign_part((target, value), (table, &whole), &mut assignments)?;
+                continue;
+            }
+            let attnum = self.target_column(target, table)?;
+            let column = table.column(attnum).expect("it was just found");
+            if column.generated.is_some() && value.is_some() {
+                let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
+                return Err(generated::not_writable(message, column));
+            }
+            if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
+                && value.is_some()
+            {
+                let name = &target.name;
+                let message = format!("column \"{name}\" can only be updated to DEFAULT");
+                return Err(Error::new(sqlstate::GENERATED_ALWAYS, message).with_detail(format!(
+                    "Column \"{name}\" is an identity column defined as GENERATED ALWAYS."
+                )));
+            }
+            if assignments.iter().any(|(assigned, _)| *assigned == attnum) {
+                let message = format!("multiple assignments to same column \"{}\"", target.name);
+                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            }
+            assignments.push((attnum, self.assignment(value, table, attnum)?));
+        }
+        generated::add_affected(&mut assignments, table);
+        Ok(assignments)
+    }
+
+    /// The value that one of several columns gets of a row.
+    fn part_of_row<'n>(
+        &self,
+        part: &'n protobuf::MultiAssignRef,
+        location: i32,
+    ) -> Result<&'n Node> {
+        let Some(Node::RowExpr(row)) = inner(part.source.as_deref()) else {
+            return Err(self.unsupported(location, "SET of several columns from a query"));
+        };
+        let columns = usize::try_from(part.ncolumns).unwrap_or(0);
+        let at = usize::try_from(part.colno - 1).unwrap_or(0);
+        match row.args.get(at) {
+            Some(value) if row.args.len() == columns => {
+                Ok(inner(Some(value)).expect("a row has values"))
+            }
+            _ => {
+                let message = "number of columns does not match number of values";
+                Err(self.error(sqlstate::SYNTAX_ERROR, row.location, message))
+            }
+        }
+    }
+
+    fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<Selected> {
+        let range = delete.relation.as_ref().expect("DELETE names a table");
+        let table = self.range_variable(range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
+        let with = self.with_clause(delete.with_clause.as_ref())?;
+        let mut from = vec![JoinTree::Relation(target)];
+        from.extend(self.bind_from(&delete.using_clause)?);
+        self.scope = scope.beside(std::mem::take(&mut self.scope))?;
+        let filter = self.write_filter(delete.where_clause.as_deref())?;
+        let targets = self.returning(delete.returning_clause.as_ref())?;
+        let command = Command::Delete;
+        let query = Query { command, target, with, filter, ..Query::select(from, targets) };
+        self.write_query(&table, query)
+    }
+
+    pub(super) fn write_filter(&mut self, node: Option<&protobuf::Node>) -> Result<Option<Expr>> {
+        if let Some(Node::CurrentOfExpr(_)) = inner(node) {
+            return Err(Error::unsupported("WHERE CURRENT OF"));
+        }
+        match inner(node) {
+            None => Ok(None),
+            Some(node) => self.condition(node, "WHERE", "WHERE").map(Some),
+        }
+    }
+
+    pub(super) fn returning(
+        &mut self,
+        clause: Option<&protobuf::ReturningClause>,
+    ) -> Result<Vec<Target>> {
+        let Some(clause) = clause else { return Ok(Vec::new()) };
+        if !clause.options.is_empty() {
+            return Err(Error::unsupported("RETURNING WITH"));
+        }
+        self.no_aggregates_in = Some("RETURNING");
+        let targets = self.target_list(&clause.exprs);
+        self.no_aggregates_in = None;
+        let mut targets = targets?;
+        self.settle_targets(&mut targets)?;
+        Ok(targets)
+    }
+
+    /// Adds the tables that foreign keys connect with those that a statement writes: their parents, and if
+    /// others refer to what it changes, all that may change with them.
+    pub(in crate::bind) fn connect(&mut self, query: &Query) {
+        let catalog = self.context.catalog;
+        let target = |write: &Query| {
+            let table =
+                catalog.table_by_oid(self.relations.get(usize::from(write.target))?.table)?;
+            Some((table, Concerns::of(table, &write.command)))
+        };
+        let targets: Vec<_> = query.writes().filter_map(target).collect();
+        let mut found: Set<u32> = Set::new();
+        for (table, _) in targets.iter().filter(|(_, concerns)| concerns.parents) {
+            found.extend(table.foreign_keys.iter().map(|key| key.parent));
+        }
+        let has_children = targets.iter().any(|(_, concerns)| concerns.children);
+        let mut next: Vec<u32> =
+            targets.iter().filter(|_| has_children).map(|it| it.0.oid).collect();
+        let mut seen: Set<u32> = next.iter().copied().collect();
+        while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
+            found.insert(table.oid);
+            found.extend(table.foreign_keys.iter().map(|key| key.parent));
+            next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
+        }
+        for table in found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
+            self.connect_table(table);
+        }
+    }
+
+    /// What is to be known of the tables whose rows get other values with those that a write is about.
+    pub(in crate::bind) fn dependents(&mut self, query: &Query) -> Result<Vec<Dependent>> {
+        let catalog = self.context.catalog;
+        let table = |relation: &Relation| catalog.table_by_oid(relation.table).cloned();
+        let tables: Vec<Arc<Table>> = query.relations.iter().filter_map(table).collect();
+        if !Concerns::of_statement(query, &tables).children {
+            return Ok(Vec::new());
+        }
+        let sets = |how| matches!(how, Referential::SetNull | Referential::SetDefault);
+        let keys = || tables.iter().flat_map(|table| &table.foreign_keys);
+        // Rows that only go change nothing but what is set then.
+        let updates = query.writes().any(|write| write.command != Command::Delete)
+            || keys().any(|key| sets(key.on_delete));
+        let mut dependents = Vec::new();
+        for table in &tables {
+            let changes = table.foreign_keys.iter().filter(|key| {
+                let is_updated = sets(key.on_update) || key.on_update == Referential::Cascade;
+                sets(key.on_delete) || updates && is_updated
+            });
+            let is_default = |how| how == Referential::SetDefault;
+            let (mut is_changed, mut columns) = (false, Set::new());
+            for key in changes {
+                is_changed = true;
+                if is_default(key.on_delete) {
+                    columns.extend(key.columns_set(true));
+                }
+                if is_default(key.on_update) {
+                    columns.extend(key.columns_set(false));
+                }
+            }
+            let mut dependent = Dependent { table: table.oid, ..Dependent::default() };
+            if is_changed {
+                dependent.checks = self.checks_of(table)?;
+                dependent.generated = self.generated_of(table)?;
+            }
+            for column in columns {
+                let value = self.column_default(table, column).map_err(|it| it.with_position(0))?;
+                dependent.defaults.push((column, value));
+            }
+            for check in &mut dependent.checks {
+                check.condition = self.settled(check.condition.clone())?.0;
+            }
+            for (_, value) in dependent.defaults.iter_mut().chain(&mut dependent.generated) {
+                *value = self.settled(value.clone())?.0;
+            }
+            if dependent != (Dependent { table: table.oid, ..Dependent::default() }) {
+                dependents.push(dependent);
+            }
+        }
+        Ok(dependents)
+    }
+
+    /// Completes a write into a table.
+    pub(super) fn write_query(&mut self, table: &Arc<Table>, mut query: Query) -> Result<Selected> {
+        match &mut query.command {
+            Command::Select
+            | Command::Delete
+            | Command::Enforce(_)
+            | Command::Settle(_)
+            | Command::Analyze(_) => {}
+            Command::Insert(insert) => {
+                self.assign_each(insert.rows.iter_mut().flatten())?;
+                if let Some(update) = &mut insert.update {
+                    let values = update.assignments.iter_mut().map(|(_, value)| value);
+                    self.assign_each(values.chain(&mut update.filter))?;
+                }
+            }
+            Command::Update { assignments } => {
+                self.assign_each(assignments.iter_mut().map(|(_, value)| value))?;
+            }
+        }
+        if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
+            query.checks = self.checks_of(table)?;
+            query.generated = self.generated_of(table)?;
+        }
+        self.assign_joins(&mut query.from)?;
+        self.assign_each(&mut query.filter)?;
+        let collations = self.assign_targets(&mut query.targets, (&[], false), &mut [])?;
+        let columns = Self::shown_columns(&query.targets, &collations);
+        Ok(Selected { query, columns })
+    }
+}

@@ -1,0 +1,187 @@
+//! ON CONFLICT: the conflict target, and the action on the existing row.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, OnConflictAction, SortByDir, SortByNulls};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_exec::Premises;
+use phantom_query::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
+use phantom_query::catalog::{Collation, Table};
+
+use crate::bind::ddl::index::{EXPRESSIONS, PREDICATES};
+use crate::bind::scope::{Range, Scope};
+use crate::bind::{Binder, inner, strings_of};
+
+/// What ON CONFLICT says.
+#[derive(Default)]
+pub(in crate::bind) struct Conflicts {
+    /// Whether rows whose key is taken are passed over.
+    pub is_skipped: bool,
+    /// The unique indexes that it is about, 0 for the primary key; empty is all.
+    pub arbiters: Vec<u32>,
+    /// How the others are changed.
+    pub update: Option<Upsert>,
+}
+
+impl Binder<'_> {
+    /// What becomes of rows whose key is taken. The scope is that of the table.
+    pub(super) fn on_conflict(
+        &mut self,
+        clause: &protobuf::OnConflictClause,
+        (target, table): (u16, &Arc<Table>),
+    ) -> Result<Conflicts> {
+        let updates = clause.action() == OnConflictAction::OnconflictUpdate;
+        if updates && clause.infer.is_none() {
+            let message =
+                "ON CONFLICT DO UPDATE requires inference specification or constraint name";
+            return Err(self
+                .error(sqlstate::SYNTAX_ERROR, clause.location, message)
+                .with_hint("For example, ON CONFLICT (column_name)."));
+        }
+        self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
+        let arbiters = match self.ranges.get(&target).cloned() {
+            // Index expressions are compared as expressions over relation 0.
+            Some(range) if target != 0 => {
+                self.over_range(range, |it| it.arbiters(clause, table))?
+            }
+            _ => self.arbiters(clause, table)?,
+        };
+        if !updates {
+            return Ok(Conflicts { is_skipped: true, arbiters, update: None });
+        }
+        let excluded = DERIVED + self.next_derived;
+        self.next_derived += 1;
+        let range = Range { table: None, ..Range::of_table("excluded", table.clone()) };
+        let shown = Scope::of(excluded, &range, true);
+        self.ranges.insert(excluded, range);
+        let of_table = self.scope.clone();
+        self.scope = of_table.clone().beside(shown)?;
+        let filter = self.write_filter(clause.where_clause.as_deref())?;
+        let assignments = self.set_clause(&clause.target_list, table)?;
+        self.scope = of_table;
+        let update = Some(Upsert { excluded, assignments, filter });
+        Ok(Conflicts { is_skipped: false, arbiters, update })
+    }
+
+    /// The unique indexes that are named.
+    fn arbiters(
+        &mut self,
+        clause: &protobuf::OnConflictClause,
+        table: &Arc<Table>,
+    ) -> Result<Vec<u32>> {
+        let Some(infer) = &clause.infer else { return Ok(Vec::new()) };
+        if !infer.conname.is_empty() {
+            if !table.primary_key.is_empty() && infer.conname == table.primary_key_name {
+                return Ok(arbiters_of(table, vec![0]));
+            }
+            let mut constraints = table.indexes.iter().filter(|index| index.is_constraint);
+            if let Some(index) = constraints.find(|index| index.name == infer.conname) {
+                return Ok(vec![index.oid]);
+            }
+            let message = format!(
+                "constraint \"{}\" for table \"{}\" does not exist",
+                infer.conname, table.name
+            );
+            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+        }
+        let mut wanted = Wanted { fits: true, ..Wanted::default() };
+        for element in &infer.index_elems {
+            let Some(Node::IndexElem(element)) = inner(Some(element)) else { continue };
+            self.add_wanted(element, (infer, table), &mut wanted)?;
+        }
+        if let Some(condition) = inner(infer.where_clause.as_deref()) {
+            let bound = self.over_row(condition, PREDICATES)?;
+            wanted.condition = Some(self.settled(bound)?.0);
+        }
+        let is_key = !table.primary_key.is_empty()
+            && wanted.expressions.is_empty()
+            && wanted.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
+        let mut arbiters: Vec<u32> = is_key.then_some(0).into_iter().collect();
+        for index in table.indexes.iter().filter(|index| index.is_unique) {
+            let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
+            if columns == wanted.columns && wanted.is_met_by(&self.formulas_of(table, index)?) {
+                arbiters.push(index.oid);
+            }
+        }
+        if !wanted.fits || arbiters.is_empty() {
+            let message =
+                "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        Ok(arbiters_of(table, arbiters))
+    }
+
+    /// A column or an expression that ON CONFLICT names.
+    fn add_wanted(
+        &mut self,
+        element: &protobuf::IndexElem,
+        (infer, table): (&protobuf::InferClause, &Table),
+        wanted: &mut Wanted,
+    ) -> Result<()> {
+        let clauses = [
+            ("ASC/DESC", element.ordering != SortByDir::SortbyDefault as i32),
+            ("NULLS FIRST/LAST", element.nulls_ordering != SortByNulls::SortbyNullsDefault as i32),
+        ];
+        if let Some((name, _)) = clauses.iter().find(|(_, is_given)| *is_given) {
+            let message = format!("{name} is not allowed in ON CONFLICT clause");
+            return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, infer.location, message));
+        }
+        let own = if let Some(node) = inner(element.expr.as_deref()) {
+            let bound = self.over_row(node, EXPRESSIONS)?;
+            let (expr, collation) = self.settled(bound)?;
+            match expr.kind {
+                ExprKind::Column { attnum, .. } => drop(wanted.columns.insert(attnum)),
+                _ => wanted.expressions.push(expr),
+            }
+            collation
+        } else {
+            let attnum = table.attnum(&element.name).ok_or_else(|| {
+                let message = format!("column \"{}\" does not exist", element.name);
+                self.error(sqlstate::UNDEFINED_COLUMN, infer.location, message)
+            })?;
+            wanted.columns.insert(attnum);
+            table.column(attnum).map_or(Collation::Default, |column| column.collation)
+        };
+        if !element.collation.is_empty() {
+            let words = strings_of(&element.collation);
+            wanted.fits &=
+                own == self.at(infer.location, Collation::named(&words, self.database()))?;
+        }
+        if !element.opclass.is_empty() {
+            let name = strings_of(&element.opclass).join(".");
+            return Err(self.unsupported(infer.location, format!("operator class {name}")));
+        }
+        Ok(())
+    }
+}
+
+/// The index that ON CONFLICT is about.
+#[derive(Default)]
+struct Wanted {
+    columns: Set<u16>,
+    expressions: Vec<Expr>,
+    /// What is true of the rows that it is about.
+    condition: Option<Expr>,
+    /// Whether there may be one.
+    fits: bool,
+}
+
+impl Wanted {
+    /// Whether an index over its columns is meant, given what else that is over.
+    fn is_met_by(&self, formulas: &IndexFormulas) -> bool {
+        let constant = |value: &Expr| match &value.kind {
+            ExprKind::Const(value) => Some(value.clone()),
+            _ => None,
+        };
+        let conditions: Vec<&Expr> = self.condition.iter().collect();
+        let premises = Premises { conditions: &conditions, constant: &constant };
+        self.expressions.iter().all(|expression| formulas.expressions.contains(expression))
+            && formulas.expressions.iter().all(|expression| self.expressions.contains(expression))
+            && formulas.condition.as_ref().is_none_or(|condition| premises.imply(condition))
+    }
+}
+
+/// Without other indexes there is nothing to tell apart.
+fn arbiters_of(table: &Table, named: Vec<u32>) -> Vec<u32> {
+    if table.indexes.is_empty() { Vec::new() } else { named }
+}

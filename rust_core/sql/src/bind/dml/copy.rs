@@ -1,0 +1,306 @@
+//! Binds COPY: its column list and options.
+
+use pg_query::protobuf::node::Node;
+use pg_query::{DeparseOptions, protobuf};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::ExprKind;
+use phantom_query::catalog::Table;
+use phantom_types::{Right, TypeId};
+
+use crate::bind::ddl::citus;
+use crate::bind::ddl::default::text_of;
+use crate::bind::expr::location_of;
+use crate::bind::{Binder, inner, string_of, strings_of, words};
+use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header, quoted};
+use crate::needs::Need;
+use crate::settings::Encoding;
+use crate::statement::Body;
+
+fn invalid(message: &str) -> Error {
+    Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+/// What options say.
+#[derive(Default)]
+struct Options {
+    format: Option<CopyFormat>,
+    delimiter: Option<String>,
+    null: Option<String>,
+    header: Option<Header>,
+    quote: Option<String>,
+    escape: Option<String>,
+    encoding: Option<Encoding>,
+
+    forced: Forced,
+}
+
+/// Refuses options that do not fit the format or the direction.
+fn check_direction(form: &CopyForm, is_from: bool) -> Result<()> {
+    let refused = |message: String| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    for (option, _) in form.forced.options() {
+        let (words, is_of_input) =
+            (option.to_lowercase().replace('_', " "), option != "FORCE_QUOTE");
+        if form.format != CopyFormat::Csv {
+            return refused(format!("COPY {words} available only in CSV mode"));
+        }
+        if is_of_input != is_from {
+            return refused(format!(
+                "COPY {words} only available using COPY {}",
+                if is_of_input { "FROM" } else { "TO" }
+            ));
+        }
+    }
+    if form.header == Header::Match && !is_from {
+        return refused("cannot use \"match\" with HEADER in COPY TO".to_owned());
+    }
+    Ok(())
+}
+
+/// Refuses a FORCE option that names a column which is not copied.
+fn check_forced(forced: &Forced, table: &Table, copied: &[(String, TypeId)]) -> Result<()> {
+    for (option, names) in forced.options() {
+        let Some(name) = names.iter().find(|name| copied.iter().all(|(it, _)| it != *name)) else {
+            continue;
+        };
+        return Err(if table.attnum(name).is_some() {
+            let message = format!("{option} column \"{name}\" not referenced by COPY");
+            Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)
+        } else {
+            let message =
+                format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
+        });
+    }
+    Ok(())
+}
+
+impl Binder<'_> {
+    pub(in crate::bind) fn copy_statement(&mut self, copy: &protobuf::CopyStmt) -> Result<Body> {
+        if copy.is_program || !copy.filename.is_empty() {
+            let message = "must be superuser or have privileges of a role of the server's machine \
+                           to COPY to or from a file or an external program";
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_hint(
+                "Anyone can COPY to stdout or from stdin. psql's \\copy command also works for \
+                 anyone.",
+            ));
+        }
+        let form = self.copy_form(&copy.options)?;
+        check_direction(&form, copy.is_from)?;
+        let with = match (&copy.relation, inner(copy.query.as_deref())) {
+            (Some(range), _) => {
+                let table = self.look_up(range)?;
+                // A table that is made anew, or changed, has other columns under the same text.
+                self.rests_on.push(table.clone());
+                let mut columns = Vec::with_capacity(table.columns.len());
+                for name in &copy.attlist {
+                    let name = string_of(name).unwrap_or_default();
+                    let attnum = table.attnum(name).ok_or_else(|| {
+                        let message = format!(
+                            "column \"{name}\" of relation \"{}\" does not exist",
+                            table.name
+                        );
+                        Error::new(sqlstate::UNDEFINED_COLUMN, message)
+                    })?;
+                    let ty = copied_type(table.column(attnum).expect("it was just found"))?;
+                    if columns.iter().any(|(known, _)| known == name) {
+                        let message = format!("column \"{name}\" specified more than once");
+                        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+                    }
+                    columns.push((name.to_owned(), ty));
+                }
+                if copy.attlist.is_empty() {
+                    let there = table.columns.iter().filter(|column| column.is_writable());
+                    columns.extend(there.map(|column| (column.name.clone(), column.ty)));
+                }
+                check_forced(&form.forced, &table, &columns)?;
+                let name = (table.schema.clone(), table.name.clone());
+                if copy.is_from {
+                    let filter = inner(copy.where_clause.as_deref());
+                    let filter =
+                        filter.map(|it| self.copy_filter(it, &table, &columns)).transpose()?;
+                    let need =
+                        Need { of: table.oid, rights: Right::Insert as u16, any: false, by: None };
+                    CopyWith::Table { name, columns, need, filter }
+                } else {
+                    let columns: Vec<_> = columns.iter().map(|(name, _)| quoted(name)).collect();
+                    let (columns, from) = (columns.join(","), (quoted(&name.0), quoted(&name.1)));
+                    CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
+                }
+            }
+            (None, Some(query @ Node::SelectStmt(select))) => {
+                if let Some((function, ..)) = citus::distribution_call(select) {
+                    return Err(Error::unsupported(format!("COPY of {}", function.tag())));
+                }
+                let text = query.deparse(DeparseOptions::default());
+                let text = text.map_err(|error| Error::internal(format!("a query: {error}")))?;
+                CopyWith::Query(text)
+            }
+            (None, query) => {
+                let what = format!("COPY of {}", words::of(query));
+                return Err(Error::unsupported(what));
+            }
+        };
+        Ok(Body::Copy(Arc::new(Copy { form, with })))
+    }
+
+    /// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.
+    fn copy_filter(
+        &mut self,
+        node: &Node,
+        table: &Arc<Table>,
+        copied: &[(String, TypeId)],
+    ) -> Result<String> {
+        let bound = self.over_table(table, |binder| {
+            binder.condition(node, "WHERE", "COPY FROM WHERE conditions")
+        })?;
+        if bound.has_subquery() {
+            let message = "cannot use subquery in COPY FROM WHERE condition";
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(node), message));
+        }
+        let is_copied = |attnum| copied.iter().any(|(name, _)| table.attnum(name) == Some(attnum));
+        if bound
+            .any(&mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
+        {
+            return Err(
+                self.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
+            );
+        }
+        text_of(node)
+    }
+
+    fn copy_form(&self, options: &[protobuf::Node]) -> Result<CopyForm> {
+        let mut said = Options::default();
+        for option in options {
+            let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+            if !self.copy_option(option, &mut said)? {
+                let message = "conflicting or redundant options";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
+            }
+        }
+        let format = said.format.unwrap_or(CopyFormat::Text);
+        let is_csv = format == CopyFormat::Csv;
+        if format == CopyFormat::Binary {
+            let absent = match &said {
+                Options { delimiter: Some(_), .. } => "DELIMITER",
+                Options { null: Some(_), .. } => "NULL",
+                Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
+                _ => "",
+            };
+            if !absent.is_empty() {
+                let message = format!("cannot specify {absent} in BINARY mode");
+                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            }
+        }
+        let one = |text: Option<String>, default: u8, what: &str| match text.as_deref() {
+            None => Ok(default),
+            Some(text) => match text.as_bytes() {
+                [byte] => Ok(*byte),
+                _ => Err(Error::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    format!("COPY {what} must be a single one-byte character"),
+                )),
+            },
+        };
+        if !is_csv && (said.quote.is_some() || said.escape.is_some()) {
+            let what = if said.quote.is_some() { "quote" } else { "escape" };
+            let message = format!("COPY {what} available only in CSV mode");
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let delimiter = one(said.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
+        let quote = one(said.quote, b'"', "quote")?;
+        let escape = one(said.escape, quote, "escape")?;
+        let null = said.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
+        if matches!(delimiter, b'\n' | b'\r') {
+            return Err(invalid("COPY delimiter cannot be newline or carriage return"));
+        }
+        if null.contains(['\n', '\r']) {
+            return Err(invalid("COPY null representation cannot use newline or carriage return"));
+        }
+        if is_csv && delimiter == quote {
+            return Err(invalid("COPY delimiter and quote must be different"));
+        }
+        let (header, encoding, forced) =
+            (said.header.unwrap_or(Header::Absent), said.encoding, said.forced);
+        Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
+    }
+
+    /// Takes an option; whether it was not said before.
+    fn copy_option(&self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
+        if let Some(forced) = said.forced.option_mut(&option.defname) {
+            let names = match inner(option.arg.as_deref()) {
+                Some(Node::List(list)) => {
+                    strings_of(&list.items).into_iter().map(str::to_owned).collect()
+                }
+                Some(Node::AStar(_)) => Vec::new(),
+                _ => {
+                    let message = format!(
+                        "argument to option \"{}\" must be a list of column names",
+                        option.defname
+                    );
+                    return Err(self.located(option.location, invalid(&message)));
+                }
+            };
+            return Ok(forced.replace(names).is_none());
+        }
+        let text = match inner(option.arg.as_deref()) {
+            None => None,
+            Some(Node::String(text)) => Some(text.sval.clone()),
+            Some(Node::Boolean(value)) => Some(value.boolval.to_string()),
+            Some(Node::Integer(value)) => Some(value.ival.to_string()),
+            Some(other) => return Err(Error::unsupported(words::of(Some(other)))),
+        };
+        let given = text.clone().unwrap_or_default();
+        Ok(match option.defname.as_str() {
+            "format" => {
+                let format = match given.as_str() {
+                    "text" => CopyFormat::Text,
+                    "csv" => CopyFormat::Csv,
+                    "binary" => CopyFormat::Binary,
+                    other => {
+                        let message = format!("COPY format \"{other}\" not recognized");
+                        let code = sqlstate::INVALID_PARAMETER_VALUE;
+                        return Err(self.error(code, option.location, message));
+                    }
+                };
+                said.format.replace(format).is_none()
+            }
+            "delimiter" => said.delimiter.replace(given).is_none(),
+            "null" => said.null.replace(given).is_none(),
+            "quote" => said.quote.replace(given).is_none(),
+            "escape" => said.escape.replace(given).is_none(),
+            "header" => {
+                let header = match text.map(|text| text.to_lowercase()).as_deref() {
+                    None | Some("true" | "on" | "1") => Header::Present,
+                    Some("false" | "off" | "0") => Header::Absent,
+                    Some("match") => Header::Match,
+                    Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
+                };
+                said.header.replace(header).is_none()
+            }
+            // Rows are not frozen here, and nobody can tell.
+            "freeze" => true,
+            "encoding" => {
+                let encoding = Encoding::named(&given).ok_or_else(|| {
+                    self.unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
+                        .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
+                })?;
+                said.encoding.replace(encoding).is_none()
+            }
+            other => {
+                let what = format!("COPY .. {}", other.to_uppercase());
+                return Err(self.unsupported(option.location, what));
+            }
+        })
+    }
+}
+
+/// The type of a column that COPY names.
+fn copied_type(column: &phantom_query::catalog::Column) -> Result<phantom_types::TypeId> {
+    if column.generated.is_none() {
+        return Ok(column.ty);
+    }
+    let message = format!("column \"{}\" is a generated column", column.name);
+    Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)
+        .with_detail("Generated columns cannot be used in COPY."))
+}

@@ -1,0 +1,315 @@
+//! INSERT: the columns that it names, and where its rows come from.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, OverridingKind, SetOperation};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{
+    Command, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
+};
+use phantom_query::catalog::{ColumnDefault, Identity, Table};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::conflict::Conflicts;
+use crate::bind::ddl::generated;
+use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::expr::location_of;
+use crate::bind::query::nested::Selected;
+use crate::bind::query::set;
+use crate::bind::scope::RangeColumn;
+use crate::bind::{Binder, inner, words};
+
+/// What INSERT writes, and the rows that it is over, if they are not written out.
+type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
+
+impl Binder<'_> {
+    pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
+        let range = insert.relation.as_ref().expect("INSERT names a table");
+        let table = self.range_variable(range)?;
+        let (target, scope) = self.table_scope(&table, range)?;
+        let with = self.with_clause(insert.with_clause.as_ref())?;
+        let wanted = self.insert_columns(&insert.cols, &table)?;
+        let (rows, from) = match inner(insert.select_stmt.as_deref()) {
+            None => (vec![self.default_row(&table, &[])?], Vec::new()),
+            Some(Node::SelectStmt(select)) if is_written(select) => {
+                let rows = self.insert_rows(select, &wanted, &table, insert)?;
+                self.without_queries(rows, &table)
+            }
+            Some(node) => self.insert_found(node, &wanted, &table, insert)?,
+        };
+        self.scope = scope;
+        let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
+            None => Conflicts::default(),
+            Some(clause) => self.on_conflict(clause, (target, &table))?,
+        };
+        let targets = self.returning(insert.returning_clause.as_ref())?;
+        let command =
+            Command::Insert(Insert { rows, skip_conflicts: is_skipped, arbiters, update });
+        self.write_query(&table, Query { command, target, with, ..Query::select(from, targets) })
+    }
+
+    /// The columns that INSERT names, or all.
+    fn insert_columns(&self, names: &[protobuf::Node], table: &Table) -> Result<Vec<u16>> {
+        if names.is_empty() {
+            let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
+            return Ok(columns.map(|(attnum, _)| attnum).collect());
+        }
+        let mut columns: Vec<u16> = Vec::with_capacity(names.len());
+        for name in names {
+            let Some(Node::ResTarget(target)) = inner(Some(name)) else {
+                return Err(Error::unsupported(words::of(inner(Some(name)))));
+            };
+            let attnum = self.target_column(target, table)?;
+            if columns.contains(&attnum) {
+                let message = format!("column \"{}\" specified more than once", target.name);
+                return Err(self.error(sqlstate::DUPLICATE_COLUMN, target.location, message));
+            }
+            columns.push(attnum);
+        }
+        Ok(columns)
+    }
+
+    pub(in crate::bind) fn target_column(
+        &self,
+        target: &protobuf::ResTarget,
+        table: &Table,
+    ) -> Result<u16> {
+        if !target.indirection.is_empty() {
+            return Err(self.unsupported(target.location, "INSERT into a part of a column"));
+        }
+        table.attnum(&target.name).ok_or_else(|| {
+            let message =
+                format!("column \"{}\" of relation \"{}\" does not exist", target.name, table.name);
+            self.error(sqlstate::UNDEFINED_COLUMN, target.location, message)
+        })
+    }
+
+    /// What columns get that are given no values; NULL stands where the others come.
+    fn default_row(&mut self, table: &Table, given: &[u16]) -> Result<Vec<Expr>> {
+        let mut row = Vec::with_capacity(table.columns.len());
+        for (attnum, column) in (1..).zip(&table.columns) {
+            let is_given = given.contains(&attnum);
+            row.push(if is_given {
+                Expr::null(column.ty)
+            } else {
+                self.column_default(table, attnum)?
+            });
+        }
+        Ok(row)
+    }
+
+    /// A value that a statement gives a column of a new row, which may have one of its own.
+    fn inserted(
+        &mut self,
+        value: Option<(Expr, i32)>,
+        table: &Table,
+        attnum: u16,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<Expr> {
+        let column = table.column(attnum).expect("the caller looked it up");
+        if column.generated.is_some() && value.is_some() {
+            let message =
+                format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+            return Err(generated::not_writable(message, column));
+        }
+        let Some(ColumnDefault::Sequence(_, identity)) = column.default else {
+            return self.assignment(value, table, attnum);
+        };
+        match insert.r#override() {
+            OverridingKind::OverridingUserValue if identity != Identity::Serial => {
+                self.column_default(table, attnum)
+            }
+            OverridingKind::OverridingSystemValue => self.assignment(value, table, attnum),
+            _ if identity == Identity::Always && value.is_some() => {
+                let name = &column.name;
+                let message = format!("cannot insert a non-DEFAULT value into column \"{name}\"");
+                Err(Error::new(sqlstate::GENERATED_ALWAYS, message)
+                    .with_detail(format!(
+                        "Column \"{name}\" is an identity column defined as GENERATED ALWAYS."
+                    ))
+                    .with_hint("Use OVERRIDING SYSTEM VALUE to override."))
+            }
+            _ => self.assignment(value, table, attnum),
+        }
+    }
+
+    /// INSERT of the rows of a query: a value for each column of the table, over them.
+    fn insert_found(
+        &mut self,
+        node: &Node,
+        wanted: &[u16],
+        table: &Arc<Table>,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<Inserted> {
+        let Selected { mut query, mut columns } = self.inner_select(node, false)?;
+        let locations = match node {
+            Node::SelectStmt(select) if select.target_list.len() == columns.len() => {
+                set::places(&select.target_list)
+            }
+            _ => vec![-1; columns.len()],
+        };
+        self.check_width(&locations, wanted.len(), insert)?;
+        // A literal without a type gets that of its column.
+        let mut values: Vec<Option<Expr>> = vec![None; columns.len()];
+        for ((value, column), target) in values.iter_mut().zip(&mut columns).zip(&mut query.targets)
+        {
+            if column.ty == TypeId::UNKNOWN {
+                let literal = std::mem::replace(&mut target.expr, Expr::null(TypeId::TEXT));
+                *value = Some(literal);
+                (column.ty, column.typmod) = (TypeId::TEXT, NO_TYPMOD);
+            }
+        }
+        let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
+        let relation = derived.relation;
+        let given: Vec<u16> = wanted.iter().take(values.len()).copied().collect();
+        let mut row = self.default_row(table, &given)?;
+        for (((value, attnum), own), location) in
+            values.into_iter().zip(wanted).zip(1..).zip(locations)
+        {
+            let found = || self.ranges.get(&relation).map(|range| range.column(relation, own));
+            let value = value.or_else(found).expect("it was just made");
+            let bound = self.inserted(Some((value, location)), table, *attnum, insert)?;
+            *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+        }
+        Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
+    }
+
+    /// Rows that are written out; where queries are in them, each becomes a query of its own.
+    fn without_queries(&mut self, rows: Vec<Vec<Expr>>, table: &Table) -> Inserted {
+        if !rows.iter().flatten().any(Expr::has_subquery) {
+            return (rows, Vec::new());
+        }
+        let columns = table.columns.iter().map(|column| RangeColumn {
+            name: column.name.clone(),
+            ty: column.ty,
+            typmod: column.typmod,
+            collation: column.collation,
+            origin: (0, 0),
+        });
+        let columns: Vec<RangeColumn> = columns.collect();
+        let rows = queries_of(rows);
+        let derived = self.derived("", rows, columns);
+        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let row = (1..).take(derived.types.len()).map(|at| range.column(derived.relation, at));
+        (vec![row.collect()], vec![JoinTree::Derived(Box::new(derived))])
+    }
+
+    fn insert_rows(
+        &mut self,
+        select: &protobuf::SelectStmt,
+        wanted: &[u16],
+        table: &Arc<Table>,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<Vec<Vec<Expr>>> {
+        let mut rows = Vec::with_capacity(select.values_lists.len());
+        let (mut width, mut defaults) = (None, None);
+        for list in &select.values_lists {
+            let Some(Node::List(list)) = inner(Some(list)) else {
+                return Err(Error::unsupported(words::of(inner(Some(list)))));
+            };
+            let location = list.items.first().and_then(|n| inner(Some(n))).map_or(-1, location_of);
+            if *width.get_or_insert(list.items.len()) != list.items.len() {
+                let message = "VALUES lists must all be the same length";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+            }
+            self.check_width(&set::places(&list.items), wanted.len(), insert)?;
+            // All of a row are bound before one of them is brought to its column.
+            let mut bound = Vec::with_capacity(list.items.len());
+            for value in &list.items {
+                bound.push(self.assigned(inner(Some(value)), "VALUES")?);
+            }
+            if defaults.is_none() {
+                defaults = Some(self.default_row(table, &wanted[..bound.len()])?);
+            }
+            let mut row = defaults.clone().expect("it was just made");
+            for (value, attnum) in bound.into_iter().zip(wanted) {
+                let bound = self.inserted(value, table, *attnum, insert)?;
+                *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+            }
+            rows.push(row);
+        }
+        Ok(rows)
+    }
+
+    /// Whether there is a value for each column, given where the values stand.
+    fn check_width(
+        &self,
+        values: &[i32],
+        wanted: usize,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<()> {
+        if let Some(extra) = values.get(wanted) {
+            let message = "INSERT has more expressions than target columns";
+            return Err(self.error(sqlstate::SYNTAX_ERROR, *extra, message));
+        }
+        if !insert.cols.is_empty() && values.len() < wanted {
+            let location = match insert.cols.get(values.len()).and_then(|node| inner(Some(node))) {
+                Some(Node::ResTarget(target)) => target.location,
+                _ => -1,
+            };
+            let message = "INSERT has more target columns than expressions";
+            return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+        }
+        Ok(())
+    }
+
+    /// Binds a value for a column and says where it stands; DEFAULT is none.
+    pub(super) fn assigned(
+        &mut self,
+        node: Option<&Node>,
+        clause: &'static str,
+    ) -> Result<Option<(Expr, i32)>> {
+        let node = node.expect("a list of values has values");
+        if matches!(node, Node::SetToDefault(_)) {
+            return Ok(None);
+        }
+        self.no_aggregates_in = Some(clause);
+        let bound = self.expr(node);
+        self.no_aggregates_in = None;
+        Ok(Some((bound?, location_of(node))))
+    }
+
+    /// Brings a value to the type of its column.
+    pub(super) fn assignment(
+        &mut self,
+        value: Option<(Expr, i32)>,
+        table: &Table,
+        attnum: u16,
+    ) -> Result<Expr> {
+        let column = table.column(attnum).expect("the caller looked it up");
+        let Some((bound, location)) = value else {
+            return self.column_default(table, attnum);
+        };
+        if !can_coerce(bound.ty, column.ty, Context::Assignment) {
+            let message = format!(
+                "column \"{}\" is of type {} but expression is of type {}",
+                column.name,
+                self.called(column.ty),
+                self.called(bound.ty)
+            );
+            let error = self
+                .error(sqlstate::DATATYPE_MISMATCH, location, message)
+                .with_hint("You will need to rewrite or cast the expression.");
+            return Err(error);
+        }
+        self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
+    }
+}
+
+/// Whether the rows of an INSERT are written out, in VALUES without any other clause.
+fn is_written(select: &protobuf::SelectStmt) -> bool {
+    !select.values_lists.is_empty()
+        && select.with_clause.is_none()
+        && matches!(select.op(), SetOperation::SetopNone | SetOperation::Undefined)
+        && select.sort_clause.is_empty()
+        && select.limit_count.is_none()
+        && select.limit_offset.is_none()
+}
+
+/// Each row as a query without FROM, all of them one after the other.
+pub(in crate::bind) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
+    let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
+    let query = |row: Vec<Expr>| Query::select(Vec::new(), row.into_iter().map(target).collect());
+    let of = rows.into_iter().map(query).collect();
+    Rows::Set { operation: Operation::Union, all: true, of }
+}

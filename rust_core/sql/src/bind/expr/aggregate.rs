@@ -1,0 +1,302 @@
+//! Calls of aggregates: their arguments, DISTINCT, FILTER and ORDER BY.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::coerce::Context;
+use super::operator::{Unresolved, choose};
+use super::polymorphic::resolve;
+use super::{builtin, location_of};
+use crate::bind::query::recursive::INVALID_RECURSION;
+use crate::bind::query::rows::column;
+use crate::bind::query::select::{order_of, too_many_targets};
+use crate::bind::scope::Scope;
+use crate::bind::{Binder, foreign, inner, words};
+
+/// The most arguments and sort keys of an aggregate together, as in a select list.
+const OPERANDS_MAX: usize = 1_664;
+
+impl Binder<'_> {
+    /// Binds `name(..)` where the name is an aggregate's; `shown` is it as it is written.
+    pub(super) fn aggregate_call(
+        &mut self,
+        name: &str,
+        shown: &str,
+        call: &protobuf::FuncCall,
+    ) -> Result<Expr> {
+        if self.outer.is_empty() || self.inside_aggregate {
+            self.check_aggregate_place(call.location)?;
+        }
+        // In a subquery, only the operands tell which query it belongs to.
+        let clause = self.no_aggregates_in.take();
+        let aggregate = self.aggregate_of(name, shown, call);
+        self.no_aggregates_in = clause;
+        let aggregate = aggregate?;
+        if let Some(depth) = self.depth_of(&aggregate) {
+            return self.outer_aggregate(aggregate, depth, call.location);
+        }
+        self.check_aggregate_place(call.location)?;
+        self.aggregate_reference(aggregate, call.location)
+    }
+
+    fn aggregate_of(
+        &mut self,
+        name: &str,
+        shown: &str,
+        call: &protobuf::FuncCall,
+    ) -> Result<Aggregate> {
+        let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
+        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let row = self.aggregate_row(name, shown, &types, call)?;
+        let mut written = Vec::new();
+        for argument in arguments.iter().filter(|_| !call.agg_order.is_empty()) {
+            written.push(self.copy(argument)?);
+        }
+        let (coerced, ty) = self.fitted((row.args, row.ret), arguments, call)?;
+        let (sort, keys) = self.in_aggregate(|binder| binder.aggregate_order(call, &written))?;
+        if call.agg_distinct {
+            for (argument, node) in coerced.iter().zip(&call.args) {
+                let location = inner(Some(node)).map_or(call.location, location_of);
+                self.comparable(argument.ty, "equality", location)?;
+            }
+        }
+
+        let (procedure, distinct) = (row.oid, call.agg_distinct);
+        Ok(Aggregate {
+            procedure,
+            arguments: coerced,
+            distinct,
+            sort,
+            keys,
+            filter,
+            ty,
+            phase: Phase::Whole,
+        })
+    }
+
+    /// Refuses an aggregate where none may stand.
+    pub(super) fn check_aggregate_place(&self, location: i32) -> Result<()> {
+        if let Some(clause) = self.no_aggregates_in {
+            let message = format!("aggregate functions are not allowed in {clause}");
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.inside_aggregate {
+            let message = "aggregate function calls cannot be nested";
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        if self.scope.relations.iter().any(|relation| self.working.contains(relation)) {
+            let message =
+                "aggregate functions are not allowed in a recursive query's recursive term";
+            return Err(self.error(INVALID_RECURSION, location, message));
+        }
+        Ok(())
+    }
+
+    /// Brings arguments to the types that a signature wants; the type of the value.
+    pub(super) fn fitted(
+        &mut self,
+        signature: (&[TypeId], TypeId),
+        arguments: Vec<Expr>,
+        call: &protobuf::FuncCall,
+    ) -> Result<(Vec<Expr>, TypeId)> {
+        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let (wanted, ty) = resolve(signature, &types)?;
+        let mut coerced = Vec::with_capacity(arguments.len());
+        for (argument, ty) in arguments.into_iter().zip(&wanted) {
+            let argument = match *ty {
+                // DISTINCT compares, which needs a type.
+                TypeId::ANY if call.agg_distinct => self.settle(argument, call.location)?,
+                TypeId::ANY => self.any(argument, call.location)?,
+                _ => argument,
+            };
+            let (context, location) = (Context::Implicit, call.location);
+            coerced.push(self.coerce(argument, *ty, NO_TYPMOD, context, location)?);
+        }
+        Ok((coerced, ty))
+    }
+
+    pub(super) fn aggregate_reference(
+        &mut self,
+        aggregate: Aggregate,
+        location: i32,
+    ) -> Result<Expr> {
+        let ty = aggregate.ty;
+        let at = self.aggregates.iter().position(|known| *known == aggregate);
+        let at = at.unwrap_or_else(|| {
+            self.aggregates.push(aggregate);
+            self.aggregates.len() - 1
+        });
+        let at = u16::try_from(at).map_err(|_| {
+            self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
+        })?;
+        Ok(Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD })
+    }
+
+    /// The aggregate of a name that takes arguments of these types.
+    pub(super) fn aggregate_row(
+        &self,
+        name: &str,
+        shown: &str,
+        types: &[TypeId],
+        call: &protobuf::FuncCall,
+    ) -> Result<&'static phantom_agg::Aggregate> {
+        let candidates: Vec<_> = builtin::aggregates(name).collect();
+        let ours = candidates.iter().map(|row| row.args.to_vec()).collect();
+        let signatures = foreign::beside(ours, foreign::overloads(name));
+        let chosen = choose(types, &signatures);
+        let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
+            if types.is_empty() && name == "count" {
+                let message = "count(*) must be used to call a parameterless aggregate function";
+                return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+            }
+            let why = Unresolved::of(chosen, types, &signatures);
+            return Err(self.no_function(name, shown, (types, why), call.location));
+        };
+        if !call.agg_star && types.is_empty() {
+            let message =
+                format!("{name}(*) must be used to call a parameterless aggregate function");
+            return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+        }
+        Ok(row)
+    }
+
+    /// Binds a part of an aggregate, in which no other may stand.
+    pub(super) fn in_aggregate<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.inside_aggregate = true;
+        let bound = bind(self);
+        self.inside_aggregate = false;
+        bound
+    }
+
+    pub(super) fn aggregate_operands(
+        &mut self,
+        call: &protobuf::FuncCall,
+    ) -> Result<(Vec<Expr>, Option<Expr>)> {
+        let mut arguments = Vec::with_capacity(call.args.len());
+        for argument in &call.args {
+            arguments.push(self.argument(call, argument)?);
+        }
+        let filter = match inner(call.agg_filter.as_deref()) {
+            None => None,
+            Some(node) => {
+                let bound = self.expr(node)?;
+                Some(self.boolean(bound, "FILTER", location_of(node))?)
+            }
+        };
+        Ok((arguments, filter))
+    }
+
+    /// ORDER BY in an aggregate, and what it sorts by that is no argument as it is `written`. Names and
+    /// numbers mean no columns of a result there.
+    fn aggregate_order(
+        &mut self,
+        call: &protobuf::FuncCall,
+        written: &[Expr],
+    ) -> Result<(Vec<SortKey>, Vec<Expr>)> {
+        let (mut sort, mut keys): (Vec<SortKey>, Vec<Expr>) = (Vec::new(), Vec::new());
+        let mut beside = None;
+        for item in &call.agg_order {
+            let Some(Node::SortBy(by)) = inner(Some(item)) else {
+                return Err(Error::unsupported(words::of(inner(Some(item)))));
+            };
+            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let location = location_of(node);
+            let bound = self.expr(node)?;
+            let is_argument = |of: &Expr| bound.ty != TypeId::UNKNOWN && *of == bound;
+            let at = if let Some(at) = written.iter().position(is_argument) {
+                at
+            } else {
+                beside = beside.or(Some(location));
+                let key = self.settle(bound, location)?;
+                let known = keys.iter().position(|known| *known == key);
+                if known.is_none() {
+                    keys.push(key);
+                }
+                written.len() + known.unwrap_or(keys.len() - 1)
+            };
+            let of = written.get(at).or_else(|| keys.get(at - written.len()));
+            self.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
+            let target = u16::try_from(at).ok().filter(|_| at < OPERANDS_MAX);
+            let key = order_of(by, target.ok_or_else(|| too_many_targets(OPERANDS_MAX))?);
+            let key = self.at(by.location, key)?;
+            if !sort.iter().any(|known| known.target == key.target) {
+                sort.push(key);
+            }
+        }
+        match beside {
+            Some(location) if call.agg_distinct => Err(self.error(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                location,
+                "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
+            )),
+            _ => Ok((sort, keys)),
+        }
+    }
+
+    /// The depth of the outer query that an aggregate belongs to: the nearest one whose columns it reads, if it
+    /// reads none of the current query.
+    pub(super) fn depth_of(&self, aggregate: &Aggregate) -> Option<usize> {
+        let reads =
+            |scope: &Scope| reads_any(aggregate, |relation| scope.relations.contains(&relation));
+        self.outer.iter().rposition(|level| reads(&level.scope)).filter(|_| !reads(&self.scope))
+    }
+
+    /// Hands an aggregate to an outer query. Until the binder is back there, a column of no relation stands for it.
+    fn outer_aggregate(
+        &mut self,
+        aggregate: Aggregate,
+        depth: usize,
+        location: i32,
+    ) -> Result<Expr> {
+        let refusal = if reads_any(&aggregate, |it| self.outer_aggregates.contains_key(&it)) {
+            Some("aggregate function calls cannot be nested")
+        } else {
+            let message =
+                "aggregate functions are not allowed in FROM clause of their own query level";
+            Some(message).filter(|_| !self.sublink_depths.contains(&depth))
+        };
+        if let Some(message) = refusal {
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        let value = self.at_depth(depth, |binder| {
+            binder.check_aggregate_place(location)?;
+            binder.aggregate_reference(aggregate, location)
+        })?;
+        let relation = self
+            .derived("", Rows::Values(Vec::new()), vec![column("?column?", value.ty, NO_TYPMOD)])
+            .relation;
+        let inside = Expr { kind: ExprKind::Column { relation, attnum: 1 }, ..value.clone() };
+        self.outer_aggregates.insert(relation, (depth, value));
+        Ok(inside)
+    }
+
+    /// Lets a subquery of the current query receive the aggregates that it has handed out.
+    pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
+        if self.outer_aggregates.is_empty() {
+            return;
+        }
+        if let ExprKind::Column { relation, .. } = expr.kind
+            && let Some((depth, value)) = self.outer_aggregates.get(&relation)
+            && *depth == self.outer.len()
+        {
+            *expr = value.clone();
+        }
+        expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
+    }
+}
+
+/// Whether an aggregate reads a column of a relation that `is_meant`.
+fn reads_any(aggregate: &Aggregate, is_meant: impl Fn(u16) -> bool) -> bool {
+    let mut is_read = |it: &Expr| match it.kind {
+        ExprKind::Column { relation, .. } => is_meant(relation),
+        _ => false,
+    };
+    let mut operands = aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
+    operands.any(|operand| operand.any(&mut is_read))
+}

@@ -1,0 +1,382 @@
+//! Type coercion: typing literals and parameters, casts, and the common type of several
+//! expressions.
+
+use pg_query::protobuf;
+use pg_query::protobuf::a_const::Val;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::{FIRST_USER_OID, ViewTable};
+use phantom_types::catalog::{self, CastHow};
+use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
+
+use super::collation::is_collatable;
+use crate::bind::ddl::enumeration::is_kept;
+use crate::bind::ddl::extension;
+use crate::bind::names::qualified;
+use crate::bind::{Binder, foreign, inner, strings_of};
+pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
+
+/// What casts each element of an array, and what applies a modifier to each.
+const ARRAY_CAST: u32 = 9024;
+const ARRAY_LIMIT: u32 = 9025;
+
+/// How a cast is done.
+enum Method {
+    /// By a function.
+    Call(u32),
+    /// By another name for the same bytes.
+    Relabel,
+    /// By printing and reading.
+    ByText,
+}
+
+/// Whether a value of one type becomes one of another in a context.
+pub(in crate::bind) fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
+    if let Some(takes) = foreign::takes(to, from) {
+        return takes;
+    }
+    from == to
+        || from == TypeId::UNKNOWN
+        // Whether such types fit each other is looked at for all arguments at once.
+        || to.is_pseudo()
+        || method(from, to, context).is_some()
+}
+
+/// Whether an explicit cast changes the name of the type alone, or goes by text.
+pub(super) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
+    from == to
+        || match method(from, to, Context::Explicit) {
+            Some(Method::Relabel | Method::ByText) => true,
+            // What PostgreSQL has no function for may need one here.
+            Some(Method::Call(oid)) => oid >= catalog::FIRST_OF_OURS,
+            None => false,
+        }
+}
+
+fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
+    if let Some(row) = catalog::cast(from, to) {
+        let method = match row.how {
+            CastHow::Binary => Method::Relabel,
+            CastHow::Function(oid) => Method::Call(oid),
+        };
+        return (row.context <= context).then_some(method);
+    }
+    if let (Some(from), Some(to_element)) = (from.element(), to.element())
+        && !to.is_vector()
+        && (from == to_element || method(from, to_element, context).is_some())
+    {
+        return Some(Method::Call(ARRAY_CAST));
+    }
+    let needs = catalog::in_out_cast(from, to)?;
+    (needs <= context).then_some(Method::ByText)
+}
+
+/// Applies a modifier by the type's cast to itself; a type without one has no modifiers.
+fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
+    let cast = if ty.is_array() && ty.has_modifiers() {
+        Some(Method::Call(ARRAY_LIMIT))
+    } else {
+        method(ty, ty, Context::Implicit)
+    };
+    let Some(Method::Call(oid)) = cast else { return value };
+    let takes = catalog::procedure(oid).map_or(0, |procedure| procedure.args.len());
+    let mut arguments = vec![value, Expr::constant(Datum::Int4(typmod), TypeId::INT4)];
+    if takes == 3 {
+        arguments.push(Expr::constant(Datum::Bool(explicit), TypeId::BOOL));
+    }
+    Expr { kind: ExprKind::Call(oid, arguments), ty, typmod }
+}
+
+/// The one type that several come to; else two of them that do not, and where the second stands.
+pub(super) fn common_of(
+    types: impl Iterator<Item = (TypeId, i32)>,
+) -> std::result::Result<TypeId, (TypeId, TypeId, i32)> {
+    let mut known = types.filter(|(ty, _)| *ty != TypeId::UNKNOWN);
+    let Some((mut chosen, _)) = known.next() else { return Ok(TypeId::TEXT) };
+    for (ty, location) in known {
+        if ty == chosen {
+            continue;
+        }
+        if ty.category() != chosen.category() {
+            return Err((chosen, ty, location));
+        }
+        if !chosen.is_preferred()
+            && can_coerce(chosen, ty, Context::Implicit)
+            && !can_coerce(ty, chosen, Context::Implicit)
+        {
+            chosen = ty;
+        }
+    }
+    Ok(chosen)
+}
+
+impl Binder<'_> {
+    /// Brings a value to a type and modifier.
+    ///
+    /// # Errors
+    /// `42846` if no cast does in this context; the input function's error for a bad literal, at
+    /// `location`.
+    pub(in crate::bind) fn coerce(
+        &mut self,
+        value: Expr,
+        ty: TypeId,
+        typmod: i32,
+        context: Context,
+        location: i32,
+    ) -> Result<Expr> {
+        if let ExprKind::Collate(collate, of) = value.kind {
+            // What is cast is its operand, which may have had no type yet.
+            let of = self.coerce(*of, ty, typmod, context, location)?;
+            if !is_collatable(of.ty) {
+                return Ok(of);
+            }
+            let (ty, typmod) = (of.ty, of.typmod);
+            return Ok(Expr { kind: ExprKind::Collate(collate, Box::new(of)), ty, typmod });
+        }
+        let typed = match (&value.kind, value.ty) {
+            (_, from) if from == ty || ty == TypeId::ANY => value,
+            (ExprKind::Const(_), TypeId::UNKNOWN) => {
+                // The fields that a length of time has tell what a bare number counts.
+                let typmod = if ty == TypeId::INTERVAL { typmod } else { NO_TYPMOD };
+                self.literal(value, (ty, typmod), location)?
+            }
+            (ExprKind::Param(index), TypeId::UNKNOWN) => {
+                self.typed_parameter(*index, ty, value.typmod)?
+            }
+            (_, from) => {
+                let Some(method) = method(from, ty, context) else {
+                    let (from, to) = (self.called(from), self.called(ty));
+                    let message = format!("cannot cast type {from} to {to}");
+                    return Err(self.error(sqlstate::CANNOT_COERCE, location, message));
+                };
+                let kind = match method {
+                    Method::Call(oid) => ExprKind::Call(oid, vec![value]),
+                    Method::Relabel => ExprKind::Relabel(Box::new(value)),
+                    Method::ByText => ExprKind::CastByText(Box::new(value)),
+                };
+                Expr { kind, ty, typmod: NO_TYPMOD }
+            }
+        };
+        if typed.typmod == typmod || (typmod == NO_TYPMOD && context != Context::Explicit) {
+            return Ok(typed);
+        }
+        if typmod == NO_TYPMOD {
+            // A cast to the type alone forgets the modifier.
+            return Ok(Expr { kind: ExprKind::Relabel(Box::new(typed)), ty, typmod });
+        }
+        Ok(limited(typed, ty, typmod, context == Context::Explicit))
+    }
+
+    /// Gives an unknown value the type that PostgreSQL falls back to: text.
+    ///
+    /// # Errors
+    /// `42P08`, at `location`, for a parameter that has got another type since it was bound.
+    pub(in crate::bind) fn settle(&mut self, value: Expr, location: i32) -> Result<Expr> {
+        if value.ty != TypeId::UNKNOWN {
+            return Ok(value);
+        }
+        self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Implicit, location)
+    }
+
+    fn literal(&mut self, value: Expr, (ty, typmod): (TypeId, i32), location: i32) -> Result<Expr> {
+        let location = if value.typmod >= 0 { value.typmod } else { location };
+        let ExprKind::Const(datum) = value.kind else { unreachable!("the caller matched it") };
+        let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
+        if ty == TypeId::TEXT {
+            return Ok(Expr::constant(Datum::Text(text), ty)); // It is one already.
+        }
+        if ty.enumeration().is_some() {
+            let label = self.label(ty, &text, false);
+            return self.at(location, label).inspect(|label| self.note_labels(location, label));
+        }
+        if let Some(value) = self.literal_in_view(ty, &text, location) {
+            return Ok(value);
+        }
+        let parsed = format::read_literal(ty, typmod, &text, self.context.eval);
+        let (datum, of_the_moment) = self.at(location, parsed)?;
+        // Plans do not track the names of roles.
+        self.of_the_moment |= of_the_moment || ty == TypeId::REGROLE;
+        if let Datum::Registered(_, oid) = datum
+            && oid >= FIRST_USER_OID
+            && self.context.catalog.has_object(oid)
+        {
+            self.named.push(oid);
+            if ty == TypeId::REGCLASS {
+                self.relation_literals.insert(location, oid);
+                if self.views.is_empty() {
+                    self.read.push(ViewTable::of_literal(&text, oid));
+                }
+            }
+        }
+        Ok(Expr::constant(datum, ty))
+    }
+
+    /// Gives a parameter that had no type when it was met, at `location`, this one.
+    fn typed_parameter(&mut self, index: u16, ty: TypeId, location: i32) -> Result<Expr> {
+        let slot =
+            self.parameters.get_mut(usize::from(index)).expect("binding a parameter made its slot");
+        match slot {
+            Some(known) if *known != ty => {
+                let known = *known;
+                let error = Error::new(
+                    sqlstate::AMBIGUOUS_PARAMETER,
+                    format!("inconsistent types deduced for parameter ${}", index + 1),
+                )
+                .with_detail(format!(
+                    "{} versus {}",
+                    self.called(known),
+                    self.called(ty)
+                ));
+                Err(self.located(location, error))
+            }
+            slot => {
+                *slot = Some(ty);
+                Ok(Expr { kind: ExprKind::Param(index), ty, typmod: NO_TYPMOD })
+            }
+        }
+    }
+
+    /// Brings a condition to boolean, naming the clause that wants it.
+    pub(super) fn boolean(&mut self, value: Expr, clause: &str, location: i32) -> Result<Expr> {
+        if !can_coerce(value.ty, TypeId::BOOL, Context::Implicit) {
+            let message = format!(
+                "argument of {clause} must be type boolean, not type {}",
+                self.called(value.ty)
+            );
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        }
+        self.coerce(value, TypeId::BOOL, NO_TYPMOD, Context::Implicit, location)
+    }
+
+    /// Brings LIMIT and OFFSET to int8.
+    pub(in crate::bind) fn row_count(
+        &mut self,
+        value: Expr,
+        clause: &str,
+        location: i32,
+    ) -> Result<Expr> {
+        if !can_coerce(value.ty, TypeId::INT8, Context::Assignment) {
+            let message = format!(
+                "argument of {clause} must be type bigint, not type {}",
+                self.called(value.ty)
+            );
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
+        }
+        self.coerce(value, TypeId::INT8, NO_TYPMOD, Context::Assignment, location)
+    }
+
+    /// The one type that values of several types come to (CASE, COALESCE, IN, ..).
+    ///
+    /// # Errors
+    /// `42804` at the place of the first value that does not fit those before it.
+    pub(in crate::bind) fn common_type(
+        &self,
+        values: &[(&Expr, i32)],
+        context: &str,
+    ) -> Result<TypeId> {
+        let types = values.iter().map(|(value, location)| (value.ty, *location));
+        common_of(types).map_err(|(chosen, ty, location)| {
+            let message = format!(
+                "{context} types {} and {} cannot be matched",
+                self.called(chosen),
+                self.called(ty)
+            );
+            self.error(sqlstate::DATATYPE_MISMATCH, location, message)
+        })
+    }
+
+    /// The type and modifier that a type's name means.
+    pub(in crate::bind) fn type_name(
+        &mut self,
+        name: &protobuf::TypeName,
+    ) -> Result<(TypeId, i32)> {
+        let words = strings_of(&name.names);
+        let (schema, word) = qualified(&words, self.database())?;
+        // A view keeps its types when their schema is renamed.
+        if let Some(schema) = schema.filter(|_| !is_kept(name) && self.views.is_empty()) {
+            self.at(name.location, self.check_schema(schema))?;
+        }
+        let in_catalog = matches!(schema, None | Some("pg_catalog"));
+        let found = TypeId::from_name(word)
+            .filter(|_| in_catalog)
+            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.has_vectors());
+        let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
+        // A user's type named `vector` may be older than the built-in one, so it comes first.
+        if found.is_none() && (in_catalog || schema == Some("public")) {
+            self.at(name.location, extension::refuse_absent_type(word))?;
+            found = TypeId::of_extension(word);
+        }
+        let is_foreign = in_catalog && foreign::is_foreign_type(word)
+            || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word)
+// The type of a table's rows.
+|| found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
+        let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
+        if is_array
+            && let Some(element) = found
+            && let Some(array) = element.array()
+        {
+            return Ok((array, self.type_modifier(element, name)?));
+        }
+        let shown = match found {
+            Some(ty) => self.called(ty),
+            None => foreign::shown_name(word).to_owned(),
+        };
+        let (before, behind) = match name {
+            _ if name.pct_type => ("", "%TYPE"),
+            _ if name.setof => ("SETOF ", ""),
+            _ if !name.array_bounds.is_empty() => ("", "[]"),
+            _ => ("", ""),
+        };
+        let is_of_type = !before.is_empty() || !behind.is_empty();
+        match found {
+            Some(ty) if !is_of_type => Ok((ty, self.type_modifier(ty, name)?)),
+            None if !is_foreign && !name.pct_type => {
+                let message = format!("type \"{}{behind}\" does not exist", words.join("."));
+                Err(self.error(sqlstate::UNDEFINED_OBJECT, name.location, message))
+            }
+            _ => Err(self.unsupported(name.location, format!("type {before}{shown}{behind}"))),
+        }
+    }
+
+    /// What stands in brackets behind a type's name: numbers, or texts and names, which are read as
+    /// numbers.
+    fn type_modifier(&mut self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
+        let mut modifiers = Vec::with_capacity(name.typmods.len());
+        for modifier in &name.typmods {
+            let text = match inner(Some(modifier)) {
+                Some(Node::AConst(constant)) if !constant.isnull => match &constant.val {
+                    None => Some("0".to_owned()),
+                    Some(Val::Ival(value)) => Some(value.ival.to_string()),
+                    Some(Val::Fval(value)) => Some(value.fval.clone()),
+                    Some(Val::Sval(value)) => Some(value.sval.clone()),
+                    Some(Val::Boolval(_) | Val::Bsval(_)) => None,
+                },
+                Some(Node::ColumnRef(column)) => match strings_of(&column.fields).as_slice() {
+                    [word] if column.fields.len() == 1 => Some((*word).to_owned()),
+                    _ => None,
+                },
+                _ => None,
+            };
+            let Some(text) = text else {
+                let message = "type modifiers must be simple constants or identifiers";
+                return Err(self.error(sqlstate::SYNTAX_ERROR, name.location, message));
+            };
+            modifiers.push(text);
+        }
+        // A type without modifiers refuses them before it looks at them.
+        let are_read = ty.has_modifiers();
+        let mut numbers = Vec::with_capacity(modifiers.len());
+        for text in modifiers {
+            let number = if are_read {
+                let read = format::read_literal(TypeId::INT4, NO_TYPMOD, &text, self.context.eval);
+                self.at(name.location, read)?.0
+            } else {
+                Datum::Int4(0)
+            };
+            let Datum::Int4(number) = number else { unreachable!("an int4 was read") };
+            numbers.push(number);
+        }
+        self.at(name.location, ty.pack_typmod(&numbers))
+    }
+}

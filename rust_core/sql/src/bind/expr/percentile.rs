@@ -1,0 +1,117 @@
+//! `percentile_cont` and `percentile_disc`, the supported aggregates WITHIN GROUP.
+//!
+//! A call becomes a function of its fraction and of `array_agg(value ORDER BY value)` without NULLs.
+//! Several percentiles of one value therefore share one sort.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SortBy};
+use phantom_base::{Result, sqlstate};
+use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, Test};
+use phantom_types::{NO_TYPMOD, TypeId, catalog};
+
+use super::coerce::Context;
+use super::operator::{Unresolved, choose};
+use super::{builtin, location_of, not};
+use crate::bind::query::select::order_of;
+use crate::bind::{Binder, foreign, inner};
+
+/// The OID of `array_agg(anynonarray)`.
+const ARRAY_AGG: u32 = 2335;
+/// PostgreSQL's other aggregates WITHIN GROUP.
+const ABSENT: [&str; 5] = ["mode", "rank", "dense_rank", "percent_rank", "cume_dist"];
+
+pub(super) fn is_percentile(name: &str) -> bool {
+    matches!(name, "percentile_cont" | "percentile_disc")
+}
+
+impl Binder<'_> {
+    /// Binds a call that has WITHIN GROUP, or needs it.
+    pub(super) fn ordered_set_call(
+        &mut self,
+        name: &str,
+        call: &protobuf::FuncCall,
+    ) -> Result<Expr> {
+        let location = call.location;
+        if ABSENT.contains(&name) {
+            return Err(self.unsupported(location, format!("{name} WITHIN GROUP")));
+        }
+        self.check_aggregate_place(location)?;
+        let (mut arguments, filter) = self.in_aggregate(|it| it.aggregate_operands(call))?;
+        let order = call.agg_order.iter().filter_map(|item| match inner(Some(item)) {
+            Some(Node::SortBy(by)) if call.agg_within_group => Some(&**by),
+            _ => None,
+        });
+        let order: Vec<&SortBy> = order.collect();
+        for by in &order {
+            arguments.push(self.in_aggregate(|binder| binder.child(by.node.as_deref()))?);
+        }
+        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let wrong =
+            |binder: &Self, code, message: String| Err(binder.error(code, location, message));
+        if !is_percentile(name) {
+            if builtin::aggregates(name).any(|row| row.args.len() == types.len()) {
+                let message = format!(
+                    "{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP"
+                );
+                return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
+            }
+            self.call_by_name(&[name], arguments, location)?;
+            let message =
+                format!("WITHIN GROUP specified, but {name} is not an aggregate function");
+            return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
+        }
+        let signatures: Vec<Vec<TypeId>> = foreign::overloads(name);
+        let chosen = choose(&types, &signatures);
+        let Some(wanted) = chosen.and_then(|at| signatures.get(at)) else {
+            let why = Unresolved::of(chosen, &types, &signatures);
+            return Err(self.no_function(name, name, (&types, why), location));
+        };
+        let (Ok([fraction, value]), [by]) = (<[Expr; 2]>::try_from(arguments), order.as_slice())
+        else {
+            let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
+            return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
+        };
+        if call.over.is_some() {
+            let message = format!("OVER is not supported for ordered-set aggregate {name}");
+            return wrong(self, sqlstate::FEATURE_NOT_SUPPORTED, message);
+        }
+        let fraction = self.coerce(fraction, wanted[0], NO_TYPMOD, Context::Implicit, location)?;
+        let value = match wanted[1] {
+            TypeId::ANYELEMENT => self.settle(value, location)?,
+            ty => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
+        };
+        let ty = value.ty;
+        let values = self.sorted_values(value, filter, by)?;
+        let ty = if fraction.ty.is_array() { values.ty } else { ty };
+        let name = format!("{name} of an array");
+        let procedure = catalog::procedures_named(&name).find(|it| it.args[0] == fraction.ty);
+        let procedure = procedure.expect("each takes a fraction or an array of them").oid;
+        Ok(Expr { kind: ExprKind::Call(procedure, vec![fraction, values]), ty, typmod: NO_TYPMOD })
+    }
+
+    /// The aggregate that lists the values that are not NULL, in order.
+    fn sorted_values(&mut self, value: Expr, filter: Option<Expr>, by: &SortBy) -> Result<Expr> {
+        let location = inner(by.node.as_deref()).map_or(-1, location_of);
+        self.comparable(value.ty, "ordering", location)?;
+        let Some(ty) = value.ty.array().filter(|_| !value.ty.is_array()) else {
+            let what = format!("a percentile of type {}", self.called(value.ty));
+            return Err(self.unsupported(location, what));
+        };
+        let is_null = Expr::condition(ExprKind::Is(Test::Null, Box::new(self.copy(&value)?)));
+        let conditions = filter.into_iter().chain([not(is_null)]).collect();
+        let aggregate = Aggregate {
+            procedure: ARRAY_AGG,
+            arguments: vec![value],
+            distinct: false,
+            sort: vec![self.at(by.location, order_of(by, 0))?],
+            keys: Vec::new(),
+            filter: Some(Expr::condition(ExprKind::And(conditions))),
+            ty,
+            phase: Phase::Whole,
+        };
+        if self.depth_of(&aggregate).is_some() {
+            return Err(self.unsupported(location, "a percentile of an outer query"));
+        }
+        self.aggregate_reference(aggregate, location)
+    }
+}

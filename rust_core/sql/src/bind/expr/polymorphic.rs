@@ -1,0 +1,78 @@
+//! Resolves the polymorphic types of a call: `anyarray`, `anyelement` and `anycompatible`.
+//!
+//! Arguments of the `anyelement` family must have exactly the same type. Those of `anycompatible`
+//! are coerced to a common type, like the branches of a CASE.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::TypeId;
+use phantom_types::catalog::{Meaning, is_polymorphic};
+
+use super::coerce::{Context, can_coerce, common_of};
+
+/// The lists of numbers that catalogs have are arrays of them here.
+fn plain(ty: TypeId) -> TypeId {
+    let array = ty.element().and_then(TypeId::array);
+    if ty.is_vector() { array.unwrap_or(ty) } else { ty }
+}
+
+/// What the polymorphic types of a signature stand for; `None` if arguments of the given types do
+/// not fit each other.
+fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<Meaning> {
+    let is_compatible =
+        |ty: &TypeId| matches!(*ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
+    let mut elements = Vec::new();
+    let mut exact = Vec::with_capacity(given.len());
+    for (wanted, given) in wanted.iter().zip(given) {
+        let given = plain(*given);
+        let is_free = is_compatible(wanted) || !is_polymorphic(*wanted);
+        exact.push(if is_free { TypeId::UNKNOWN } else { given });
+        if is_compatible(wanted) && given != TypeId::UNKNOWN {
+            let is_array = *wanted == TypeId::ANYCOMPATIBLEARRAY;
+            elements.push(if is_array { given.element()? } else { given });
+        }
+    }
+    let meaning = Meaning::of(wanted, &exact)?;
+    if !wanted.iter().any(is_compatible) {
+        return Some(meaning);
+    }
+    let common = common_of(elements.iter().map(|ty| (*ty, -1))).ok()?;
+    let fits = |ty: &TypeId| can_coerce(*ty, common, Context::Implicit);
+    elements.iter().all(fits).then(|| meaning.compatible(common))
+}
+
+/// Whether arguments of the given types fit each other as a signature wants it.
+pub(in crate::bind) fn fits(wanted: &[TypeId], given: &[TypeId]) -> bool {
+    !wanted.iter().any(|ty| is_polymorphic(*ty)) || meaning(wanted, given).is_some()
+}
+
+/// The types that arguments are brought to, and the one that is returned.
+///
+/// # Errors
+/// `42804` where nothing tells them.
+pub(in crate::bind) fn resolve(
+    (wanted, returns): (&[TypeId], TypeId),
+    given: &[TypeId],
+) -> Result<(Vec<TypeId>, TypeId)> {
+    if !is_polymorphic(returns) && !wanted.iter().any(|ty| is_polymorphic(*ty)) {
+        return Ok((wanted.to_vec(), returns));
+    }
+    let unknown = || {
+        let message = "could not determine polymorphic type because input has type unknown";
+        Error::new(sqlstate::DATATYPE_MISMATCH, message)
+    };
+    let meaning = meaning(wanted, given).ok_or_else(unknown)?;
+    let concrete = |ty: &TypeId| {
+        meaning.type_of(*ty).ok_or_else(|| match meaning.type_of(TypeId::ANYELEMENT) {
+            // An element of a type that has no arrays here.
+            Some(element) => no_array_type(element),
+            None => unknown(),
+        })
+    };
+    Ok((wanted.iter().map(concrete).collect::<Result<_>>()?, concrete(&returns)?))
+}
+
+/// There are no arrays of a type.
+pub(super) fn no_array_type(element: TypeId) -> Error {
+    let message = format!("could not find array type for data type {}", element.sql_name());
+    Error::new(sqlstate::UNDEFINED_OBJECT, message)
+}

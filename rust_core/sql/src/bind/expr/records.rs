@@ -1,0 +1,120 @@
+//! Rows and JSON: `json_agg(t)`, `to_jsonb(ROW(a, b))`, and `json_to_recordset(j) AS t (a int)`.
+//!
+//! There are no composite values. A function that would convert a row to a JSON object receives the
+//! object instead.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, Rows};
+use phantom_types::codec::row::COLUMNS_MAX;
+use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
+
+use super::coerce::Context;
+use super::location_of;
+use crate::bind::query::rows::{column, set_named};
+use crate::bind::scope::RangeColumn;
+use crate::bind::{Binder, inner, strings_of};
+
+/// What a function makes of a row that it is given, if that is JSON.
+fn made_of_rows(function: &str) -> Option<TypeId> {
+    match function.split_once('_')? {
+        ("to", "json") | ("json", "agg" | "object_agg" | "build_object" | "build_array") => {
+            Some(TypeId::JSON)
+        }
+        ("to", "jsonb") | ("jsonb", "agg" | "object_agg" | "build_object" | "build_array") => {
+            Some(TypeId::JSONB)
+        }
+        _ => None,
+    }
+}
+
+fn object_of(fields: Vec<(String, Expr)>) -> Expr {
+    let member =
+        |(name, value): (String, Expr)| [Expr::constant(Datum::text(&name), TypeId::TEXT), value];
+    if fields.is_empty() {
+        return Expr::constant(Datum::Json("{}".into()), TypeId::JSON);
+    }
+    let kind = ExprKind::Call(catalog::ROW_TO_JSON, fields.into_iter().flat_map(member).collect());
+    Expr { kind, ty: TypeId::JSON, typmod: NO_TYPMOD }
+}
+
+impl Binder<'_> {
+    /// Binds an argument of a function or an aggregate.
+    pub(in crate::bind) fn argument(
+        &mut self,
+        call: &protobuf::FuncCall,
+        node: &protobuf::Node,
+    ) -> Result<Expr> {
+        if let Some(ty) = strings_of(&call.funcname).last().and_then(|name| made_of_rows(name))
+            && let Some(object) = self.row_as_json(node)?
+        {
+            return self.coerce(object, ty, NO_TYPMOD, Context::Explicit, call.location);
+        }
+        if strings_of(&call.funcname).last() == Some(&"count")
+            && !call.agg_distinct
+            && let Some(presence) = self.presence_of_row(inner(Some(node)))?
+        {
+            return Ok(presence);
+        }
+        self.child(Some(node))
+    }
+
+    /// Binds a row as `json`, if one stands there: `t`, `t.*`, `ROW(..)`.
+    pub(super) fn row_as_json(&mut self, node: &protobuf::Node) -> Result<Option<Expr>> {
+        let node = inner(Some(node));
+        let (location, mut fields) = (node.map_or(-1, location_of), Vec::new());
+        if let Some(values) = self.row_value(node)? {
+            for (number, value) in (1..).zip(values) {
+                fields.push((format!("f{number}"), self.any(value, location)?));
+            }
+            return Ok(Some(object_of(fields)));
+        }
+        let Some(item) = self.whole_row(node).cloned() else { return Ok(None) };
+        fields.extend(
+            self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value)),
+        );
+        self.at(location, item.unless_lacking(object_of(fields), "the whole row")).map(Some)
+    }
+
+    /// The rows of a function in FROM whose columns are defined behind it.
+    pub(in crate::bind) fn defined_rows(
+        &mut self,
+        function: &Node,
+        definitions: &[protobuf::Node],
+    ) -> Result<(Rows, Vec<RangeColumn>)> {
+        let mut call = match function {
+            Node::FuncCall(call) if set_named(call).is_some_and(|row| row.columns.is_empty()) => {
+                self.set_call(call)?.0
+            }
+            _ => return Err(Error::unsupported("a list of column definitions in FROM")),
+        };
+        if definitions.len() > COLUMNS_MAX {
+            let message = format!("column definition lists can have at most {COLUMNS_MAX} entries");
+            return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
+        }
+        let mut columns: Vec<RangeColumn> = Vec::with_capacity(definitions.len());
+        for definition in definitions {
+            let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
+            let (name, location) = (&definition.colname, definition.location);
+            let (ty, typmod) =
+                self.type_name(definition.type_name.as_ref().expect("a column has a type"))?;
+            if ty.is_pseudo() || matches!(ty, TypeId::VOID | TypeId::UNKNOWN) {
+                let message = format!("column \"{name}\" has pseudo-type {}", self.called(ty));
+                return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+            }
+            if definition.coll_clause.is_some() {
+                return Err(self.unsupported(location, "COLLATE in a list of column definitions"));
+            }
+            if columns.iter().any(|column| column.name == *name) {
+                let message = format!("column name \"{name}\" specified more than once");
+                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+            }
+            call.arguments.push(Expr::constant(Datum::text(name), TypeId::TEXT));
+            call.arguments.push(Expr::constant(Datum::Int4(typmod), TypeId::INT4));
+            call.types.push(ty);
+            columns.push(column(name, ty, typmod));
+        }
+        Ok((Rows::Calls { of: vec![call], counted: false }, columns))
+    }
+}

@@ -1,0 +1,170 @@
+//! Subqueries in expressions: scalar, EXISTS, IN, ANY, ALL and ARRAY.
+//!
+//! `a IN (query)` becomes a query that evaluates `a = column` for each row, with `a` as an outer
+//! reference. An operand without columns is placed inside directly, and gets its type there.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SubLinkType};
+use phantom_base::sync::Arc;
+use phantom_base::{Result, sqlstate};
+use phantom_query::bound::{
+    DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target,
+};
+use phantom_query::catalog::Collation;
+use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
+
+use crate::bind::query::nested::Selected;
+use crate::bind::scope::{Range, RangeColumn};
+use crate::bind::{Binder, inner, strings_of};
+use crate::parse;
+
+impl Binder<'_> {
+    /// A query in an expression.
+    pub(in crate::bind) fn sublink(&mut self, link: &protobuf::SubLink) -> Result<Expr> {
+        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+        match link.sub_link_type() {
+            SubLinkType::ExistsSublink => {
+                let Selected { mut query, .. } = self.inner_select(node, true)?;
+                forget_values(&mut query);
+                let nested = Nested::of(query);
+                Ok(self.subquery(SubqueryKind::Exists, nested, (TypeId::BOOL, NO_TYPMOD)))
+            }
+            SubLinkType::ExprSublink => {
+                let Selected { query, columns } = self.inner_select(node, true)?;
+                let [column] = columns.as_slice() else {
+                    let message = "subquery must return only one column";
+                    return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
+                };
+                let nested = Nested::of(query);
+                Ok(self.subquery(SubqueryKind::Scalar, nested, (column.ty, column.typmod)))
+            }
+            SubLinkType::AnySublink => self.quantified(link, node, SubqueryKind::Any),
+            SubLinkType::AllSublink => self.quantified(link, node, SubqueryKind::All),
+            SubLinkType::ArraySublink => self.array_of(link),
+            _ => Err(self.unsupported(link.location, "a row that is compared with a query")),
+        }
+    }
+
+    /// `ARRAY(query)`: what the rows of its one column have, in their order. It is an aggregate over them,
+    /// but where there is no row the array is empty and not NULL.
+    fn array_of(&mut self, link: &protobuf::SubLink) -> Result<Expr> {
+        const LISTED: &str =
+            "SELECT pg_catalog.array_agg(array_element) FROM (SELECT) AS listed (array_element)";
+        let mut listed = parse::parse(LISTED)?.remove(0).node;
+        if let Node::SelectStmt(select) = &mut listed
+            && let Some(Node::RangeSubselect(range)) =
+                select.from_clause.first_mut().and_then(|item| item.node.as_mut())
+        {
+            range.subquery.clone_from(&link.subselect);
+        }
+        let Selected { query, columns } = self.inner_select(&listed, true)?;
+        let is_one = |tree: &JoinTree| matches!(tree, JoinTree::Derived(of) if of.types.len() == 1);
+        let [column] = columns.as_slice() else { unreachable!("it is written above") };
+        if !query.from.iter().all(is_one) {
+            let message = "subquery must return only one column";
+            return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
+        }
+        let (ty, typmod) = (column.ty, NO_TYPMOD);
+        let array = self.subquery(SubqueryKind::Scalar, Nested::of(query), (ty, typmod));
+        let empty = Expr::constant(Datum::Array(Arc::new(Array::empty(ty))), ty);
+        Ok(Expr { kind: ExprKind::Coalesce(vec![array, empty]), ty, typmod })
+    }
+
+    fn subquery(
+        &mut self,
+        kind: SubqueryKind,
+        nested: Nested,
+        (ty, typmod): (TypeId, i32),
+    ) -> Expr {
+        let number = self.next_subquery;
+        self.next_subquery += 1;
+        let subquery = Subquery { number, kind, nested };
+        Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod }
+    }
+
+    /// `value operator ANY (query)`, or ALL.
+    fn quantified(
+        &mut self,
+        link: &protobuf::SubLink,
+        node: &Node,
+        kind: SubqueryKind,
+    ) -> Result<Expr> {
+        let Selected { query, columns } = self.inner_select(node, true)?;
+        let test = inner(link.testexpr.as_deref()).expect("the grammar gives what is looked for");
+        let names = strings_of(&link.oper_name);
+        let operator = names.last().copied().unwrap_or("=").to_owned();
+        let row = self.row_value(Some(test))?;
+        let is_row = row.is_some();
+        let values = row.map_or_else(|| Ok(vec![self.expr(test)?]), Ok)?;
+        if columns.len() != values.len() {
+            let what = if columns.len() < values.len() { "few" } else { "many" };
+            let message = format!("subquery has too {what} columns");
+            return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
+        }
+        let rows = Rows::Query(Box::new(Nested::of(query)));
+        let derived = self.derived("", rows, columns);
+        let member = self.ranges.get(&derived.relation).expect("it was just made");
+        let members = (1..).zip(&values).map(|(at, _)| member.column(derived.relation, at));
+        let mut members: Vec<Expr> = members.collect();
+        let (mut values, handed): (Vec<Expr>, Vec<_>) =
+            values.into_iter().map(|value| self.handed_in(value)).unzip();
+        let condition = match (values.pop(), members.pop()) {
+            (Some(value), Some(member)) if !is_row => {
+                self.binary_operator(&operator, value, member, link.location)?
+            }
+            (value, member) => {
+                values.extend(value);
+                members.extend(member);
+                self.compare_rows(&operator, values, members, link.location)?
+            }
+        };
+        if condition.ty != TypeId::BOOL {
+            let message = "row comparison operator must yield type boolean, not type";
+            let message = format!("{message} {}", self.called(condition.ty));
+            return Err(self.error(sqlstate::DATATYPE_MISMATCH, link.location, message));
+        }
+        let mut target =
+            Target { expr: condition, name: String::new(), hidden: false, origin: (0, 0) };
+        self.assign_each([&mut target.expr])?;
+        let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]);
+        let mut nested = Nested::of(query);
+        for (relation, value) in handed.into_iter().flatten() {
+            for outer in nested.outer.iter_mut().filter(|outer| outer.relation == relation) {
+                outer.value = value.clone();
+            }
+        }
+        Ok(self.subquery(kind, nested, (TypeId::BOOL, NO_TYPMOD)))
+    }
+
+    /// A value as a query inside sees it, and what stands for it there if it is not known there itself.
+    fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
+        if matches!(value.kind, ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. }) {
+            return (value, None);
+        }
+        let relation = DERIVED + self.next_derived;
+        self.next_derived += 1;
+        let column = RangeColumn {
+            name: String::new(),
+            ty: value.ty,
+            typmod: value.typmod,
+            collation: Collation::Default,
+            origin: (0, 0),
+        };
+        let range = Range { name: String::new(), table: None, columns: vec![column] };
+        let inside = range.column(relation, 1);
+        self.ranges.insert(relation, range);
+        (inside, Some((relation, value)))
+    }
+}
+
+/// Whether a query has rows does not depend on what they show.
+fn forget_values(query: &mut Query) {
+    if query.distinct || query.grouping.is_some() || !query.windows.is_empty() {
+        return;
+    }
+    let is_cut = query.limit.is_some() || query.offset.is_some();
+    if !is_cut {
+        query.sort.clear();
+        query.targets.clear();
+    }
+}

@@ -1,0 +1,310 @@
+//! OVER and WINDOW: binds window definitions and calls.
+//!
+//! Calls with equal windows share one. Each call is replaced by a column of its window, so GROUP
+//! BY, ORDER BY and other clauses treat it as an ordinary value of the row.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{DERIVED, Expr, ExprKind, Frame, FrameEnd, SortKey, Window, WindowCall};
+use phantom_query::catalog::Collation;
+use phantom_query::window_functions;
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::operator::{Unresolved, choose};
+use super::{builtin, location_of};
+use crate::bind::query::select::{self, order_of};
+use crate::bind::scope::{Range, RangeColumn};
+use crate::bind::{Binder, inner, words};
+
+/// While arguments of a window function are bound.
+const ANOTHER: &str = "another";
+
+/// The bits of PostgreSQL's frame options.
+mod option {
+    pub const GIVEN: i32 = 0x1;
+    pub const ROWS: i32 = 0x4;
+    pub const GROUPS: i32 = 0x8;
+    pub const START_FIRST: i32 = 0x20;
+    pub const END_LAST: i32 = 0x100;
+    pub const START_BEFORE: i32 = 0x800;
+    pub const END_BEFORE: i32 = 0x1000;
+    pub const START_BEHIND: i32 = 0x2000;
+    pub const END_BEHIND: i32 = 0x4000;
+    pub const OFFSETS: i32 = START_BEFORE | END_BEFORE | START_BEHIND | END_BEHIND;
+    pub const EXCLUDE: i32 = 0x8000 | 0x10000 | 0x20000;
+}
+
+impl Binder<'_> {
+    /// Binds `name(..) OVER ..`; `names` is what is written before the bracket.
+    pub(super) fn window_call(
+        &mut self,
+        names: &[&str],
+        call: &protobuf::FuncCall,
+        over: &protobuf::WindowDef,
+    ) -> Result<Expr> {
+        self.check_window_place(call.location)?;
+        let around = self.no_windows_in.replace(ANOTHER);
+        let operands = self.aggregate_operands(call);
+        self.no_windows_in = around;
+        let (arguments, filter) = operands?;
+        let (procedure, arguments, ty) = self.window_function(names, arguments, call)?;
+        let window = self.window(over)?;
+        let call_of = WindowCall { procedure, arguments, filter, ty };
+        let name = names.last().copied().unwrap_or_default();
+        let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {
+            self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many window functions")
+        })?;
+        let expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod: NO_TYPMOD };
+        self.note_use(&expr, call.location);
+        Ok(expr)
+    }
+
+    fn check_window_place(&self, location: i32) -> Result<()> {
+        if self.inside_aggregate {
+            let message = "aggregate function calls cannot contain window function calls";
+            return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
+        }
+        let message = match self.no_aggregates_in.or(self.no_windows_in) {
+            None => return Ok(()),
+            Some(ANOTHER) => "window function calls cannot be nested".to_owned(),
+            Some(clause) => format!("window functions are not allowed in {clause}"),
+        };
+        Err(self.error(sqlstate::WINDOWING_ERROR, location, message))
+    }
+
+    /// The function that is called, its arguments as it wants them, and the type of its value.
+    fn window_function(
+        &mut self,
+        names: &[&str],
+        arguments: Vec<Expr>,
+        call: &protobuf::FuncCall,
+    ) -> Result<(u32, Vec<Expr>, TypeId)> {
+        let (name, shown) = (names.last().copied().unwrap_or_default(), names.join("."));
+        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let is_aggregate = builtin::aggregates(name).next().is_some();
+        let candidates: Vec<_> = window_functions::named(name).collect();
+        if !is_aggregate && candidates.is_empty() {
+            self.call_by_name(names, arguments, call.location)?;
+            let message = format!(
+                "OVER specified, but {name} is not a window function nor an aggregate function"
+            );
+            return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+        }
+        let absent = [
+            (call.agg_distinct, "DISTINCT is not implemented for window functions"),
+            (
+                !call.agg_order.is_empty(),
+                "aggregate ORDER BY is not implemented for window functions",
+            ),
+            (
+                call.agg_filter.is_some() && !is_aggregate,
+                "FILTER is not implemented for non-aggregate window functions",
+            ),
+        ];
+        if let Some((_, message)) = absent.iter().find(|(is_there, _)| *is_there) {
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, *message));
+        }
+        if is_aggregate {
+            let row = self.aggregate_row(name, &shown, &types, call)?;
+            let (arguments, ty) = self.fitted((row.args, row.ret), arguments, call)?;
+            return Ok((row.oid, arguments, ty));
+        }
+        let signatures: Vec<Vec<TypeId>> = candidates.iter().map(|row| row.args.to_vec()).collect();
+        let chosen = choose(&types, &signatures);
+        let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
+            let why = Unresolved::of(chosen, &types, &signatures);
+            return Err(self.no_function(name, &shown, (&types, why), call.location));
+        };
+        let (arguments, ty) = self.fitted((row.args, row.ret), arguments, call)?;
+        Ok((row.oid, arguments, ty))
+    }
+
+    /// Adds a call to the window that equals this one; the column that stands for it.
+    fn add_window_call(
+        &mut self,
+        window: Window,
+        call: WindowCall,
+        name: &str,
+    ) -> Option<(u16, u16)> {
+        let is_same = |known: &Window| {
+            (&known.partition, &known.order, &known.sort, &known.frame)
+                == (&window.partition, &window.order, &window.sort, &window.frame)
+        };
+        let at = self.windows.iter().position(is_same).unwrap_or_else(|| {
+            let relation = DERIVED + self.next_derived;
+            self.next_derived += 1;
+            let range = Range { name: String::new(), table: None, columns: Vec::new() };
+            self.ranges.insert(relation, range);
+            self.windows.push(Window { relation, ..window });
+            self.windows.len() - 1
+        });
+        let window = self.windows.get_mut(at)?;
+        let known = window.calls.iter().position(|known| *known == call);
+        if known.is_none() {
+            self.ranges.get_mut(&window.relation)?.columns.push(RangeColumn {
+                name: name.to_owned(),
+                ty: call.ty,
+                typmod: NO_TYPMOD,
+                collation: Collation::Default,
+                origin: (0, 0),
+            });
+            window.calls.push(call);
+        }
+        let attnum = known.unwrap_or(window.calls.len() - 1) + 1;
+        Some((window.relation, u16::try_from(attnum).ok()?))
+    }
+
+    /// Takes the windows that have names, once FROM is bound.
+    ///
+    /// # Errors
+    /// `42P20` for a name that two have, and what the windows answer that nobody uses.
+    pub(in crate::bind) fn window_clause(&mut self, clause: &[protobuf::Node]) -> Result<()> {
+        for node in clause {
+            let Some(Node::WindowDef(named)) = inner(Some(node)) else {
+                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            };
+            if self.named_windows.iter().any(|known| known.name == named.name) {
+                let message = format!("window \"{}\" is already defined", named.name);
+                return Err(self.error(sqlstate::WINDOWING_ERROR, named.location, message));
+            }
+            self.definition(named)?;
+            self.named_windows.push(named.as_ref().clone());
+        }
+        Ok(())
+    }
+
+    /// The window that an OVER means.
+    fn window(&mut self, over: &protobuf::WindowDef) -> Result<Window> {
+        if over.name.is_empty() {
+            return self.definition(over);
+        }
+        let named = self.window_named(&over.name, over.location)?;
+        self.definition(&named)
+    }
+
+    fn window_named(&self, name: &str, location: i32) -> Result<protobuf::WindowDef> {
+        let named = self.named_windows.iter().find(|known| known.name == name);
+        named.cloned().ok_or_else(|| {
+            let message = format!("window \"{name}\" does not exist");
+            self.error(sqlstate::UNDEFINED_OBJECT, location, message)
+        })
+    }
+
+    fn definition(&mut self, written: &protobuf::WindowDef) -> Result<Window> {
+        let around = self.no_windows_in.replace("window definitions");
+        let bound = self.definition_of(written);
+        self.no_windows_in = around;
+        bound
+    }
+
+    fn definition_of(&mut self, written: &protobuf::WindowDef) -> Result<Window> {
+        let mut of = None;
+        if !written.refname.is_empty() {
+            let named = self.window_named(&written.refname, written.location)?;
+            self.check_copy(written, &named)?;
+            of = Some(self.definition_of(&named)?);
+        }
+        let mut partition = Vec::with_capacity(written.partition_clause.len());
+        for node in written.partition_clause.iter().filter_map(|node| inner(Some(node))) {
+            let bound = self.expr(node)?;
+            let key = self.settle(bound, location_of(node))?;
+            self.comparable(key.ty, "equality", location_of(node))?;
+            partition.push(key);
+        }
+        let (mut order, mut sort): (Vec<Expr>, Vec<SortKey>) = (Vec::new(), Vec::new());
+        for node in &written.order_clause {
+            let Some(Node::SortBy(by)) = inner(Some(node)) else {
+                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            };
+            let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
+            let bound = self.expr(node)?;
+            let key = self.settle(bound, location_of(node))?;
+            self.comparable(key.ty, "ordering", location_of(node))?;
+            let target = u16::try_from(order.len())
+                .map_err(|_| select::too_many_targets(select::GROUPED_MAX))?;
+            sort.push(self.at(by.location, order_of(by, target))?);
+            order.push(key);
+        }
+        let frame = self.frame(written)?;
+        if let Some(of) = of {
+            partition = of.partition;
+            if order.is_empty() {
+                (order, sort) = (of.order, of.sort);
+            }
+        }
+        Ok(Window { relation: 0, partition, order, sort, frame, calls: Vec::new() })
+    }
+
+    /// Refuses to change what another window says.
+    fn check_copy(&self, written: &protobuf::WindowDef, of: &protobuf::WindowDef) -> Result<()> {
+        let name = &of.name;
+        let refused =
+            |message| Err(self.error(sqlstate::WINDOWING_ERROR, written.location, message));
+        if !written.partition_clause.is_empty() {
+            return refused(format!("cannot override PARTITION BY clause of window \"{name}\""));
+        }
+        if !written.order_clause.is_empty() && !of.order_clause.is_empty() {
+            return refused(format!("cannot override ORDER BY clause of window \"{name}\""));
+        }
+        if of.frame_options & option::GIVEN == 0 {
+            return Ok(());
+        }
+        let message = format!("cannot copy window \"{name}\" because it has a frame clause");
+        let is_bare = written.name.is_empty()
+            && written.order_clause.is_empty()
+            && written.frame_options & option::GIVEN == 0;
+        let hint = "Omit the parentheses in this OVER clause.";
+        refused(message).map_err(|error: Error| if is_bare { error.with_hint(hint) } else { error })
+    }
+
+    fn frame(&mut self, written: &protobuf::WindowDef) -> Result<Frame> {
+        let options = written.frame_options;
+        let has = |option: i32| options & option != 0;
+        let by_rows = has(option::ROWS);
+        let absent = if has(option::GROUPS) {
+            "GROUPS in a window"
+        } else if has(option::EXCLUDE) {
+            "EXCLUDE in a window"
+        } else if has(option::OFFSETS) && !by_rows {
+            "RANGE with an offset"
+        } else {
+            ""
+        };
+        if !absent.is_empty() {
+            return Err(self.unsupported(written.location, absent));
+        }
+        let start = if has(option::START_BEFORE) {
+            FrameEnd::Before(self.frame_offset(written.start_offset.as_deref())?)
+        } else if has(option::START_BEHIND) {
+            FrameEnd::Behind(self.frame_offset(written.start_offset.as_deref())?)
+        } else if has(option::START_FIRST) {
+            FrameEnd::First
+        } else {
+            FrameEnd::Current
+        };
+        let end = if has(option::END_BEFORE) {
+            FrameEnd::Before(self.frame_offset(written.end_offset.as_deref())?)
+        } else if has(option::END_BEHIND) {
+            FrameEnd::Behind(self.frame_offset(written.end_offset.as_deref())?)
+        } else if has(option::END_LAST) {
+            FrameEnd::Last
+        } else {
+            FrameEnd::Current
+        };
+        Ok(Frame { by_rows, start, end })
+    }
+
+    fn frame_offset(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
+        let node = inner(node).expect("an offset has a value");
+        let (bound, location) = (self.expr(node)?, location_of(node));
+        if bound.has_subquery() {
+            return Err(self.unsupported(location, "a subquery in ROWS"));
+        }
+        if bound.reads_columns() {
+            let message = "argument of ROWS must not contain variables";
+            return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));
+        }
+        self.row_count(bound, "ROWS", location)
+    }
+}

@@ -1,0 +1,80 @@
+//! Binds calls of the functions that the control plane runs, and ALTER SYSTEM (`statement::cluster_calls`).
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SelectStmt};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{Expr, Query};
+use phantom_types::{Datum, TypeId};
+
+use crate::bind::ddl::citus::{arguments_by_position, lone_call, name_of};
+use crate::bind::utility::bind_set;
+use crate::bind::{Binder, Bound, BoundStatement};
+use crate::statement::Utility;
+use crate::statement::cluster_calls::{
+    ALTER_SYSTEM, ClusterCall, ClusterFunction, functions_named,
+};
+
+fn node(node: Node) -> protobuf::Node {
+    protobuf::Node { node: Some(node) }
+}
+
+/// Rewrites `SELECT f(..)` as `SELECT f FROM f(..)`, if `f` is such a function and returns one value.
+pub(in crate::bind) fn moved_to_from(select: &SelectStmt) -> Option<SelectStmt> {
+    let (call, column) = lone_call(select)?;
+    let function = functions_named(name_of(call)?).find(|function| function.is_scalar())?;
+    let fields = vec![node(Node::String(protobuf::String { sval: function.name.to_owned() }))];
+    let value = node(Node::ColumnRef(protobuf::ColumnRef { fields, location: call.location }));
+    let target = protobuf::ResTarget {
+        name: column.to_owned(),
+        val: Some(Box::new(value)),
+        ..protobuf::ResTarget::default()
+    };
+    let items = vec![node(Node::FuncCall(Box::new(call.clone())))];
+    let functions = vec![node(Node::List(protobuf::List { items }))];
+    let range = protobuf::RangeFunction { functions, ..protobuf::RangeFunction::default() };
+    Some(SelectStmt {
+        target_list: vec![node(Node::ResTarget(Box::new(target)))],
+        from_clause: vec![node(Node::RangeFunction(range))],
+        ..select.clone()
+    })
+}
+
+impl Binder<'_> {
+    /// Records the statement's call, if `call` names such a function. Returns whether it does.
+    pub(in crate::bind) fn note_cluster_call(&mut self, call: &protobuf::FuncCall) -> Result<bool> {
+        let name = name_of(call).unwrap_or_default();
+        let Some(first) = functions_named(name).next() else { return Ok(false) };
+        if self.cluster_call.is_some() {
+            let what = format!("{} beside another such function", first.shown());
+            return Err(self.unsupported(call.location, what));
+        }
+        let fitting = |function: &'static ClusterFunction| {
+            Some((function, arguments_by_position(call, function.parameters, function.required)?))
+        };
+        let Some((function, given)) = functions_named(name).find_map(fitting) else {
+            return Err(self.wrong_arguments(call, first.parameters, first.required));
+        };
+        let arguments = self.call_arguments(call, function.parameters, &given)?;
+        self.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
+        Ok(true)
+    }
+
+    /// Binds ALTER SYSTEM, as a call and a query that is never run.
+    pub(in crate::bind) fn alter_system(
+        &mut self,
+        alter: &protobuf::AlterSystemStmt,
+    ) -> Result<BoundStatement> {
+        let (name, value) = match alter.setstmt.as_ref().map(bind_set).transpose()? {
+            Some(Utility::Set { name, value, .. }) => (Some(name), value),
+            Some(Utility::Reset(name)) => (name, None),
+            _ => return Err(Error::unsupported("ALTER SYSTEM without SET or RESET")),
+        };
+        let text = |text: Option<String>| {
+            Expr::constant(text.as_deref().map_or(Datum::Null, Datum::text), TypeId::TEXT)
+        };
+        let arguments = vec![text(name), text(value)];
+        self.cluster_call = Some(Arc::new(ClusterCall { function: &ALTER_SYSTEM, arguments }));
+        Ok((Bound::Query(Box::new(Query::select(Vec::new(), Vec::new()))), Vec::new()))
+    }
+}

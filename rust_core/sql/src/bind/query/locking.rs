@@ -1,0 +1,197 @@
+//! Locking clauses such as FOR UPDATE: resolves the tables whose rows a SELECT locks.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, LockClauseStrength, LockWaitPolicy};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WhenTaken};
+
+use crate::bind::{Binder, inner, words};
+use crate::needs::Seen;
+
+/// What one clause asks for.
+#[derive(Clone, Copy)]
+struct Wish {
+    strength: LockStrength,
+    taken: WhenTaken,
+}
+
+impl Wish {
+    fn of(clause: &protobuf::LockingClause) -> Self {
+        let strength = match clause.strength() {
+            LockClauseStrength::LcsForkeyshare => LockStrength::KeyShare,
+            LockClauseStrength::LcsForshare => LockStrength::Share,
+            LockClauseStrength::LcsFornokeyupdate => LockStrength::NoKeyUpdate,
+            _ => LockStrength::Update,
+        };
+        let taken = match clause.wait_policy() {
+            LockWaitPolicy::LockWaitSkip => WhenTaken::Skip,
+            LockWaitPolicy::LockWaitError => WhenTaken::Fail,
+            _ => WhenTaken::Wait,
+        };
+        Self { strength, taken }
+    }
+
+    fn refused(self, why: &str) -> Error {
+        Error::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{} {why}", self.strength))
+    }
+}
+
+impl Binder<'_> {
+    /// Notes what the locking clauses of a SELECT are about.
+    ///
+    /// # Errors
+    /// `0A000` where rows of the result are no rows of tables, `42P01` for a name that FROM has not.
+    pub(super) fn locking_clauses(
+        &mut self,
+        clauses: &[protobuf::Node],
+        query: &mut Query,
+    ) -> Result<()> {
+        for node in clauses {
+            let Some(Node::LockingClause(clause)) = inner(Some(node)) else {
+                return Err(Error::unsupported(words::of(inner(Some(node)))));
+            };
+            let wish = Wish::of(clause);
+            check_rows(query, wish)?;
+            if clause.locked_rels.is_empty() {
+                lock_all(&mut query.from, &mut query.locks, wish, &mut self.seen)?;
+            }
+            for named in &clause.locked_rels {
+                let Some(Node::RangeVar(range)) = inner(Some(named)) else {
+                    return Err(Error::unsupported(words::of(inner(Some(named)))));
+                };
+                self.lock_named(range, query, wish)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn lock_named(
+        &mut self,
+        range: &protobuf::RangeVar,
+        query: &mut Query,
+        wish: Wish,
+    ) -> Result<()> {
+        let (strength, name) = (wish.strength, &range.relname);
+        if !range.schemaname.is_empty() || !range.catalogname.is_empty() {
+            let message = format!("{strength} must specify unqualified relation names");
+            return Err(self.error(sqlstate::SYNTAX_ERROR, range.location, message));
+        }
+        let mut found = false;
+        let Query { from, locks, .. } = query;
+        each_item(from, &mut |item, may_lack| {
+            let relation = match item {
+                JoinTree::Relation(relation) => *relation,
+                JoinTree::Derived(derived) => derived.relation,
+                JoinTree::Join { .. } => return Ok(()),
+            };
+            if self.ranges.get(&relation).is_none_or(|of| of.name != *name) {
+                return Ok(());
+            }
+            found = true;
+            let is_common =
+                matches!(item, JoinTree::Derived(of) if matches!(of.rows, Rows::Common(_)));
+            if is_common {
+                let error = wish.refused("cannot be applied to a WITH query");
+                return Err(self.located(range.location, error));
+            }
+            lock((item, may_lack), locks, wish, &mut self.seen)
+        })?;
+        if found {
+            return Ok(());
+        }
+        let message = format!("relation \"{name}\" in {strength} clause not found in FROM clause");
+        Err(self.error(sqlstate::UNDEFINED_TABLE, range.location, message))
+    }
+}
+
+/// Refuses locking clauses where no row of the result is one of a table.
+///
+/// # Errors
+/// `0A000`.
+pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()> {
+    match clauses.first().and_then(|node| inner(Some(node))) {
+        Some(Node::LockingClause(clause)) => Err(Wish::of(clause).refused(why)),
+        _ => Ok(()),
+    }
+}
+
+fn lock_all(
+    from: &mut [JoinTree],
+    locks: &mut Vec<RowLock>,
+    wish: Wish,
+    seen: &mut Seen,
+) -> Result<()> {
+    each_item(from, &mut |item, may_lack| lock((item, may_lack), locks, wish, seen))
+}
+
+/// Locks the rows of an item of FROM; of a subquery, those of all its tables.
+fn lock(
+    (item, may_lack): (&mut JoinTree, bool),
+    locks: &mut Vec<RowLock>,
+    wish: Wish,
+    seen: &mut Seen,
+) -> Result<()> {
+    let lacking = || wish.refused("cannot be applied to the nullable side of an outer join");
+    match item {
+        JoinTree::Join { .. } => Ok(()),
+        JoinTree::Relation(_) if may_lack => Err(lacking()),
+        JoinTree::Relation(relation) => {
+            let Wish { strength, taken } = wish;
+            match locks.iter_mut().find(|lock| lock.relation == *relation) {
+                Some(lock) => {
+                    lock.strength = lock.strength.max(strength);
+                    lock.taken = lock.taken.max(taken);
+                }
+                None => locks.push(RowLock { relation: *relation, strength, taken }),
+            }
+            Ok(())
+        }
+        JoinTree::Derived(derived) => match &mut derived.rows {
+            Rows::Query(_) if may_lack => Err(lacking()),
+            Rows::Query(nested) => {
+                check_rows(&nested.query, wish)?;
+                seen.lock_view(derived.relation);
+                let Query { from, locks: own, limit, offset, .. } = &mut nested.query;
+                // The outer query takes the locks, so that only the rows it returns are locked. A subquery
+                // with LIMIT or OFFSET takes them itself, because SKIP LOCKED decides which rows it counts.
+                // One that has locks already takes them too, so that the stricter wait policy applies.
+                let is_inside = limit.is_some() || offset.is_some() || !own.is_empty();
+                lock_all(from, if is_inside { own } else { locks }, wish, seen)
+            }
+            Rows::Set { .. } => Err(wish.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
+            Rows::Values(_) | Rows::Common(_) | Rows::Gathered(_) | Rows::Calls { .. } => Ok(()),
+        },
+    }
+}
+
+/// Visits what FROM joins, and tells whether a row of the result may lack it.
+fn each_item(
+    from: &mut [JoinTree],
+    visit: &mut dyn FnMut(&mut JoinTree, bool) -> Result<()>,
+) -> Result<()> {
+    let mut pending: Vec<(&mut JoinTree, bool)> = from.iter_mut().map(|of| (of, false)).collect();
+    pending.reverse();
+    while let Some((tree, may_lack)) = pending.pop() {
+        if let JoinTree::Join { kind, left, right, .. } = tree {
+            let is_full = *kind == JoinKind::Full;
+            pending.push((right, may_lack || *kind != JoinKind::Inner));
+            pending.push((left, may_lack || is_full));
+        } else {
+            visit(tree, may_lack)?;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a query whose rows are made of several rows of a table.
+fn check_rows(query: &Query, wish: Wish) -> Result<()> {
+    let clause = match &query.grouping {
+        _ if query.distinct => "DISTINCT clause",
+        None if !query.windows.is_empty() => "window functions",
+        None => return Ok(()),
+        Some(grouping) if !grouping.keys.is_empty() => "GROUP BY clause",
+        Some(grouping) if grouping.having.is_some() => "HAVING clause",
+        Some(_) => "aggregate functions",
+    };
+    Err(wish.refused(&format!("is not allowed with {clause}")))
+}

@@ -1,0 +1,16 @@
+//! Binds SELECT and its clauses.
+
+pub(super) mod cluster_calls;
+mod distinct;
+mod from;
+mod grouping;
+mod grouping_sets;
+mod locking;
+pub(super) mod nested;
+mod postponed;
+pub(super) mod recursive;
+pub(super) mod rows;
+pub(super) mod select;
+pub(super) mod set;
+mod shown;
+pub(super) mod with;

@@ -1,0 +1,189 @@
+//! Subqueries: which outer columns they can see, and which they reference.
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{
+    Aggregate, DERIVED, Derived, JoinTree, Nested, Query, Rows, Target, Window,
+};
+
+use super::rows::Listed;
+use crate::bind::expr::fields::with_fields;
+use crate::bind::scope::{Range, RangeColumn, Scope};
+use crate::bind::{Binder, strings_of, words};
+
+/// A query that is bound, and what its result shows.
+pub(in crate::bind) struct Selected {
+    /// It.
+    pub query: Query,
+    /// Its visible columns.
+    pub columns: Vec<RangeColumn>,
+}
+
+/// The state of a query while one inside it is bound.
+#[derive(Default)]
+pub(in crate::bind) struct Level {
+    /// What names mean there.
+    pub scope: Scope,
+    aggregates: Vec<Aggregate>,
+    no_aggregates_in: Option<&'static str>,
+    windows: Vec<Window>,
+    named_windows: Vec<protobuf::WindowDef>,
+    no_windows_in: Option<&'static str>,
+    inside_aggregate: bool,
+    no_sets_in: Option<&'static str>,
+    listed: Option<Listed>,
+    siblings: Option<Vec<Scope>>,
+}
+
+impl Binder<'_> {
+    /// Binds something as a query inside the current one, whose scope it sees.
+    pub(in crate::bind) fn inside<T>(
+        &mut self,
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.outer.push(Level {
+            scope: std::mem::take(&mut self.scope),
+            aggregates: std::mem::take(&mut self.aggregates),
+            no_aggregates_in: self.no_aggregates_in.take(),
+            windows: std::mem::take(&mut self.windows),
+            named_windows: std::mem::take(&mut self.named_windows),
+            no_windows_in: self.no_windows_in.take(),
+            inside_aggregate: std::mem::take(&mut self.inside_aggregate),
+            no_sets_in: self.no_sets_in.replace("this clause"),
+            listed: self.listed.take(),
+            siblings: self.siblings.take(),
+        });
+        let common = self.common.len();
+        let bound = bind(self);
+        self.common.truncate(common);
+        let level = self.outer.pop().expect("it was pushed");
+        self.scope = level.scope;
+        self.aggregates = level.aggregates;
+        self.no_aggregates_in = level.no_aggregates_in;
+        self.windows = level.windows;
+        self.named_windows = level.named_windows;
+        self.no_windows_in = level.no_windows_in;
+        self.inside_aggregate = level.inside_aggregate;
+        self.no_sets_in = level.no_sets_in;
+        self.listed = level.listed;
+        self.siblings = level.siblings;
+        bound
+    }
+
+    /// Runs `bind` with the aggregates and the restrictions of the outer query at `depth`.
+    pub(in crate::bind) fn at_depth<T>(
+        &mut self,
+        depth: usize,
+        bind: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let swap = |binder: &mut Self| {
+            let level = binder.outer.get_mut(depth).expect("the caller found it");
+            std::mem::swap(&mut binder.scope, &mut level.scope);
+            std::mem::swap(&mut binder.aggregates, &mut level.aggregates);
+            std::mem::swap(&mut binder.no_aggregates_in, &mut level.no_aggregates_in);
+            std::mem::swap(&mut binder.inside_aggregate, &mut level.inside_aggregate);
+        };
+        swap(self);
+        let bound = bind(self);
+        swap(self);
+        bound
+    }
+
+    /// Binds a SELECT inside the current query. With `settles` its literals without a type are text.
+    pub(in crate::bind) fn inner_select(&mut self, node: &Node, settles: bool) -> Result<Selected> {
+        match node {
+            Node::SelectStmt(select) => self.inside(|binder| binder.select(select, settles)),
+            absent => Err(Error::unsupported(words::of(Some(absent)))),
+        }
+    }
+
+    /// Gives rows that are no table's a number.
+    pub(in crate::bind) fn derived(
+        &mut self,
+        name: &str,
+        rows: Rows,
+        columns: Vec<RangeColumn>,
+    ) -> Derived {
+        let relation = DERIVED + self.next_derived;
+        self.next_derived += 1;
+        let types = columns.iter().map(|column| column.ty).collect();
+        let range = Range { name: name.to_owned(), table: None, columns };
+        self.ranges.insert(relation, range);
+        Derived { relation, types, rows }
+    }
+
+    /// The query of all columns of some rows; they stay the scope.
+    pub(in crate::bind) fn select_from(
+        &mut self,
+        rows: Rows,
+        columns: Vec<RangeColumn>,
+    ) -> Selected {
+        let derived = self.derived("", rows, columns.clone());
+        let relation = derived.relation;
+        let range = self.ranges.get(&relation).expect("it was just made");
+        let targets = (1..).zip(&columns).map(|(attnum, column)| Target {
+            expr: range.column(relation, attnum),
+            name: column.name.clone(),
+            hidden: false,
+            origin: column.origin,
+        });
+        let targets = targets.collect();
+        self.scope = Scope::of(relation, range, false);
+        let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], targets);
+        Selected { query, columns }
+    }
+
+    /// A subquery of FROM.
+    pub(super) fn range_subquery(
+        &mut self,
+        range: &protobuf::RangeSubselect,
+    ) -> Result<(JoinTree, Scope)> {
+        let node = &*with_fields(range);
+        let Selected { query, columns } = if range.lateral {
+            self.looking_back(|binder| binder.inner_select(node, true))?
+        } else {
+            self.inner_select(node, true)?
+        };
+        let rows = Rows::Query(Box::new(Nested::of(query)));
+        self.range_of(rows, columns, range.alias.as_ref())
+    }
+
+    /// Rows that are no table's, under the names of an alias.
+    pub(in crate::bind) fn range_of(
+        &mut self,
+        rows: Rows,
+        mut columns: Vec<RangeColumn>,
+        alias: Option<&protobuf::Alias>,
+    ) -> Result<(JoinTree, Scope)> {
+        if let Some(alias) = alias {
+            rename(&mut columns, &alias.colnames, ("table", &alias.aliasname))?;
+        }
+        let name = alias.map_or("", |alias| alias.aliasname.as_str());
+        let derived = self.derived(name, rows, columns);
+        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let scope = Scope::of(derived.relation, range, true);
+        Ok((JoinTree::Derived(Box::new(derived)), scope))
+    }
+}
+
+/// Gives columns the names that are written behind something, as far as there are some.
+pub(in crate::bind) fn rename(
+    columns: &mut [RangeColumn],
+    names: &[protobuf::Node],
+    (what, name): (&str, &str),
+) -> Result<()> {
+    let renamed = strings_of(names);
+    if renamed.len() > columns.len() {
+        let message = format!(
+            "{what} \"{name}\" has {} columns available but {} columns specified",
+            columns.len(),
+            renamed.len()
+        );
+        return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+    }
+    for (column, name) in columns.iter_mut().zip(renamed) {
+        name.clone_into(&mut column.name);
+    }
+    Ok(())
+}

@@ -1,0 +1,258 @@
+//! WITH RECURSIVE: queries that reference themselves.
+//!
+//! Such a query is a UNION whose left side defines the columns, and whose right side references the
+//! query exactly once. Each row must contribute independently, so the reference may not be in an
+//! expression's subquery, on the nullable side of an outer join, or where INTERSECT or EXCEPT
+//! counts rows.
+
+use pg_query::NodeRef;
+use pg_query::protobuf::{self, SetOperation as Operation};
+use phantom_base::{Result, Set, SqlState, sqlstate};
+use phantom_query::bound::{Common, Recursion};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use super::locking::refuse_locking;
+use super::nested::{Selected, rename};
+use super::select::refuse_absent_clauses;
+use super::set::Arm;
+use super::with::Named;
+use crate::bind::expr::location_of;
+use crate::bind::scope::RangeColumn;
+use crate::bind::{Binder, inner};
+
+/// `42P19`
+pub(in crate::bind) const INVALID_RECURSION: SqlState = SqlState(*b"42P19");
+
+/// What is known of a query while it is bound, and may name itself.
+#[derive(Clone, Copy)]
+pub(in crate::bind) struct Opened {
+    /// Why it may not, where that is so.
+    refusal: Option<Refusal>,
+    /// How often it has.
+    references: usize,
+}
+
+/// Why a query may not name itself.
+#[derive(Clone, Copy)]
+enum Refusal {
+    /// It is no UNION; it stands there in the text.
+    Form(i32),
+    /// The place is within something.
+    Within(&'static str),
+}
+
+impl Binder<'_> {
+    /// Queries of a WITH RECURSIVE, each behind those that it names.
+    ///
+    /// # Errors
+    /// `0A000` if some name each other.
+    pub(super) fn in_order_of_names<'c>(
+        &self,
+        queries: Vec<&'c protobuf::CommonTableExpr>,
+    ) -> Result<Vec<&'c protobuf::CommonTableExpr>> {
+        if queries.len() == 1 {
+            return Ok(queries);
+        }
+        let mut left: Vec<_> =
+            queries.into_iter().map(|common| (common, names_in(common))).collect();
+        let mut ordered = Vec::with_capacity(left.len());
+        while let Some((first, _)) = left.first() {
+            let is_free = |(common, named): &(&protobuf::CommonTableExpr, Set<&str>)| {
+                let mut others = left.iter().map(|(other, _)| other.ctename.as_str());
+                !others.any(|other| other != common.ctename && named.contains(other))
+            };
+            let Some(free) = left.iter().position(is_free) else {
+                let message = "mutual recursion between WITH items is not implemented";
+                return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, first.location, message));
+            };
+            ordered.push(left.remove(free).0);
+        }
+        Ok(ordered)
+    }
+
+    /// Binds a query of a WITH RECURSIVE, and those of its own WITH before it.
+    pub(super) fn maybe_recursive(
+        &mut self,
+        common: &protobuf::CommonTableExpr,
+        with: &mut Vec<Common>,
+    ) -> Result<()> {
+        let (node, select) = self.common_select(common)?;
+        let (number, at) = (self.next_common, self.common.len());
+        self.next_common += 1;
+        let opened = Opened { refusal: Some(Refusal::Form(common.location)), references: 0 };
+        let name = common.ctename.clone();
+        let (columns, opened) = (Vec::new(), Some(opened));
+        self.common.push(Named { name, number, columns, has_rows: true, opened });
+        let (selected, recursion) = if select.op() == Operation::SetopUnion {
+            self.inside(|binder| binder.recursive_union(common, select, (at, &mut *with)))?
+        } else {
+            (self.inner_select(node, true)?, None)
+        };
+        self.common.truncate(at);
+        self.name_query(common, number, selected.columns)?;
+        with.push(Common { number, query: selected.query, recursion });
+        Ok(())
+    }
+
+    /// A UNION that may name itself. Without that it is any other.
+    fn recursive_union(
+        &mut self,
+        common: &protobuf::CommonTableExpr,
+        select: &protobuf::SelectStmt,
+        (at, with): (usize, &mut Vec<Common>),
+    ) -> Result<(Selected, Option<Recursion>)> {
+        refuse_absent_clauses(select)?;
+        self.open(at, Some(Refusal::Within("a subquery")));
+        // They have numbers of their own, and both sides may name them.
+        with.extend(self.with_clause(select.with_clause.as_ref())?);
+        self.open(at, Some(Refusal::Within("its non-recursive term")));
+        let left = self.arm(select.larg.as_deref())?;
+        let mut shown = left.selected.columns.clone();
+        for column in shown.iter_mut().filter(|column| column.ty == TypeId::UNKNOWN) {
+            (column.ty, column.typmod) = (TypeId::TEXT, NO_TYPMOD);
+        }
+        let mut columns = shown.clone();
+        let named = ("WITH query", common.ctename.as_str());
+        self.at(common.location, rename(&mut columns, &common.aliascolnames, named))?;
+        self.common.get_mut(at).expect("it is there until it is bound").columns = columns;
+        self.open(at, None);
+        let right = self.arm(select.rarg.as_deref())?;
+        let opened = self.common.get(at).and_then(|common| common.opened);
+        if opened.is_none_or(|opened| opened.references == 0) {
+            refuse_locking(&select.locking_clause, "is not allowed with UNION/INTERSECT/EXCEPT")?;
+            let arm = self.joined(select, left, right)?;
+            return Ok((self.arranged(select, arm.selected, true)?, None));
+        }
+        self.refuse_arrangement(select)?;
+        let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
+        let recursion = Recursion { all: select.all, query: right.selected.query };
+        Ok((Selected { query: query.selected.query, columns: shown }, Some(recursion)))
+    }
+
+    /// Brings the right side of a recursive query to the columns of the left one.
+    ///
+    /// # Errors
+    /// `42804` and `42P21` where both sides would come to something else.
+    fn recursive_sides(
+        &mut self,
+        name: &str,
+        wanted: &[RangeColumn],
+        (mut left, mut right): (Arm, Arm),
+    ) -> Result<(Arm, Arm)> {
+        let found = self.common_columns("UNION", &mut left, &mut right)?;
+        for (at, (wanted, found)) in wanted.iter().zip(&found).enumerate() {
+            let (place, number) = (left.locations.get(at).copied().unwrap_or(-1), at + 1);
+            if (wanted.ty, wanted.typmod) != (found.ty, found.typmod) {
+                let (own, overall) = (
+                    self.called_with(wanted.ty, wanted.typmod),
+                    self.called_with(found.ty, found.typmod),
+                );
+                let message = format!(
+                    "recursive query \"{name}\" column {number} has type {own} in non-recursive term \
+                     but type {overall} overall"
+                );
+                let hint = "Cast the output of the non-recursive term to the correct type.";
+                return Err(self
+                    .error(sqlstate::DATATYPE_MISMATCH, place, message)
+                    .with_hint(hint));
+            }
+            if wanted.collation != found.collation {
+                let (own, overall) = (wanted.collation.name(), found.collation.name());
+                let message = format!(
+                    "recursive query \"{name}\" column {number} has collation \"{own}\" in \
+                     non-recursive term but collation \"{overall}\" overall"
+                );
+                let hint = "Use the COLLATE clause to set the collation of the non-recursive term.";
+                return Err(self
+                    .error(sqlstate::COLLATION_MISMATCH, place, message)
+                    .with_hint(hint));
+            }
+        }
+        Ok((left, right))
+    }
+
+    /// Refuses what sorts or cuts the rows of a recursive query.
+    fn refuse_arrangement(&self, select: &protobuf::SelectStmt) -> Result<()> {
+        let at = |node| inner(node).map_or(-1, location_of);
+        let (clause, location) = if let Some(first) = select.sort_clause.first() {
+            ("ORDER BY", super::select::sorted_at(inner(Some(first))))
+        } else if select.limit_offset.is_some() {
+            ("OFFSET", at(select.limit_offset.as_deref()))
+        } else if select.limit_count.is_some() {
+            ("LIMIT", at(select.limit_count.as_deref()))
+        } else if select.locking_clause.is_empty() {
+            return Ok(());
+        } else {
+            ("FOR UPDATE/SHARE", -1)
+        };
+        let message = format!("{clause} in a recursive query is not implemented");
+        Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message))
+    }
+
+    fn open(&mut self, at: usize, refusal: Option<Refusal>) {
+        let opened = self.common.get_mut(at).and_then(|common| common.opened.as_mut());
+        opened.expect("it is bound now").refusal = refusal;
+    }
+
+    /// Binds a part of a query in which recursive queries around it may not name themselves. `decides`
+    /// says whether that is so whatever the part is in.
+    pub(in crate::bind) fn not_recursive<T>(
+        &mut self,
+        (place, decides): (&'static str, bool),
+        bind: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let before: Vec<Option<Opened>> = self.common.iter().map(|common| common.opened).collect();
+        for opened in self.common.iter_mut().filter_map(|common| common.opened.as_mut()) {
+            if opened.refusal.is_none()
+                || decides && matches!(opened.refusal, Some(Refusal::Within(_)))
+            {
+                opened.refusal = Some(Refusal::Within(place));
+            }
+        }
+        let bound = bind(self);
+        for (common, before) in self.common.iter_mut().zip(before) {
+            if let (Some(opened), Some(before)) = (&mut common.opened, before) {
+                opened.refusal = before.refusal;
+            }
+        }
+        bound
+    }
+
+    /// Notes that a query of WITH is named; whether it is inside of itself.
+    ///
+    /// # Errors
+    /// `42P19` where it may not.
+    pub(super) fn note_recursion(&mut self, at: usize, location: i32) -> Result<bool> {
+        let common = self.common.get_mut(at).expect("the caller has found it");
+        let Some(opened) = &mut common.opened else { return Ok(false) };
+        opened.references += 1;
+        let name = &common.name;
+        let (message, location) = match opened.refusal {
+            Some(Refusal::Form(own)) => {
+                let form = "non-recursive-term UNION [ALL] recursive-term";
+                (format!("recursive query \"{name}\" does not have the form {form}"), own)
+            }
+            Some(Refusal::Within(place)) => {
+                let what = format!("recursive reference to query \"{name}\"");
+                (format!("{what} must not appear within {place}"), location)
+            }
+            None if opened.references > 1 => {
+                let what = format!("recursive reference to query \"{name}\"");
+                (format!("{what} must not appear more than once"), location)
+            }
+            None => return Ok(true),
+        };
+        Err(self.error(INVALID_RECURSION, location, message))
+    }
+}
+
+/// The names of relations in a query of WITH.
+fn names_in(common: &protobuf::CommonTableExpr) -> Set<&str> {
+    let Some(query) = inner(common.ctequery.as_deref()) else { return Set::new() };
+    let nodes = query.nodes().into_iter();
+    let names = nodes.filter_map(|(node, ..)| match node {
+        NodeRef::RangeVar(range) if range.schemaname.is_empty() => Some(range.relname.as_str()),
+        _ => None,
+    });
+    names.collect()
+}

@@ -1,0 +1,343 @@
+//! Foreign key definitions, and their resolution against a catalog.
+//!
+//! They are resolved when the schema change is decided, because the referenced table may have been
+//! created since the statement was bound.
+
+use minicbor::Encoder;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::catalog::{CatalogSnapshot, Column, Deferral, ForeignKey, Referential, Table};
+use phantom_query::equality::same_keys;
+use phantom_types::{TypeId, is_temporary};
+
+use crate::schema::{Action, SchemaChange, Step, TableName, Written, object_name};
+
+/// A FOREIGN KEY or REFERENCES.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewForeignKey {
+    /// Its name; empty is one made of those of its table and its columns.
+    pub name: String,
+    /// Its columns.
+    pub columns: Vec<String>,
+    /// The table that it refers to.
+    pub parent: TableName,
+    /// The columns there; none are those of the primary key.
+    pub parent_columns: Vec<String>,
+    /// ON DELETE.
+    pub on_delete: Referential,
+    /// ON UPDATE.
+    pub on_update: Referential,
+    /// Of its columns those that SET NULL and SET DEFAULT of ON DELETE are about; none are all.
+    pub set_columns: Vec<String>,
+    /// When it is checked.
+    pub deferral: Deferral,
+    /// MATCH FULL.
+    pub is_full: bool,
+    /// NOT VALID.
+    pub is_unproven: bool,
+}
+
+/// The same, once it is known what it leads to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolvedKey {
+    /// The table that it refers to; 0 is its own, which may have no number yet.
+    pub parent: u32,
+    name: String,
+    columns: Vec<String>,
+    parent_columns: Vec<u16>,
+    actions: [Referential; 2],
+    set_columns: Vec<u16>,
+    /// See `ForeignKey::flags`.
+    flags: u8,
+}
+
+impl ResolvedKey {
+    /// Writes [name, [column..], parent, [its column's number..], on delete, on update, [number of a column that
+    /// is set..], flags].
+    ///
+    /// # Errors
+    /// None: a `Vec` takes every write.
+    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
+        out.array(8)?.str(&self.name)?.array(self.columns.len() as u64)?;
+        for column in &self.columns {
+            out.str(column)?;
+        }
+        out.u32(self.parent)?.array(self.parent_columns.len() as u64)?;
+        for column in &self.parent_columns {
+            out.u16(*column)?;
+        }
+        let [on_delete, on_update] = self.actions;
+        out.u8(on_delete as u8)?.u8(on_update as u8)?.array(self.set_columns.len() as u64)?;
+        for column in &self.set_columns {
+            out.u16(*column)?;
+        }
+        out.u8(self.flags)?;
+        Ok(())
+    }
+}
+
+/// The schema in which foreign keys are named by their OIDs: nobody can make it.
+pub(crate) const BY_OID: &str = "pg_constraint";
+
+/// What looks whether foreign keys hold of all that a transaction has written.
+pub fn due(keys: &Set<u32>) -> Step {
+    let names: Vec<String> = keys.iter().map(|oid| format!("{BY_OID}.\"{oid}\"")).collect();
+    Step::of(format!("SET CONSTRAINTS {} IMMEDIATE", names.join(", ")))
+}
+
+/// A table as it will be: what a change makes of it, as far as foreign keys ask.
+#[derive(Default)]
+struct Own {
+    name: TableName,
+    columns: Vec<Column>,
+    primary_key: Vec<u16>,
+    unique: Vec<Vec<u16>>,
+    /// Names of constraints.
+    taken: Vec<String>,
+}
+
+impl SchemaChange {
+    /// Its foreign keys, in their order.
+    ///
+    /// # Errors
+    /// What PostgreSQL answers for those that lead nowhere.
+    pub fn foreign_keys(&self, catalog: &CatalogSnapshot) -> Result<Vec<ResolvedKey>> {
+        let mut own = Own::default();
+        let mut resolved = Vec::new();
+        match self {
+            Self::CreateTable(create) => {
+                own.name = create.name.clone();
+                own.columns.clone_from(&create.columns);
+                own.primary_key.clone_from(&create.primary_key);
+                own.taken.push(create.primary_key_name.clone());
+                for index in create.indexes.iter().filter(|it| it.is_unique && it.is_plain()) {
+                    own.add_unique(
+                        &index.keys.iter().map(|key| key.column.as_str()).collect::<Vec<_>>(),
+                    );
+                    own.taken.push(index.name.clone());
+                }
+                for key in &create.foreign_keys {
+                    resolved.push(own.resolve(key, catalog)?);
+                }
+            }
+            Self::AlterTable(alter) => {
+                let name = alter.names.first().cloned().unwrap_or_default();
+                let Some(table) = catalog.table(&name.0, &name.1) else { return Ok(resolved) };
+                own = Own::of(table, name);
+                for action in &alter.actions {
+                    match action {
+                        Action::AddColumn { column, .. } => own.columns.push(column.clone()),
+                        Action::AddIndex(index) => {
+                            own.add_unique(
+                                &index
+                                    .keys
+                                    .iter()
+                                    .map(|key| key.column.as_str())
+                                    .collect::<Vec<_>>(),
+                            );
+                            own.taken.push(index.name.clone());
+                        }
+                        Action::AddForeignKey(key) => resolved.push(own.resolve(key, catalog)?),
+                        _ => {}
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(resolved)
+    }
+}
+
+impl Own {
+    fn of(table: &Table, name: TableName) -> Self {
+        let unique = table.indexes.iter().filter(|index| index.keeps_columns());
+        let constraints = table.indexes.iter().filter(|index| index.is_constraint);
+        let keys = table.foreign_keys.iter().map(|key| key.name.clone());
+        let names = [table.primary_key_name.clone()].into_iter();
+        let names = names.chain(constraints.map(|index| index.name.clone())).chain(keys);
+        Self {
+            name,
+            columns: table.columns.clone(),
+            primary_key: table.primary_key.clone(),
+            unique: unique.map(|index| index.columns().collect()).collect(),
+            taken: names.filter(|name| !name.is_empty()).collect(),
+        }
+    }
+
+    fn add_unique(&mut self, columns: &[&str]) {
+        let numbers = columns.iter().filter_map(|name| number_of(&self.columns, name));
+        let numbers = numbers.collect();
+        self.unique.push(numbers);
+    }
+
+    fn resolve(&mut self, key: &NewForeignKey, catalog: &CatalogSnapshot) -> Result<ResolvedKey> {
+        let there;
+        let (parent, of) = if key.parent == self.name {
+            (0, &*self)
+        } else {
+            let (schema, name) = &key.parent;
+            let table = catalog.table(schema, name).ok_or_else(|| {
+                let message = format!("relation \"{name}\" does not exist");
+                Error::new(sqlstate::UNDEFINED_TABLE, message)
+            })?;
+            if table.view.is_some() || table.sequence.is_some() {
+                let message = format!("referenced relation \"{name}\" is not a table");
+                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+            }
+            check_lifetimes(&self.name.0, schema)?;
+            there = Self::of(table, key.parent.clone());
+            (table.oid, &there)
+        };
+        let columns = numbers(&self.columns, &key.columns)?;
+        if columns.iter().any(|column| column_of(&self.columns, *column).generated.is_some()) {
+            refuse_writing_actions(key)?;
+        }
+        let set_columns = self.columns_set(key, &columns)?;
+        let parent_columns = of.referenced(key)?;
+        if columns.len() != parent_columns.len() {
+            let message = "number of referencing and referenced columns for foreign key disagree";
+            return Err(Error::new(sqlstate::INVALID_FOREIGN_KEY, message));
+        }
+        let name = self.name_of(key)?;
+        for (column, referenced) in columns.iter().zip(&parent_columns) {
+            let column = column_of(&self.columns, *column);
+            check_types(&name, column, column_of(&of.columns, *referenced), catalog)?;
+        }
+        self.taken.push(name.clone());
+        let actions = [key.on_delete, key.on_update];
+        let columns = key.columns.clone();
+        let NewForeignKey { deferral, is_full, is_unproven, .. } = *key;
+        let said = ForeignKey { deferral, is_full, is_unproven, ..ForeignKey::default() };
+        let flags = said.flags();
+        Ok(ResolvedKey { parent, name, columns, parent_columns, actions, set_columns, flags })
+    }
+
+    /// The columns that ON DELETE sets, each once.
+    fn columns_set(&self, key: &NewForeignKey, columns: &[u16]) -> Result<Vec<u16>> {
+        let mut set: Vec<u16> = Vec::with_capacity(key.set_columns.len());
+        for (name, column) in key.set_columns.iter().zip(numbers(&self.columns, &key.set_columns)?)
+        {
+            if !columns.contains(&column) {
+                let message = format!(
+                    "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
+                );
+                return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+            }
+            if !set.contains(&column) {
+                set.push(column);
+            }
+        }
+        Ok(set)
+    }
+
+    /// The columns that a foreign key refers to here.
+    fn referenced(&self, key: &NewForeignKey) -> Result<Vec<u16>> {
+        let name = &self.name.1;
+        if key.parent_columns.is_empty() {
+            if self.primary_key.is_empty() {
+                let message = format!("there is no primary key for referenced table \"{name}\"");
+                return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+            }
+            return Ok(self.primary_key.clone());
+        }
+        let columns = numbers(&self.columns, &key.parent_columns)?;
+        let set = |of: &[u16]| of.iter().copied().collect::<Set<u16>>();
+        let mut keys = self.unique.iter().chain([&self.primary_key]);
+        if set(&columns).len() < columns.len() || !keys.any(|of| set(of) == set(&columns)) {
+            let message = format!(
+                "there is no unique constraint matching given keys for referenced table \"{name}\""
+            );
+            return Err(Error::new(sqlstate::INVALID_FOREIGN_KEY, message));
+        }
+        Ok(columns)
+    }
+
+    fn name_of(&self, key: &NewForeignKey) -> Result<String> {
+        let table = &self.name.1;
+        if !key.name.is_empty() {
+            if self.taken.contains(&key.name) {
+                let name = &key.name;
+                let message =
+                    format!("constraint \"{name}\" for relation \"{table}\" already exists");
+                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+            }
+            return Ok(key.name.clone());
+        }
+        let columns = key.columns.join("_");
+        let mut names = (0..).map(|n| {
+            let label = if n == 0 { "fkey".to_owned() } else { format!("fkey{n}") };
+            object_name(table, &columns, &label)
+        });
+        Ok(names.find(|name| !self.taken.contains(name)).expect("some number is free"))
+    }
+}
+
+/// Whether a table of one schema may refer to one of another: what lasts rests on nothing that goes.
+///
+/// # Errors
+/// `42P16` if it may not.
+fn check_lifetimes(own: &str, parent: &str) -> Result<()> {
+    let message = match (is_temporary(own), is_temporary(parent)) {
+        (false, true) => "constraints on permanent tables may reference only permanent tables",
+        (true, false) => "constraints on temporary tables may reference only temporary tables",
+        (true, true) if own != parent => {
+            "constraints on temporary tables must involve temporary tables of this session"
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
+}
+
+/// Refuses actions that would assign to a generated column.
+fn refuse_writing_actions(key: &NewForeignKey) -> Result<()> {
+    let sets = |action| matches!(action, Referential::SetNull | Referential::SetDefault);
+    let event = match () {
+        () if sets(key.on_update) || key.on_update == Referential::Cascade => "UPDATE",
+        () if sets(key.on_delete) => "DELETE",
+        () => return Ok(()),
+    };
+    let message =
+        format!("invalid ON {event} action for foreign key constraint containing generated column");
+    Err(Error::new(sqlstate::SYNTAX_ERROR, message))
+}
+
+fn number_of(columns: &[Column], name: &str) -> Option<u16> {
+    let at = columns.iter().position(|column| column.name == name && !column.is_dropped)?;
+    u16::try_from(at + 1).ok()
+}
+
+fn column_of(columns: &[Column], number: u16) -> &Column {
+    columns.get(usize::from(number) - 1).expect("it was found by its name")
+}
+
+fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {
+    let number = |name: &String| {
+        number_of(columns, name).ok_or_else(|| {
+            let message =
+                format!("column \"{name}\" referenced in foreign key constraint does not exist");
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
+        })
+    };
+    names.iter().map(number).collect()
+}
+
+/// Whether values of one column can be looked up among those of another.
+fn check_types(
+    name: &str,
+    column: &Column,
+    referenced: &Column,
+    catalog: &CatalogSnapshot,
+) -> Result<()> {
+    if same_keys(column.ty, referenced.ty) {
+        return Ok(());
+    }
+    let is_number = |ty: TypeId| ty.is_integer() || ty.is_float() || ty == TypeId::NUMERIC;
+    let (own, other) = (catalog.type_name(column.ty), catalog.type_name(referenced.ty));
+    if is_number(column.ty) && is_number(referenced.ty) {
+        return Err(Error::unsupported(format!("a foreign key from {own} to {other}")));
+    }
+    let message = format!("foreign key constraint \"{name}\" cannot be implemented");
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(format!(
+        "Key columns \"{}\" and \"{}\" are of incompatible types: {own} and {other}.",
+        column.name, referenced.name
+    )))
+}

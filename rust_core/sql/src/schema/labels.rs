@@ -1,0 +1,57 @@
+//! The text of the security label that describes a table's distribution in a dump.
+
+use std::fmt;
+
+use phantom_base::Set;
+use phantom_query::catalog::{CatalogSnapshot, Table};
+
+/// The provider of these labels.
+pub(crate) const PROVIDER: &str = "phantom";
+
+/// How a table is distributed.
+pub(crate) enum Label<'a> {
+    Reference,
+    /// `colocation` counts from 1 among the `colocations` of this many shards.
+    Hash {
+        count: u16,
+        colocation: usize,
+        column: &'a str,
+    },
+}
+
+impl<'a> Label<'a> {
+    pub fn read(text: &'a str) -> Option<Self> {
+        if text == "reference" {
+            return Some(Self::Reference);
+        }
+        let (count, rest) = text.strip_prefix("shard_count=")?.split_once(", colocation=")?;
+        let (colocation, column) = rest.split_once(", distribution_column=")?;
+        let colocation = colocation.parse().ok().filter(|number| *number > 0)?;
+        Some(Self::Hash { count: count.parse().ok()?, colocation, column })
+    }
+}
+
+impl fmt::Display for Label<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reference => out.write_str("reference"),
+            Self::Hash { count, colocation, column } => {
+                write!(
+                    out,
+                    "shard_count={count}, colocation={colocation}, distribution_column={column}"
+                )
+            }
+        }
+    }
+}
+
+/// The first table of each colocation of `count` shards, in the order of a dump.
+pub(crate) fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
+    let has_count = |table: &&Table| table.sharding().is_some_and(|it| it.count == count);
+    let mut tables: Vec<&Table> =
+        catalog.tables().map(|table| &**table).filter(has_count).collect();
+    tables.sort_by(|a, b| (&a.schema, &a.name).cmp(&(&b.schema, &b.name)));
+    let mut seen = Set::new();
+    tables.retain(|table| seen.insert(table.sharding().map(|it| it.first_set)));
+    tables
+}

@@ -1,0 +1,304 @@
+//! Internal requests: calls that the session executes just before the statement runs.
+//!
+//! Such calls wait or have side effects outside rows, like `pg_sleep` and advisory locks. Each is
+//! replaced by its result.
+//!
+//! - Requests run in order, once each. A call that might be evaluated repeatedly or never is
+//!   refused: per table row, after AND, or in a branch of CASE.
+//! - Arguments must be known beforehand, so they cannot depend on rows or on another request.
+
+use std::time::Duration;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind};
+use phantom_query::scalar::{NoColumns, Scope};
+use phantom_types::{Datum, EvalContext, catalog};
+
+use crate::statement::{Body, Planned, Prepared};
+
+/// What an advisory lock is on: numbers that mean something to those who lock them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AdvisoryKey {
+    /// `pg_locks.classid`: the upper half of a bigint, or the first of two integers.
+    pub class: u32,
+    /// `pg_locks.objid`: the lower half, or the second.
+    pub object: u32,
+    /// `pg_locks.objsubid`: 1 for a bigint, 2 for two integers.
+    pub kind: u16,
+}
+
+/// What a session is to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InternalRequest {
+    /// Take a lock.
+    Lock {
+        /// What it is on.
+        key: AdvisoryKey,
+        /// Whether others may share it.
+        is_shared: bool,
+        /// Whether it is waited for; else its call tells whether it was free.
+        waits: bool,
+        /// Whether it ends with the transaction; else with the session, or where that says so.
+        is_transactions: bool,
+    },
+    /// Let a lock go that is the session's.
+    Unlock {
+        /// What it is on.
+        key: AdvisoryKey,
+        /// Whether it is the shared one.
+        is_shared: bool,
+    },
+    /// Let all go that are the session's.
+    UnlockAll,
+    /// Wait for so many microseconds.
+    Sleep(u64),
+}
+
+/// The calls by their OIDs, those of a bigint and those of two integers side by side.
+const LOCKS: [([u32; 2], InternalRequest); 10] = [
+    ([2880, 2886], lock(false, true, false)),
+    ([2881, 2887], lock(true, true, false)),
+    ([2882, 2888], lock(false, false, false)),
+    ([2883, 2889], lock(true, false, false)),
+    ([2884, 2890], InternalRequest::Unlock { key: NO_KEY, is_shared: false }),
+    ([2885, 2891], InternalRequest::Unlock { key: NO_KEY, is_shared: true }),
+    ([3089, 3093], lock(false, true, true)),
+    ([3090, 3094], lock(true, true, true)),
+    ([3091, 3095], lock(false, false, true)),
+    ([3092, 3096], lock(true, false, true)),
+];
+const UNLOCK_ALL: u32 = 2892;
+const SLEEP: u32 = 2626;
+/// Where the arguments say another.
+const NO_KEY: AdvisoryKey = AdvisoryKey { class: 0, object: 0, kind: 0 };
+
+const fn lock(is_shared: bool, waits: bool, is_transactions: bool) -> InternalRequest {
+    InternalRequest::Lock { key: NO_KEY, is_shared, waits, is_transactions }
+}
+
+/// The internal request for a function, with its arguments not yet filled in.
+fn of_call(oid: u32) -> Option<InternalRequest> {
+    match oid {
+        UNLOCK_ALL => Some(InternalRequest::UnlockAll),
+        SLEEP => Some(InternalRequest::Sleep(0)),
+        _ => LOCKS
+            .iter()
+            .find(|(oids, _)| oids.contains(&oid))
+            .map(|(_, internal_request)| *internal_request),
+    }
+}
+
+/// Whether an expression is such a call.
+pub(crate) fn is_internal_request(expr: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
+}
+
+/// Whether a query requests a lock that lasts until its transaction ends.
+pub(crate) fn locks_for_transaction(query: &Query) -> bool {
+    let mut found = false;
+    let mut look = |expr: &Expr| {
+        let ExprKind::Call(oid, _) = &expr.kind else { return false };
+        matches!(of_call(*oid), Some(InternalRequest::Lock { is_transactions: true, .. }))
+    };
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut look));
+    query.for_each_query(&mut |inside| found = found || locks_for_transaction(inside));
+    found
+}
+
+impl InternalRequest {
+    /// The same about something; `None` if that is NULL, and then there is nothing to do.
+    fn about(self, arguments: &[Datum]) -> Option<Self> {
+        let about = match arguments {
+            [] => NO_KEY,
+            [Datum::Float8(seconds)] => return Some(Self::Sleep(micros(*seconds))),
+            [Datum::Int8(number)] => {
+                let number = number.cast_unsigned();
+                let (class, object) = ((number >> 32) as u32, (number & 0xFFFF_FFFF) as u32);
+                AdvisoryKey { class, object, kind: 1 }
+            }
+            [Datum::Int4(class), Datum::Int4(object)] => {
+                let (class, object) = (class.cast_unsigned(), object.cast_unsigned());
+                AdvisoryKey { class, object, kind: 2 }
+            }
+            _ => return None,
+        };
+        Some(match self {
+            Self::Lock { is_shared, waits, is_transactions, .. } => {
+                Self::Lock { key: about, is_shared, waits, is_transactions }
+            }
+            Self::Unlock { is_shared, .. } => Self::Unlock { key: about, is_shared },
+            Self::UnlockAll | Self::Sleep(_) => self,
+        })
+    }
+
+    /// What its call returns, once it has come to that.
+    pub fn value(self, is_done: bool) -> Datum {
+        match self {
+            Self::Lock { waits: true, .. } | Self::UnlockAll | Self::Sleep(_) => Datum::text(""),
+            Self::Lock { .. } | Self::Unlock { .. } => Datum::Bool(is_done),
+        }
+    }
+}
+
+/// A time in microseconds, as far as it goes; a number below 0, or none, is no time.
+fn micros(seconds: f64) -> u64 {
+    match Duration::try_from_secs_f64(seconds) {
+        Ok(time) => u64::try_from(time.as_micros()).unwrap_or(u64::MAX),
+        Err(_) if seconds > 0.0 => u64::MAX,
+        Err(_) => 0,
+    }
+}
+
+impl Prepared {
+    /// Whether its session has something to do before it runs.
+    pub fn has_internal_requests(&self) -> bool {
+        matches!(&self.body, Body::Query(planned) if planned.has_internal_requests)
+    }
+
+    /// What its session is to do, in this order; `None` for a call of NULL.
+    ///
+    /// # Errors
+    /// `0A000` for a call that may be evaluated more than once, or not at all; else those of arguments.
+    pub fn internal_requests(
+        &self,
+        parameters: &[Datum],
+        eval: &EvalContext,
+    ) -> Result<Vec<Option<InternalRequest>>> {
+        let Body::Query(planned) = &self.body else { return Ok(Vec::new()) };
+        let (values, mut found) = (Scope::new(parameters, eval), Vec::new());
+        let mut look = |call: &mut Expr, is_certain: bool| {
+            let ExprKind::Call(oid, arguments) = &call.kind else { return };
+            let name = catalog::procedure(*oid).map_or("", |procedure| procedure.name);
+            let internal_request = of_call(*oid).expect("the walk has found it");
+            if !is_certain {
+                let refused = format!("{name} for each row, or only if something is true,");
+                found.push(Err(Error::unsupported(refused)));
+                return;
+            }
+            if arguments.iter().any(|argument| argument.any(&mut is_unknown_yet)) {
+                let refused = format!("{name} of what is known only while the statement runs");
+                found.push(Err(Error::unsupported(refused)));
+                return;
+            }
+            let known = arguments.iter().map(|argument| values.value(argument, &NoColumns));
+            found.push(
+                known.collect::<Result<Vec<_>>>().map(|known| internal_request.about(&known)),
+            );
+        };
+        visit_query(&mut Query::clone(&planned.query), true, &mut look);
+        found.into_iter().collect()
+    }
+
+    /// The statement with its internal requests replaced by their results.
+    #[must_use]
+    pub fn with_values(&self, values: &[Datum]) -> Self {
+        let Body::Query(planned) = &self.body else { return self.clone() };
+        let (mut query, mut values) = (Query::clone(&planned.query), values.iter());
+        visit_query(&mut query, true, &mut |call, _| {
+            let value = values.next().expect("each internal request has come to one").clone();
+            *call = Expr::constant(value, call.ty);
+        });
+        let explained = planned.explained.clone();
+        let planned = Planned { explained, ..Planned::new(query, planned.tables.clone()) };
+        let body = Body::Query(Arc::new(planned));
+        Self { body, ..self.clone() }
+    }
+}
+
+/// Whether nobody knows it before the statement runs.
+fn is_unknown_yet(expr: &Expr) -> bool {
+    let is_of_rows = matches!(
+        expr.kind,
+        ExprKind::Column { .. }
+            | ExprKind::GroupKey(_)
+            | ExprKind::AggregateRef(_)
+            | ExprKind::Previous
+            | ExprKind::Subquery(_)
+    );
+    is_of_rows || is_internal_request(expr)
+}
+
+/// Takes a call, and whether it is evaluated exactly once.
+type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
+
+/// Calls `visit` for the internal requests of a query, always in the same order. `is_certain` says
+/// whether the query runs exactly once.
+fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
+    for common in &mut query.with {
+        visit_query(&mut common.query, is_certain && common.recursion.is_none(), visit);
+        if let Some(recursion) = &mut common.recursion {
+            visit_query(&mut recursion.query, false, visit);
+        }
+    }
+    // What stands alone in FROM is read to its end, unless there is a limit.
+    let has_limit = query.limit.is_some() || query.offset.is_some();
+    let reads_all = is_certain && query.from.len() == 1 && !has_limit;
+    let mut from = std::mem::take(&mut query.from);
+    for tree in &mut from {
+        visit_tree(tree, reads_all, visit);
+    }
+    let is_grouped = query.grouping.is_some() || !query.windows.is_empty();
+    let has_one_row = is_certain && from.is_empty() && !is_grouped && !has_limit;
+    let mut filter = query.filter.take();
+    if let Some(filter) = &mut filter {
+        visit_expr(filter, has_one_row, visit);
+    }
+    let is_certain = has_one_row && filter.is_none() && query.checks.is_empty();
+    query.for_each_expr_mut(&mut |expr| visit_expr(expr, is_certain, visit));
+    (query.filter, query.from) = (filter, from);
+}
+
+fn visit_tree(tree: &mut JoinTree, is_certain: bool, visit: &mut Visit<'_>) {
+    match tree {
+        JoinTree::Relation(_) => {}
+        JoinTree::Join { left, right, on, .. } => {
+            visit_tree(left, false, visit);
+            visit_tree(right, false, visit);
+            if let Some(on) = on {
+                visit_expr(on, false, visit);
+            }
+        }
+        JoinTree::Derived(derived) => match &mut derived.rows {
+            Rows::Query(nested) => {
+                let outer = nested.outer.iter_mut().map(|outer| &mut outer.value);
+                outer.for_each(|value| visit_expr(value, false, visit));
+                visit_query(&mut nested.query, is_certain, visit);
+            }
+            Rows::Set { of, .. } => of.iter_mut().for_each(|it| visit_query(it, is_certain, visit)),
+            Rows::Values(rows) => {
+                rows.iter_mut().flatten().for_each(|value| visit_expr(value, is_certain, visit));
+            }
+            Rows::Calls { of, .. } => {
+                let arguments = of.iter_mut().flat_map(|call| &mut call.arguments);
+                arguments.for_each(|argument| visit_expr(argument, false, visit));
+            }
+            Rows::Common(_) | Rows::Gathered(_) => {}
+        },
+    }
+}
+
+fn visit_expr(expr: &mut Expr, is_certain: bool, visit: &mut Visit<'_>) {
+    if is_internal_request(expr) {
+        visit(expr, is_certain);
+        return;
+    }
+    if let ExprKind::Subquery(subquery) = &mut expr.kind {
+        let is_certain = is_certain && subquery.kind == SubqueryKind::Scalar;
+        visit_query(&mut subquery.nested.query, is_certain, visit);
+    }
+    // What follows the first of these may not be looked at.
+    let is_lazy = matches!(
+        expr.kind,
+        ExprKind::And(_)
+            | ExprKind::Or(_)
+            | ExprKind::Coalesce(_)
+            | ExprKind::Case { .. }
+            | ExprKind::In { .. }
+    );
+    let mut is_first = true;
+    expr.for_each_operand_mut(&mut |operand| {
+        visit_expr(operand, is_certain && (is_first || !is_lazy), visit);
+        is_first = false;
+    });
+}

@@ -1,0 +1,718 @@
+//! A prepared statement: the binder's output, which a session can store under a name.
+
+pub mod cluster_calls;
+pub mod internal_requests;
+mod session_calls;
+
+use phantom_base::Error;
+use phantom_base::sync::Arc;
+use phantom_exec::point::{self, PointPlan};
+use phantom_query::bound::{
+    self, Command, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
+};
+use phantom_query::catalog::system::LOCKS;
+use phantom_query::catalog::{Enumeration, NEXTVAL, SETVAL, STATE, Table};
+use phantom_types::catalog::asks_catalog;
+use phantom_types::{Datum, Right, TypeId, is_temporary};
+
+use crate::copy::{Copy, CopyWith};
+use crate::needs::Need;
+use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
+use crate::settings::Constraints;
+use cluster_calls::ClusterCall;
+use internal_requests::{is_internal_request, locks_for_transaction};
+pub use session_calls::{Fact, Wish};
+pub(crate) use session_calls::{RAW, is_asked};
+
+/// `pg_blocking_pids`, which wants to know who has locks.
+const BLOCKING: u32 = 2561;
+/// `pg_cancel_backend` and `pg_terminate_backend`.
+const SIGNALS: [u32; 3] = [2171, 2096, 9064];
+
+/// A statement that was parsed and bound. Immutable and shared.
+#[derive(Clone, Debug)]
+pub struct Prepared {
+    /// Its text.
+    pub text: Arc<str>,
+    /// What it does.
+    pub body: Body,
+    /// The types of `$1`, `$2`, ..
+    pub parameters: Vec<TypeId>,
+    /// The columns of its result; empty for a command that returns no rows.
+    pub columns: Vec<ResultColumn>,
+    /// Whether a literal in it spoke of the present (`'now'`): it is nobody else's statement.
+    pub of_the_moment: bool,
+    /// EXPLAIN: its rows tell how another statement is run.
+    pub explains: bool,
+    /// What its names were looked up with: the search path, and who the session is.
+    pub search_path: Arc<str>,
+    /// Names that it has looked for, and whether they were there: were that to change, it would be another
+    /// statement.
+    pub looked_for: Vec<(TableName, bool)>,
+    /// The OIDs of objects that literals in it name.
+    pub named: Vec<u32>,
+    /// Views that it reads; of a schema change, all that it has read; of COPY, its table.
+    pub rests_on: Vec<Arc<Table>>,
+    /// Enumerated types of which it names something: labels mean other values when these change.
+    pub types: Vec<Arc<Enumeration>>,
+    /// What it does with tables and sequences: whoever runs it has to be allowed that.
+    pub needs: Vec<Need>,
+    /// Why it cannot be run, though it can be described: a call on constants fails.
+    pub plan_error: Option<Error>,
+    /// Its call of a function that the control plane runs before the query.
+    pub cluster_call: Option<Arc<ClusterCall>>,
+    /// The version of the catalog, if any change of it may change the statement.
+    pub catalog_version: Option<u64>,
+}
+
+/// A column of a result, as RowDescription tells it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResultColumn {
+    /// Its name.
+    pub name: String,
+    /// The table that it shows a column of; 0 for a computed one.
+    pub table: u32,
+    /// The column's number there; 0 for a computed one.
+    pub attnum: u16,
+    /// Its type.
+    pub ty: TypeId,
+    /// Its type's modifier; -1 is none.
+    pub typmod: i32,
+}
+
+/// What a statement does.
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a statement has one, behind its `Arc`")]
+pub enum Body {
+    /// Nothing: the text was empty.
+    Empty,
+    /// Reads or writes rows.
+    Query(Arc<Planned>),
+    /// Changes the catalog.
+    Schema(SchemaChange),
+    /// COPY, which runs as other statements.
+    Copy(Arc<Copy>),
+    /// DECLARE of a cursor.
+    Declare(Arc<Declare>),
+    /// LOCK TABLE.
+    Lock(LockTables),
+    /// Works on the session alone.
+    Utility(Utility),
+}
+
+/// Tables to lock until the end of the transaction.
+#[derive(Clone, Debug)]
+pub struct LockTables {
+    /// The tables, in the order in which they are locked.
+    pub tables: Vec<Arc<Table>>,
+    /// The mode of all locks.
+    pub mode: TableLockMode,
+    /// False for NOWAIT.
+    pub waits: bool,
+}
+
+impl LockTables {
+    /// The privileges that LOCK TABLE needs on each table; any one of them is enough.
+    pub(crate) fn needs(&self) -> Vec<Need> {
+        let changes = Right::Update as u16 | Right::Delete as u16 | Right::Truncate as u16;
+        let rights = match self.mode {
+            TableLockMode::AccessShare => Right::Select as u16,
+            TableLockMode::RowExclusive => changes | Right::Insert as u16,
+            _ => changes,
+        };
+        self.tables
+            .iter()
+            .map(|table| Need { of: table.oid, rights, any: true, by: None })
+            .collect()
+    }
+}
+
+/// PostgreSQL's table lock modes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableLockMode {
+    /// ACCESS SHARE
+    AccessShare,
+    /// ROW SHARE
+    RowShare,
+    /// ROW EXCLUSIVE
+    RowExclusive,
+    /// SHARE UPDATE EXCLUSIVE
+    ShareUpdateExclusive,
+    /// SHARE
+    Share,
+    /// SHARE ROW EXCLUSIVE
+    ShareRowExclusive,
+    /// EXCLUSIVE
+    Exclusive,
+    /// ACCESS EXCLUSIVE
+    AccessExclusive,
+}
+
+/// A cursor: a query whose rows are asked for by name.
+#[derive(Clone, Debug)]
+pub struct Declare {
+    /// Its name.
+    pub name: String,
+    /// Whether its rows are in binary, for a client that says nothing of that.
+    pub is_binary: bool,
+    /// WITH HOLD: whether it lasts as long as its session, once its transaction has committed.
+    pub outlives: bool,
+    /// The query, as if it stood alone.
+    pub query: Arc<Prepared>,
+}
+
+/// A query, ready to be run or sent: what it rests on, and its point plan if it has one.
+#[derive(Clone, Debug)]
+pub struct Planned {
+    /// The query.
+    pub query: Arc<Query>,
+    /// The tables of its range table, as they were bound.
+    pub tables: Vec<Arc<Table>>,
+    /// How it is run by key; `None` for what needs a planner.
+    pub point: Option<PointPlan>,
+    /// What it and the queries inside it lock of the rows that they return.
+    pub locks: Vec<RowLock>,
+    /// The CBOR form of the query.
+    pub encoded: Arc<[u8]>,
+    /// A hash of that form, by which nodes name it to each other.
+    pub hash: u128,
+    /// The sequences that it takes values of, and how often they stand in it.
+    pub sequences: Vec<(u32, u32)>,
+    /// What it asks beside its tables.
+    pub asks: Asks,
+    /// Whether its session has something to do before it runs.
+    pub has_internal_requests: bool,
+    /// Whether it is about other sessions: it may end what they are at, or ask for whom they wait.
+    pub signals_sessions: bool,
+    /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
+    pub has_application_sql: bool,
+    /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
+    /// That runs in its place, without reading rows, if it has a distributed plan.
+    pub explained: Option<Arc<Planned>>,
+}
+
+/// What a query calls for that is in no table.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Asks {
+    /// Settings of its session, or values that it has drawn of sequences.
+    pub session: bool,
+    /// What the catalog holds.
+    pub catalog: bool,
+}
+
+impl Planned {
+    /// Prepares a query over the tables of its range table.
+    pub fn new(query: Query, tables: Vec<Arc<Table>>) -> Self {
+        let encoded: Arc<[u8]> = bound::codec::encode(&query).into();
+        Self::from_parts(query, encoded, tables)
+    }
+
+    /// The same for a query that came in its CBOR form.
+    pub fn from_parts(query: Query, encoded: Arc<[u8]>, tables: Vec<Arc<Table>>) -> Self {
+        assert_eq!(query.relations.len(), tables.len(), "a table for each relation");
+        let query = Arc::new(query);
+        let point = point::classify(&query, &tables);
+        let hash = xxhash_rust::xxh3::xxh3_128(&encoded);
+        let mut locks = Vec::new();
+        query.locks_inside(&mut locks);
+        let mut calls = Calls::default();
+        calls.count(&query);
+        calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
+        let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
+        let has_application_sql = query.has_application_sql();
+        Self {
+            query,
+            tables,
+            point,
+            locks,
+            encoded,
+            hash,
+            sequences,
+            asks,
+            has_internal_requests,
+            signals_sessions,
+            has_application_sql,
+            explained: None,
+        }
+    }
+
+    /// What makes rules hold of a table that it has got since its rows were written.
+    /// The tables that it refers to come behind it; `indexes` are what new ones are over that is no column.
+    pub fn enforcing(
+        tables: Vec<Arc<Table>>,
+        rules: Vec<u32>,
+        indexes: Vec<IndexFormulas>,
+    ) -> Self {
+        let relation = |table: &Arc<Table>| Relation { table: table.oid, version: table.version };
+        let query = Query {
+            command: Command::Enforce(rules),
+            relations: tables.iter().map(relation).collect(),
+            indexes,
+            ..Query::select(vec![JoinTree::Relation(0)], Vec::new())
+        };
+        Self::new(query, tables)
+    }
+
+    /// The tables that it writes, apart from those that foreign keys change.
+    pub fn written_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.query.writes().filter_map(|write| self.tables.get(usize::from(write.target)))
+    }
+
+    /// Whether it writes or locks rows: what is returned has to wait for that.
+    pub fn takes_locks(&self) -> bool {
+        !self.locks.is_empty() || self.query.is_write()
+    }
+}
+
+/// Finds a call of `pg_blocking_pids`.
+fn find_blocking(query: &Query, found: &mut bool) {
+    let is_call = |expr: &Expr| matches!(expr.kind, ExprKind::Call(BLOCKING, _));
+    query.for_each_expr(&mut |expr| *found = *found || expr.any(&mut |expr| is_call(expr)));
+    query.for_each_query(&mut |inside| find_blocking(inside, found));
+}
+
+/// Whether a query writes temporary tables alone, which a transaction that only reads may do.
+fn writes_temporary(planned: &Planned) -> bool {
+    planned.query.is_write() && planned.written_tables().all(|table| is_temporary(&table.schema))
+}
+
+/// Whether a query calls `setval`.
+fn sets_sequences(query: &Query) -> bool {
+    let sets = |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
+    let mut found = false;
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |expr| sets(expr)));
+    query.for_each_query(&mut |inside| found = found || sets_sequences(inside));
+    found
+}
+
+/// What a query calls that is not for whoever evaluates it alone.
+#[derive(Default)]
+struct Calls {
+    sequences: Vec<(u32, u32)>,
+    asks: Asks,
+    has_internal_requests: bool,
+    signals_sessions: bool,
+}
+
+impl Calls {
+    /// Counts the calls of `nextval`, by sequence, with those that are only looked at, and finds those that
+    /// ask the session for something.
+    fn count(&mut self, query: &Query) {
+        query.for_each_expr(&mut |expr| {
+            expr.any(&mut |expr| {
+                self.note(expr);
+                false
+            });
+        });
+        query.for_each_query(&mut |inside| self.count(inside));
+    }
+
+    fn note(&mut self, expr: &Expr) {
+        self.asks.session |= is_asked(expr);
+        self.asks.catalog |= matches!(&expr.kind, ExprKind::Call(oid, _) if asks_catalog(*oid));
+        self.has_internal_requests |= is_internal_request(expr);
+        self.signals_sessions |=
+            matches!(&expr.kind, ExprKind::Call(oid, _) if SIGNALS.contains(oid));
+        if let ExprKind::Call(BLOCKING, _) = expr.kind {
+            (self.has_internal_requests, self.signals_sessions) = (true, true);
+        }
+        if let ExprKind::Call(oid, arguments) = &expr.kind
+            && (*oid == NEXTVAL || STATE.contains(oid))
+            && let Some(ExprKind::Const(Datum::Registered(_, of))) =
+                arguments.first().map(|argument| &argument.kind)
+        {
+            let drawn = u32::from(*oid == NEXTVAL);
+            match self.sequences.iter_mut().find(|(known, _)| known == of) {
+                Some((_, count)) => *count += drawn,
+                None => self.sequences.push((*of, drawn)),
+            }
+        }
+    }
+}
+
+/// What works on the session alone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Utility {
+    /// SET TRANSACTION SNAPSHOT, with the identifier that `pg_export_snapshot()` has returned.
+    ImportSnapshot(String),
+    /// ENABLE or DISABLE TRIGGER ALL: whether the session's writes to a table check foreign keys.
+    Triggers {
+        /// The table's OID.
+        table: u32,
+        /// ENABLE.
+        are_enabled: bool,
+    },
+    /// SET; `None` is DEFAULT.
+    Set {
+        /// The setting.
+        name: String,
+        /// Its new value.
+        value: Option<String>,
+        /// SET LOCAL: it ends with the transaction, and warns outside a transaction block.
+        local: bool,
+    },
+    /// SET TRANSACTION, or SET SESSION CHARACTERISTICS for all transactions to come.
+    SetModes {
+        /// Whether it is for those to come.
+        session: bool,
+        /// Settings of a transaction (`transaction_..`) and their values.
+        modes: Vec<(String, String)>,
+    },
+    /// SHOW of one setting, or of ALL.
+    Show(Option<String>),
+    /// RESET of one setting, or of ALL.
+    Reset(Option<String>),
+    /// DISCARD ALL, PLANS, SEQUENCES or TEMP.
+    Discard(Discard),
+    /// DEALLOCATE of one statement, or of ALL.
+    Deallocate(Option<String>),
+    /// PREPARE of a statement.
+    Prepare {
+        /// The name that it gets.
+        name: String,
+        /// Its text.
+        text: String,
+        /// The types of its parameters; 0 is to be inferred.
+        types: Vec<u32>,
+    },
+    /// EXECUTE of a statement that was prepared.
+    Execute {
+        /// Its name.
+        name: String,
+        /// The texts of its values, and where each stands in the statement.
+        values: Vec<(Option<String>, u32)>,
+    },
+    /// FETCH and MOVE.
+    Fetch(FetchRows),
+    /// CLOSE of one cursor, or of ALL.
+    Close(Option<String>),
+    /// The beginning, the end or a savepoint of a transaction block.
+    Transaction(TransactionVerb),
+    /// SET CONSTRAINTS.
+    Constraints {
+        /// Which, by their OIDs; `None` is ALL.
+        named: Option<Vec<u32>>,
+        /// Whether they are checked when the transaction commits.
+        deferred: bool,
+    },
+    /// LISTEN on a channel.
+    Listen(String),
+    /// UNLISTEN of one channel, or of all.
+    Unlisten(Option<String>),
+    /// NOTIFY: the channel and the payload.
+    Notify(String, String),
+    /// CHECKPOINT or REINDEX: nodes do by themselves what these ask for.
+    Maintain(&'static str),
+    /// VACUUM, which nodes do by themselves, or ANALYZE, or both.
+    Vacuum {
+        /// Its tag.
+        tag: &'static str,
+        /// What is told before it begins: of tables that it leaves out, and with VERBOSE of others.
+        notices: Vec<Error>,
+        /// What makes the statistics of each table.
+        steps: Vec<Step>,
+    },
+}
+
+/// Rows that a cursor is to go forward.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchRows {
+    /// Its name.
+    pub cursor: String,
+    /// How many; `None` is all that are left.
+    pub count: Option<u64>,
+    /// MOVE: whether nobody wants to see them.
+    pub is_move: bool,
+}
+
+/// What a transaction command does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransactionVerb {
+    /// BEGIN, or START TRANSACTION.
+    Begin {
+        /// Whether it is the latter.
+        is_start: bool,
+        /// Settings of the transaction (`transaction_..`) and their values.
+        modes: Vec<(String, String)>,
+    },
+    /// COMMIT or END.
+    Commit {
+        /// AND CHAIN: the next one begins at once, with the same modes.
+        chain: bool,
+    },
+    /// ROLLBACK or ABORT.
+    Rollback {
+        /// AND CHAIN.
+        chain: bool,
+    },
+    /// SAVEPOINT.
+    Savepoint(String),
+    /// RELEASE SAVEPOINT.
+    Release(String),
+    /// ROLLBACK TO SAVEPOINT.
+    RollbackTo(String),
+}
+
+/// What DISCARD forgets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Discard {
+    /// Statements, portals and settings.
+    All,
+    /// Plans, which are the node's: nothing that can be seen.
+    Plans,
+    /// Cached sequence values; there are none.
+    Sequences,
+    /// Temporary tables, of a session that has none: else it is a change of the catalog.
+    Temp,
+}
+
+impl Prepared {
+    pub(crate) fn new(
+        text: &str,
+        body: Body,
+        parameters: Vec<TypeId>,
+        columns: Vec<ResultColumn>,
+    ) -> Self {
+        let text = Arc::from(text);
+        let search_path = Arc::from("");
+        let (of_the_moment, explains, plan_error) = (false, false, None);
+        let (looked_for, named, rests_on) = (Vec::new(), Vec::new(), Vec::new());
+        Self {
+            text,
+            body,
+            parameters,
+            columns,
+            of_the_moment,
+            explains,
+            search_path,
+            looked_for,
+            named,
+            rests_on,
+            types: Vec::new(),
+            needs: Vec::new(),
+            plan_error,
+            cluster_call: None,
+            catalog_version: None,
+        }
+    }
+
+    fn is_alter_system(&self) -> bool {
+        self.cluster_call.as_ref().is_some_and(|call| call.is_alter_system())
+    }
+
+    /// The DECLARE of a cursor for this query.
+    pub(crate) fn declared(self, declared: Declared) -> Self {
+        let Declared { name, is_binary, outlives, query } = declared;
+        let query = Arc::new(Self { text: query.into(), ..self.clone() });
+        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query }));
+        Self { body, columns: Vec::new(), ..self }
+    }
+
+    /// The password that it sets, if it does: whoever has it bound makes a verifier of one that was said.
+    pub fn password_mut(&mut self) -> Option<&mut Password> {
+        match &mut self.body {
+            Body::Schema(SchemaChange::Role(change)) => change.password_mut(),
+            _ => None,
+        }
+    }
+
+    /// The query that it is, or that its cursor is for.
+    pub fn query(&self) -> Option<&Arc<Planned>> {
+        match &self.body {
+            Body::Query(planned) => Some(planned),
+            Body::Declare(declare) => declare.query.query(),
+            _ => None,
+        }
+    }
+
+    /// Whether a client that was told of its result would take the other's for it. Names are part
+    /// of it: where `a, b` was promised, `b, a` would be read wrongly.
+    pub fn has_result_of(&self, other: &Self) -> bool {
+        let shape = |column: &ResultColumn| (column.name.clone(), column.ty, column.typmod);
+        self.columns.iter().map(shape).eq(other.columns.iter().map(shape))
+    }
+
+    /// Whether its result is rows, be they of no columns (`SELECT FROM t`).
+    pub fn returns_rows(&self) -> bool {
+        let is_select = match &self.body {
+            Body::Query(planned) => {
+                matches!(planned.query.command, Command::Select) && !self.is_alter_system()
+            }
+            _ => false,
+        };
+        is_select || !self.columns.is_empty()
+    }
+
+    /// Whether it changes rows or the catalog.
+    pub fn is_write(&self) -> bool {
+        match &self.body {
+            Body::Query(planned) => planned.query.is_write(),
+            Body::Schema(_) => true,
+            Body::Copy(copy) => matches!(copy.with, CopyWith::Table { .. }),
+            Body::Empty | Body::Declare(_) | Body::Lock(_) | Body::Utility(_) => false,
+        }
+    }
+
+    /// Whether it does more than one thing, which only a transaction keeps together: it runs as several
+    /// statements, or takes an advisory lock beside what it reads and writes.
+    pub fn has_parts(&self) -> bool {
+        match &self.body {
+            Body::Schema(change) => change.adds_rules() || change.takes_first(),
+            Body::Query(planned) => {
+                planned.has_internal_requests && locks_for_transaction(&planned.query)
+            }
+            Body::Lock(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether it finds out what is in a table.
+    pub fn is_analysis(&self) -> bool {
+        self.query().is_some_and(|planned| matches!(planned.query.command, Command::Analyze(_)))
+    }
+
+    /// Whether it wants to know who has locks.
+    pub fn asks_for_locks(&self) -> bool {
+        let Some(planned) = self.query() else { return false };
+        let mut found = planned.tables.iter().any(|table| table.oid == LOCKS);
+        find_blocking(&planned.query, &mut found);
+        found
+    }
+
+    /// Whether it takes row locks, which last as long as its transaction.
+    pub fn takes_locks(&self) -> bool {
+        self.query().is_some_and(|planned| planned.takes_locks())
+    }
+
+    /// What it is called where a transaction that only reads refuses it; `None` if that runs it.
+    pub fn name_of_write(&self) -> Option<String> {
+        if let Some(call) = self.cluster_call.as_ref().filter(|call| call.function.is_action) {
+            return Some(call.function.shown());
+        }
+        match &self.body {
+            Body::Query(planned) if writes_temporary(planned) || self.is_analysis() => None,
+            Body::Query(planned) if planned.query.is_write() => {
+                planned.query.command.tag(0).split(' ').next().map(str::to_owned)
+            }
+            Body::Query(planned) if planned.sequences.iter().any(|(_, drawn)| *drawn > 0) => {
+                Some("nextval()".to_owned())
+            }
+            Body::Query(planned) if sets_sequences(&planned.query) => Some("setval()".to_owned()),
+            Body::Query(planned) => {
+                planned.locks.first().map(|lock| format!("SELECT {}", lock.strength))
+            }
+            Body::Empty
+            | Body::Lock(_)
+            | Body::Utility(_)
+            | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => None,
+            Body::Schema(change) => Some(change.tag().to_owned()),
+            Body::Copy(_) if self.rests_on.iter().any(|it| is_temporary(&it.schema)) => None,
+            Body::Copy(_) => self.is_write().then(|| "COPY FROM".to_owned()),
+            Body::Declare(declare) => declare.query.name_of_write(),
+        }
+    }
+
+    /// The command tag, given how many rows it returned or changed.
+    pub fn tag(&self, rows: u64) -> String {
+        match &self.body {
+            _ if self.explains => "EXPLAIN".to_owned(),
+            _ if self.is_alter_system() => "ALTER SYSTEM".to_owned(),
+            Body::Empty => String::new(),
+            Body::Query(planned) => planned.query.command.tag(rows),
+            Body::Schema(change @ SchemaChange::CreateTable(_)) if !change.steps().is_empty() => {
+                format!("SELECT {rows}")
+            }
+            Body::Schema(SchemaChange::Distribution(_)) if self.columns.is_empty() => {
+                "SECURITY LABEL".into()
+            }
+            Body::Schema(SchemaChange::Distribution(_)) => "SELECT 1".into(),
+            Body::Schema(change) => change.tag().into(),
+            Body::Copy(_) => format!("COPY {rows}"),
+            Body::Declare(_) => "DECLARE CURSOR".into(),
+            Body::Lock(_) => "LOCK TABLE".into(),
+            Body::Utility(utility) => utility.tag().into(),
+        }
+    }
+
+    /// A write as a transaction runs it that checks foreign keys at other times than they say; `None` where that
+    /// makes no difference.
+    pub fn switched(&self, constraints: &Constraints) -> Option<Self> {
+        let Body::Query(planned) = &self.body else { return None };
+        if !planned.query.is_write()
+            || matches!(planned.query.command, Command::Settle(_) | Command::Analyze(_))
+        {
+            return None;
+        }
+        let switched = constraints.switched(&planned.tables);
+        if switched.is_empty() {
+            return None;
+        }
+        let query = Query { switched, ..Query::clone(&planned.query) };
+        let body = Body::Query(Arc::new(Planned::new(query, planned.tables.clone())));
+        Some(Self { body, ..self.clone() })
+    }
+
+    /// The OID of the table that an INSERT, UPDATE or DELETE writes.
+    pub fn target_table(&self) -> Option<u32> {
+        let planned = self.query().filter(|it| {
+            matches!(
+                it.query.command,
+                Command::Insert(_) | Command::Update { .. } | Command::Delete
+            )
+        });
+        planned?.tables.first().map(|table| table.oid)
+    }
+}
+
+impl Utility {
+    /// The command tag.
+    pub fn tag(&self) -> &'static str {
+        match self {
+            Self::Set { .. } | Self::SetModes { .. } | Self::ImportSnapshot(_) => "SET",
+            Self::Triggers { .. } => "ALTER TABLE",
+            Self::Show(_) => "SHOW",
+            Self::Reset(_) => "RESET",
+            Self::Discard(Discard::All) => "DISCARD ALL",
+            Self::Discard(Discard::Plans) => "DISCARD PLANS",
+            Self::Discard(Discard::Sequences) => "DISCARD SEQUENCES",
+            Self::Discard(Discard::Temp) => "DISCARD TEMP",
+            Self::Deallocate(None) => "DEALLOCATE ALL",
+            Self::Deallocate(Some(_)) => "DEALLOCATE",
+            Self::Prepare { .. } => "PREPARE",
+            Self::Execute { .. } => "EXECUTE",
+            Self::Fetch(FetchRows { is_move: false, .. }) => "FETCH",
+            Self::Fetch(_) => "MOVE",
+            Self::Close(None) => "CLOSE CURSOR ALL",
+            Self::Close(Some(_)) => "CLOSE CURSOR",
+            Self::Transaction(verb) => verb.tag(),
+            Self::Constraints { .. } => "SET CONSTRAINTS",
+            Self::Listen(_) => "LISTEN",
+            Self::Unlisten(_) => "UNLISTEN",
+            Self::Notify(..) => "NOTIFY",
+            Self::Maintain(tag) | Self::Vacuum { tag, .. } => tag,
+        }
+    }
+}
+
+impl TransactionVerb {
+    /// The command tag, where it is carried out as it is written.
+    fn tag(&self) -> &'static str {
+        match self {
+            Self::Begin { is_start: false, .. } => "BEGIN",
+            Self::Begin { is_start: true, .. } => "START TRANSACTION",
+            Self::Commit { .. } => "COMMIT",
+            Self::Rollback { .. } | Self::RollbackTo(_) => "ROLLBACK",
+            Self::Savepoint(_) => "SAVEPOINT",
+            Self::Release(_) => "RELEASE",
+        }
+    }
+}
+
+/// What DECLARE says of its cursor.
+pub(crate) struct Declared {
+    pub name: String,
+    pub is_binary: bool,
+    pub outlives: bool,
+    /// The text of its query alone.
+    pub query: String,
+}

@@ -1,0 +1,249 @@
+//! Calls that depend on the session: `current_setting`, `set_config`, `currval`, `lastval` and
+//! others.
+//!
+//! Just before a statement runs, the session replaces these calls with their values, and resolves
+//! sequence names that are looked up at run time. The executor thus needs no session state.
+//! Arguments that depend on rows are refused; no known client uses them.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::catalog::NEXTVAL;
+use phantom_query::scalar::{NoColumns, Scope};
+use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
+
+use crate::statement::{Body, Planned, Prepared};
+
+/// The OIDs of `current_setting(text)`, `current_setting(text, bool)` and `set_config(text, text, bool)`.
+const CALLS: [u32; 6] = [2077, 3294, SET_CONFIG, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
+const SET_CONFIG: u32 = 2078;
+/// What `pg_settings` shows of one.
+pub(crate) const RAW: u32 = 9063;
+/// What a session is asked about itself, by the OIDs of `pg_backend_pid()`, `pg_conf_load_time()`,
+/// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`; then about its node, by
+/// `pg_is_in_recovery()`, `pg_current_wal_lsn()` and their like.
+const FACTS: [(u32, Fact); 12] = [
+    (2026, Fact::Pid),
+    (2034, Fact::Start),
+    (2560, Fact::Start),
+    (2943, Fact::Transaction),
+    (9065, Fact::Token),
+    (3810, Fact::IsStandby),
+    (2849, Fact::Position),
+    (2852, Fact::Position),
+    (3330, Fact::Position),
+    (3820, Fact::Position),
+    (3821, Fact::Position),
+    (3830, Fact::LastCommit),
+];
+const CURRVAL: u32 = 1575;
+const LASTVAL: u32 = 2559;
+/// What these become: a value that the statement has drawn itself comes before that of the session.
+const DRAWN: u32 = 9062;
+
+/// Something that a session knows of itself, as a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fact {
+    /// Its pid.
+    Pid,
+    /// When its node has started, in microseconds since 2000-01-01 UTC.
+    Start,
+    /// The number of its transaction.
+    Transaction,
+    /// The newest commit that it has seen, for `phantom.session_token` of another.
+    Token,
+    /// 1 unless its node is the primary.
+    IsStandby,
+    /// Bytes of entries that its node has applied.
+    Position,
+    /// When the last commit was that its node has applied, as `Start`; 0 if there was none.
+    LastCommit,
+}
+
+/// What a statement wants of its session's settings; answered with the setting's value.
+#[derive(Clone, Copy, Debug)]
+pub enum Wish<'a> {
+    /// The value that a setting has.
+    Show(&'a str),
+    /// The same in its own unit.
+    ShowRaw(&'a str),
+    /// The last value that was drawn of a sequence, or of any; `55000` if there is none.
+    Drawn(Option<u32>),
+    /// A fact.
+    Know(Fact),
+    /// An identifier by which other sessions can use the transaction's snapshot.
+    ExportSnapshot,
+    /// The snapshot of an identifier, for the session's transaction.
+    ImportSnapshot(&'a str),
+    /// Another value for a setting, or its default.
+    Set {
+        /// Its name.
+        name: &'a str,
+        /// Its new value.
+        value: Option<&'a str>,
+        /// As SET LOCAL does.
+        local: bool,
+    },
+}
+
+/// Whether an expression is such a call.
+pub(crate) fn is_asked(expr: &Expr) -> bool {
+    let ExprKind::Call(oid, arguments) = &expr.kind else { return false };
+    let is_looked_up = || !matches!(arguments.as_slice(), [Expr { kind: ExprKind::Const(_), .. }]);
+    CALLS.contains(oid)
+        || fact(*oid).is_some()
+        || matches!(*oid, CURRVAL | LASTVAL)
+        || *oid == NEXTVAL && is_looked_up()
+}
+
+fn fact(oid: u32) -> Option<Fact> {
+    FACTS.iter().find(|(known, _)| *known == oid).map(|(_, fact)| *fact)
+}
+
+/// Whether the value of an expression is another one for each row.
+fn reads_rows(expr: &Expr) -> bool {
+    expr.any(&mut |expr| {
+        matches!(
+            expr.kind,
+            ExprKind::Column { .. }
+                | ExprKind::GroupKey(_)
+                | ExprKind::AggregateRef(_)
+                | ExprKind::Previous
+                | ExprKind::Subquery(_)
+        )
+    })
+}
+
+/// What the calls in a statement come to.
+struct Asked<'a> {
+    session: &'a mut dyn FnMut(Wish<'_>) -> Result<String>,
+    values: Scope<'a>,
+    failed: Option<Error>,
+}
+
+impl Prepared {
+    /// Whether it asks for settings.
+    pub fn asks_settings(&self) -> bool {
+        matches!(&self.body, Body::Query(planned) if planned.asks.session)
+    }
+
+    /// The statement with the settings that it asks for, as its session grants the wishes.
+    ///
+    /// # Errors
+    /// Those of the session; `42704` is a setting that there is not.
+    pub fn with_settings(
+        &self,
+        parameters: &[Datum],
+        eval: &EvalContext,
+        session: &mut dyn FnMut(Wish<'_>) -> Result<String>,
+    ) -> Result<Self> {
+        let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
+        let mut query = Query::clone(&planned.query);
+        let mut asked = Asked { session, values: Scope::new(parameters, eval), failed: None };
+        asked.answer_query(&mut query);
+        if let Some(error) = asked.failed {
+            return Err(error);
+        }
+        let body = Body::Query(Arc::new(Planned::new(query, planned.tables.clone())));
+        Ok(Self { body, ..self.clone() })
+    }
+}
+
+impl Asked<'_> {
+    fn answer_query(&mut self, query: &mut Query) {
+        query.for_each_expr_mut(&mut |expr| self.answer(expr));
+        query.for_each_query_mut(&mut |inside| self.answer_query(inside));
+    }
+
+    fn answer(&mut self, expr: &mut Expr) {
+        expr.for_each_operand_mut(&mut |operand| self.answer(operand));
+        if !is_asked(expr) || self.failed.is_some() {
+            return;
+        }
+        let ExprKind::Call(oid, arguments) = &expr.kind else { return };
+        if *oid == SET_CONFIG && arguments.iter().any(reads_rows) {
+            return; // It is refused as soon as there is a row.
+        }
+        let answered = match *oid {
+            oid if fact(oid).is_some() => self.fact(fact(oid), expr.ty),
+            NEXTVAL | CURRVAL | LASTVAL => self.of_sequence(*oid, arguments),
+            oid => self.value(oid, arguments).map(|value| Expr::constant(value, TypeId::TEXT)),
+        };
+        match answered {
+            Ok(answered) => *expr = answered,
+            Err(error) => self.failed = Some(error),
+        }
+    }
+
+    fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
+        let known = (self.session)(Wish::Know(fact.expect("the caller has found it")))?;
+        let known: i64 = known.parse().expect("facts are numbers");
+        let value = match ty {
+            TypeId::BOOL => Datum::Bool(known != 0),
+            TypeId::PG_LSN => Datum::Lsn(known.cast_unsigned()),
+            TypeId::TIMESTAMPTZ if known == 0 => Datum::Null,
+            TypeId::TIMESTAMPTZ => Datum::TimestampTz(known),
+            TypeId::INT4 => Datum::Int4(known as i32),
+            _ => Datum::Int8(known),
+        };
+        Ok(Expr::constant(value, ty))
+    }
+
+    /// A call about a sequence that is known now.
+    fn of_sequence(&mut self, oid: u32, arguments: &[Expr]) -> Result<Expr> {
+        let [sequence] = self.given(arguments)?.try_into().unwrap_or([Datum::Null]);
+        let of = match sequence {
+            Datum::Registered(_, of) => Some(of),
+            _ if oid != LASTVAL => return Ok(Expr::null(TypeId::INT8)),
+            _ => None,
+        };
+        let mut call = vec![Expr::constant(sequence, TypeId::REGCLASS)];
+        if oid != NEXTVAL {
+            let known = (self.session)(Wish::Drawn(of));
+            let value = known.as_ref().ok().and_then(|value| value.parse().ok());
+            let why = known.err().map(|error| error.message.clone()).unwrap_or_default();
+            call.push(Expr::constant(value.map_or(Datum::Null, Datum::Int8), TypeId::INT8));
+            call.push(Expr::constant(Datum::text(&why), TypeId::TEXT));
+        }
+        let oid = if oid == NEXTVAL { NEXTVAL } else { DRAWN };
+        Ok(Expr { kind: ExprKind::Call(oid, call), ty: TypeId::INT8, typmod: NO_TYPMOD })
+    }
+
+    /// The arguments of a call.
+    fn given(&self, arguments: &[Expr]) -> Result<Vec<Datum>> {
+        if arguments.iter().any(reads_rows) {
+            return Err(Error::unsupported("a setting or a sequence that rows name"));
+        }
+        arguments.iter().map(|argument| self.values.value(argument, &NoColumns)).collect()
+    }
+
+    fn value(&mut self, oid: u32, arguments: &[Expr]) -> Result<Datum> {
+        let values = self.given(arguments)?;
+        let (wish, may_be_missing) = match values.as_slice() {
+            [Datum::Text(name), value, local] if oid == SET_CONFIG => {
+                let value = match value {
+                    Datum::Text(value) => Some(&**value),
+                    _ => None,
+                };
+                (Wish::Set { name, value, local: local.as_bool() == Some(true) }, false)
+            }
+            _ if oid == SET_CONFIG => {
+                let message = "SET requires parameter name";
+                return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+            }
+            [] if oid == EXPORT_SNAPSHOT => (Wish::ExportSnapshot, false),
+            [Datum::Text(name)] if oid == IMPORT_SNAPSHOT => (Wish::ImportSnapshot(name), false),
+            [Datum::Text(name)] if oid == RAW => (Wish::ShowRaw(name), false),
+            [Datum::Text(name)] => (Wish::Show(name), false),
+            [Datum::Text(name), Datum::Bool(may_be_missing)] => (Wish::Show(name), *may_be_missing),
+            _ => return Ok(Datum::Null),
+        };
+        match (self.session)(wish) {
+            Err(error) if may_be_missing && error.sqlstate == sqlstate::UNDEFINED_OBJECT => {
+                Ok(Datum::Null)
+            }
+            shown => shown.map(|value| Datum::text(&value)),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! A catalog snapshot as SQL functions see it: with the rows of system relations, and with the
+//! definitions of views and indexes, which need the binder.
+
+use std::ops::Deref;
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_query::catalog::system::{self, STATS};
+use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
+use phantom_types::{
+    Datum, Definition, Dictionary, EncodedRows, EvalContext, Label, Relations, Right, Securable,
+    SequenceBounds, is_temporary, with_type_names,
+};
+
+/// Implements `Relations` for a shared or borrowed snapshot.
+pub struct SystemCatalog<C = Arc<CatalogSnapshot>>(pub C);
+
+/// Returns a dictionary that resolves names in this snapshot.
+pub fn dictionary(catalog: Arc<CatalogSnapshot>) -> Dictionary {
+    Dictionary::of(Arc::new(SystemCatalog(catalog)))
+}
+
+/// Returns a stored expression with the names of its types and labels in place of their numbers.
+pub(super) fn with_names(catalog: &CatalogSnapshot, text: &str) -> String {
+    with_type_names(text, &SystemCatalog(catalog), &|ty| Some(catalog.type_name(ty)))
+}
+
+impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatalog<C> {
+    fn schema(&self, name: &str) -> Option<u32> {
+        self.0.schema_oid(name).filter(|_| self.0.has_schema(name))
+    }
+
+    fn schema_name(&self, oid: u32) -> Option<String> {
+        self.0.schemas().find(|(known, _)| *known == oid).map(|(_, name)| name.to_owned())
+    }
+
+    fn database_named(&self, name: &str) -> Option<u32> {
+        self.0.database_named(name).map(|database| database.oid)
+    }
+
+    fn role(&self, name: &str) -> Option<u32> {
+        self.0.role(name).map(|role| role.oid)
+    }
+
+    fn role_name(&self, oid: u32) -> Option<String> {
+        self.0.role_by_oid(oid).map(|role| role.name.clone())
+    }
+
+    fn is_superuser(&self, role: u32) -> bool {
+        self.0.is_superuser(role)
+    }
+
+    fn may_become(&self, role: u32, other: u32) -> bool {
+        self.0.may_become(role, other)
+    }
+
+    fn acts_for(&self, role: u32, other: u32) -> bool {
+        self.0.acts_for(role, other)
+    }
+
+    fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)> {
+        let (access, all) = match of {
+            Securable::Schema(oid) => {
+                (self.0.access_of_schema(&self.schema_name(oid)?), Right::OF_SCHEMAS)
+            }
+            Securable::Database(oid) => {
+                (self.0.database_by_oid(oid)?.granted_access(), Right::OF_DATABASES)
+            }
+            Securable::Relation(oid) => match self.0.table_by_oid(oid) {
+                Some(table) => (self.0.access_of(table), rights_to(table)),
+                // Of an index nobody may do anything.
+                None => self.name(oid).map(|_| (Access::default(), 0))?,
+            },
+        };
+        Some((self.0.rights_of(role, &access, all), self.0.options_of(role, &access, all)))
+    }
+
+    fn oid(&self, schema: &str, name: &str) -> Option<u32> {
+        self.0.relation_oid(schema, name)
+    }
+
+    fn name(&self, oid: u32) -> Option<(String, String)> {
+        self.0.relation_name(oid)
+    }
+
+    fn kind(&self, oid: u32) -> &'static str {
+        match self.0.table_by_oid(oid) {
+            _ if system::relation(oid).is_some_and(|relation| relation.is_view) => "view",
+            Some(table) => table.kind(),
+            None => "index",
+        }
+    }
+
+    fn definition(&self, of: Definition, names: &Dictionary) -> Option<String> {
+        super::definition(&self.0, of, names)
+    }
+
+    fn has_column(&self, table: u32, column: &str) -> bool {
+        self.0.table_by_oid(table).is_some_and(|table| table.attnum(column).is_some())
+    }
+
+    fn sequence_of(&self, table: u32, column: &str) -> Option<u32> {
+        let table = self.0.table_by_oid(table)?;
+        let attnum = table.attnum(column)?;
+        let owner = Some((table.oid, attnum));
+        let other = || {
+            let mut sequences = self.0.tables().filter(|it| it.sequence.is_some());
+            sequences.find(|it| it.sequence.is_some_and(|it| it.owner == owner)).map(|it| it.oid)
+        };
+        table.column(attnum)?.sequence().or_else(other)
+    }
+
+    fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
+        super::comment(&self.0, class, oid, column)
+    }
+
+    fn enumeration(&self, schema: &str, name: &str) -> Option<u32> {
+        self.0.enumeration(schema, name).map(|of| of.oid)
+    }
+
+    fn enumeration_name(&self, oid: u32) -> Option<(String, String)> {
+        self.0.enumeration_by_oid(oid).map(|of| (of.schema.clone(), of.name.clone()))
+    }
+
+    fn labels(&self, oid: u32) -> Option<Arc<[Label]>> {
+        self.0.enumeration_by_oid(oid).map(|of| Arc::clone(&of.labels))
+    }
+
+    fn brief(&self, table: u32, text: &str) -> Option<String> {
+        let table = self.0.table_by_oid(table)?;
+        let mut formulas = table.indexes.iter().flat_map(Index::formulas);
+        let found = formulas.find(|formula| formula.text(table, false) == text)?;
+        Some(found.text(table, true))
+    }
+
+    fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
+        let table = self.0.table_by_oid(oid)?;
+        let Sequence { min, max, .. } = table.sequence?;
+        Some(SequenceBounds { name: table.name.clone(), min, max })
+    }
+
+    fn rows(&self, oid: u32, temporary: Option<&str>, asker: Option<u32>) -> Result<EncodedRows> {
+        let seen = self.without_others(oid, temporary);
+        match seen.or_else(|| self.without_unread(oid, asker?)) {
+            Some(seen) => super::rows(&seen, oid),
+            None => super::rows(&self.0, oid),
+        }
+    }
+
+    fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
+        let table = self.0.table_by_oid(table);
+        table.map_or(Ok(None), |table| super::shards::shard_id(table, value, eval))
+    }
+
+    fn fixed(&self) -> Option<Arc<dyn Relations>> {
+        None
+    }
+}
+
+impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> SystemCatalog<C> {
+    /// The catalog without the temporary tables of other sessions, which `information_schema` does not show;
+    /// `None` if that is no other.
+    fn without_others(&self, relation: u32, own: Option<&str>) -> Option<CatalogSnapshot> {
+        system::relation(relation).filter(|it| it.table.schema == "information_schema")?;
+        let is_others = |name: &str| is_temporary(name) && own != Some(name);
+        self.0.schemas().find(|(_, name)| is_others(name))?;
+        let others = self.0.tables().filter(|table| is_others(&table.schema));
+        Some(self.0.with(self.0.version() + 1, others.map(|it| (it.oid, None::<Table>)).collect()))
+    }
+
+    /// The catalog without what is known of tables that a role may not read, whose values `pg_stats` would show;
+    /// `None` if that is no other.
+    fn without_unread(&self, relation: u32, role: u32) -> Option<CatalogSnapshot> {
+        if relation != STATS || self.0.is_superuser(role) {
+            return None;
+        }
+        let may_read = |table: &&Arc<Table>| {
+            let held = self.rights(role, Securable::Relation(table.oid));
+            held.is_some_and(|(held, _)| held & Right::Select as u16 != 0)
+        };
+        let unread = self.0.tables().filter(|table| !may_read(table));
+        Some(self.0.with_statistics(unread.map(|table| (table.oid, None)).collect()))
+    }
+}

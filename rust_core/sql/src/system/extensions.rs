@@ -1,0 +1,118 @@
+//! Extensions, and the rows that `vector` adds to other relations.
+
+use phantom_base::Result;
+use phantom_query::catalog::system::numbers::{HNSW, TYPES};
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{CatalogSnapshot, Hnsw, POSTGRES};
+use phantom_types::vector::distance::Metric;
+use phantom_types::{TypeId, vector};
+
+use crate::schema::{EXTENSIONS, Extension};
+
+const PG_CATALOG: u32 = 11;
+/// The OID of `pg_extension`.
+const RELATION: u32 = 3079;
+/// The OID of `bit[]`.
+const BIT_ARRAY: u32 = 1561;
+
+fn schema_oid(catalog: &CatalogSnapshot, extension: &Extension) -> u32 {
+    catalog.schema_oid(extension.schema(catalog)).unwrap_or(PG_CATALOG)
+}
+
+pub fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for extension in EXTENSIONS {
+        let Some(marker) = catalog.namespace(extension.marker) else { continue };
+        rows.add(&[
+            ("oid", marker.oid.into()),
+            ("extname", extension.name.into()),
+            ("extowner", catalog.access_of_schema(extension.marker).owner.into()),
+            ("extnamespace", schema_oid(catalog, extension).into()),
+            ("extrelocatable", false.into()),
+            ("extversion", extension.version.into()),
+        ])?;
+    }
+    Ok(())
+}
+
+pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    EXTENSIONS.iter().try_for_each(|extension| {
+        let installed = catalog.has_schema(extension.marker).then_some(extension.version);
+        rows.add(&[
+            ("name", extension.name.into()),
+            ("default_version", extension.version.into()),
+            ("installed_version", installed.into()),
+            ("comment", extension.comment.into()),
+        ])
+    })
+}
+
+/// The OID of a built-in type's schema. asyncpg looks for `vector` in the schema of its extension.
+pub(super) fn schema_of_type(catalog: &CatalogSnapshot, ty: TypeId) -> u32 {
+    let extension = ty.has_vectors().then(|| Extension::of_vectors(catalog)).flatten();
+    extension.map_or(PG_CATALOG, |extension| schema_oid(catalog, extension))
+}
+
+/// Adds `bit` to `pg_type`, because pgvector's adapter for psycopg fails without that row.
+pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
+    rows.add(&[
+        ("oid", vector::BIT_OID.into()),
+        ("typname", "bit".into()),
+        ("typnamespace", PG_CATALOG.into()),
+        ("typowner", POSTGRES.into()),
+        ("typlen", (-1).into()),
+        ("typbyval", false.into()),
+        ("typcategory", "V".into()),
+        ("typarray", BIT_ARRAY.into()),
+        ("typinput", 1564.into()),
+        ("typoutput", 1565.into()),
+        ("typreceive", 2456.into()),
+        ("typsend", 2457.into()),
+        ("typalign", "i".into()),
+        ("typstorage", "x".into()),
+    ])
+}
+
+/// The OID of an operator class of `hnsw`, and of its family.
+pub(super) fn hnsw_class(metric: Metric) -> u32 {
+    9462 + metric as u32
+}
+
+/// Adds the operator classes of `hnsw` to `pg_opclass`.
+pub(super) fn add_hnsw_classes(rows: &mut Rows) -> Result<()> {
+    Metric::ALL.into_iter().try_for_each(|metric| {
+        rows.add(&[
+            ("oid", hnsw_class(metric).into()),
+            ("opcmethod", HNSW.into()),
+            ("opcname", metric.operator_class().into()),
+            ("opcfamily", hnsw_class(metric).into()),
+            ("opcintype", TypeId::VECTOR.into()),
+            ("opcdefault", false.into()),
+        ])
+    })
+}
+
+/// The definition of an `hnsw` index, from USING on. `qualifier` precedes its operator class.
+pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, qualifier: &str) -> String {
+    let options: Vec<String> =
+        hnsw.options().map(|(name, value)| format!("{name}='{value}'")).collect();
+    let with =
+        if options.is_empty() { String::new() } else { format!(" WITH ({})", options.join(", ")) };
+    format!("USING hnsw ({column} {qualifier}{}){with}", hnsw.metric.operator_class())
+}
+
+/// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.
+pub(super) fn add_members(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let marker = Extension::of_vectors(catalog).and_then(|it| catalog.namespace(it.marker));
+    let Some(marker) = marker else { return Ok(()) };
+    [TypeId::VECTOR, TypeId::VECTOR_ARRAY].into_iter().try_for_each(|ty| {
+        rows.add(&[
+            ("classid", TYPES.into()),
+            ("objid", ty.into()),
+            ("objsubid", 0.into()),
+            ("refclassid", RELATION.into()),
+            ("refobjid", marker.oid.into()),
+            ("refobjsubid", 0.into()),
+            ("deptype", "e".into()),
+        ])
+    })
+}

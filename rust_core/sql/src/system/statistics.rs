@@ -1,0 +1,54 @@
+//! `pg_stats`: the column statistics collected by ANALYZE.
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_query::catalog::{CatalogSnapshot, Valued};
+use phantom_types::{SessionFormat, format};
+
+pub fn pg_stats(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let names = super::dictionary(Arc::new(catalog.clone()));
+    let format = SessionFormat { names, ..SessionFormat::default() };
+    for table in catalog.tables() {
+        let Some(statistics) = catalog.statistics(table) else { continue };
+        for (attnum, column) in (1..).zip(&table.columns) {
+            let Some(of) = statistics.column(table, attnum) else { continue };
+            let (common, parts): (Vec<&Valued>, Vec<f32>) =
+                of.common.iter().map(|(value, part)| (value, *part)).unzip();
+            let common = list(common, &format);
+            let bounds = list(of.bounds.iter().collect(), &format);
+            rows.add(&[
+                ("schemaname", (&table.schema).into()),
+                ("tablename", (&table.name).into()),
+                ("attname", (&column.name).into()),
+                ("null_frac", of.nulls.into()),
+                ("avg_width", of.width.into()),
+                ("n_distinct", of.distinct.into()),
+                ("most_common_vals", common.as_deref().into()),
+                (
+                    "most_common_freqs",
+                    if parts.is_empty() { Cell::Null } else { Cell::Reals(parts) },
+                ),
+                ("histogram_bounds", bounds.as_deref().into()),
+                ("correlation", of.correlation.into()),
+            ])?;
+        }
+    }
+    Ok(())
+}
+
+/// Values as the text of an array, which they may be themselves; none are NULL.
+fn list(values: Vec<&Valued>, format: &SessionFormat) -> Option<String> {
+    let shown = values.into_iter().map(|valued| {
+        let mut text = String::new();
+        format::write_text(&valued.value, format, &mut text);
+        let is_special =
+            |c: char| matches!(c, '{' | '}' | ',' | '"' | '\\') || c.is_ascii_whitespace();
+        if !text.is_empty() && !text.contains(is_special) && !text.eq_ignore_ascii_case("null") {
+            return text;
+        }
+        format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+    });
+    let shown: Vec<String> = shown.collect();
+    (!shown.is_empty()).then(|| format!("{{{}}}", shown.join(",")))
+}
