@@ -37,6 +37,7 @@
     reason = "arithmetic on representations; ranges are checked beside"
 )]
 
+mod errors;
 mod exact;
 mod lists;
 mod pieces;

@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Array, Column, Datum, Dimension, TypeId, ValueRef};
 
-use crate::states::{corrupt, short};
+use crate::errors::{corrupt, short};
 
 /// The values of a group; `None` before the first.
 #[derive(Clone, Debug, Default)]

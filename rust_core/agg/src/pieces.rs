@@ -8,8 +8,8 @@ use phantom_base::bytes::Reader;
 use phantom_types::functions::json::pieces::{DELIMITER, whole, write_element, write_member};
 use phantom_types::{Datum, SessionFormat, TypeId, ValueRef};
 
+use crate::errors::{corrupt, short};
 use crate::registry::Function;
-use crate::states::{corrupt, short};
 
 /// The pieces of a group.
 #[derive(Clone, Debug, Default)]

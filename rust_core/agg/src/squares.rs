@@ -7,9 +7,9 @@ use phantom_base::Result;
 use phantom_base::bytes::Reader;
 use phantom_types::{Datum, Numeric, TypeId, ValueRef};
 
+use crate::errors::{add_counts, corrupt, short};
 use crate::exact::ExactSum;
 use crate::registry::Spread;
-use crate::states::{add_counts, corrupt, short};
 use crate::sums::{FloatSum, NumericSum, out_of_range};
 
 /// The sums of a group: of its values, then of their squares.

@@ -1,10 +1,11 @@
 //! Aggregate states, one per group: accumulating, combining, serialising and finishing.
 
-use phantom_base::bytes::{Reader, Truncated};
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::Result;
+use phantom_base::bytes::Reader;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Column, Datum, Numeric, Selection, SessionFormat, TypeId, ValueRef, Values};
 
+use crate::errors::{add_counts, corrupt, short};
 use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
@@ -545,11 +546,6 @@ fn resizing(
     Ok(())
 }
 
-/// Adds two counts. No table has 2^63 rows, so an overflow means corrupt bytes.
-pub(crate) fn add_counts(a: i64, b: i64) -> Result<i64> {
-    a.checked_add(b).filter(|&sum| sum >= 0).ok_or_else(|| corrupt("has an impossible count"))
-}
-
 impl Groups<'_> {
     /// The group of the selected row at position `place`.
     fn at(self, place: usize) -> usize {
@@ -629,12 +625,4 @@ fn add_bits(state: &mut Option<i64>, value: Option<i64>, function: Function) {
         }),
         (one, other) => one.or(other),
     };
-}
-
-pub(crate) fn corrupt(what: &str) -> Error {
-    Error::new(sqlstate::DATA_CORRUPTED, format!("aggregate state {what}"))
-}
-
-pub(crate) fn short(_: Truncated) -> Error {
-    corrupt("is too short")
 }

@@ -4,8 +4,8 @@ use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Datum, Interval, Numeric, TypeId};
 
+use crate::errors::{corrupt, short};
 use crate::exact::ExactSum;
-use crate::states::{corrupt, short};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IntegerSum {

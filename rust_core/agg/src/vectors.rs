@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_base::bytes::Reader;
 use phantom_types::{Datum, vector};
 
-use crate::states::{add_counts, short};
+use crate::errors::{add_counts, short};
 use crate::sums::FloatSum;
 
 /// The sums of a group; empty before its first vector.

@@ -4,6 +4,8 @@
 //! run it and report the result to `done`: a worker thread, the inline runtime, or a caller of
 //! `commit`. The mutex is never held during I/O.
 
+mod preallocate;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -27,11 +27,8 @@ use crate::frame::{Found, Framing, PAGE, holds_frame_from};
 use crate::header::{FILE_HEADER, FORMAT, FileHeader};
 use crate::index::{Index, Segment};
 use crate::record::Record;
-use crate::segment::{path_of, temporary_path_of};
+use crate::segment::{MAGIC, path_of, temporary_path_of};
 use crate::{Error, LogOptions, Recovered, Result, codec};
-
-/// The magic bytes at the start of a segment.
-pub(crate) const MAGIC: [u8; 8] = *b"PHANTLOG";
 
 /// The address of a new database's first segment. It is above 0 so that 0 precedes all records.
 const FIRST_BASE: Lsn = Lsn(PAGE);

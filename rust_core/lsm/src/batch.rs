@@ -10,7 +10,7 @@
 
 use phantom_base::bytes::{Reader, Truncated};
 
-use crate::{Error, Keyspace, Result};
+use crate::{Error, Keyspace, OpKind, Result};
 
 /// The maximum key length in bytes, timestamp included.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
@@ -21,15 +21,6 @@ pub const BATCH_BYTES_MAX: usize = 48 << 20;
 
 /// The size of an operation's header in bytes.
 pub const OP_HEADER_BYTES: usize = 12;
-
-/// The kind of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OpKind {
-    /// Sets a value.
-    Put = 1,
-    /// Deletes a key.
-    Delete = 2,
-}
 
 /// One operation of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

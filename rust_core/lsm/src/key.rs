@@ -8,7 +8,14 @@ use std::cmp::Ordering;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::OpKind;
+/// The kind of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OpKind {
+    /// Sets a value.
+    Put = 1,
+    /// Deletes a key.
+    Delete = 2,
+}
 
 /// Sequence numbers have 56 bits.
 pub(crate) const SEQ_MAX: u64 = (1 << 56) - 1;

@@ -22,7 +22,6 @@
 //! ```
 
 mod batch;
-mod cache;
 mod compact;
 mod engine;
 mod error;
@@ -37,13 +36,14 @@ mod table;
 mod version;
 
 pub use batch::{
-    BATCH_BYTES_MAX, Batch, KEY_BYTES_MAX, Op, OpKind, Ops, VALUE_BYTES_MAX, compress_ops,
-    decompress_ops, whole_ops_bytes,
+    BATCH_BYTES_MAX, Batch, KEY_BYTES_MAX, Op, Ops, VALUE_BYTES_MAX, compress_ops, decompress_ops,
+    whole_ops_bytes,
 };
 pub use compact::unwanted::KeySpan;
 pub use engine::{Cached, Durability, Engine, Job, Purge, Seq, Slice, Snapshot};
 pub use error::{Error, Result};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
+pub use key::OpKind;
 pub use options::{EngineOptions, Keyspace, KeyspaceOptions, Source, disk_reserve};
 pub use sight::Sight;
 pub use stats::Stats;

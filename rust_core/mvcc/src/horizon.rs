@@ -32,8 +32,10 @@ use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
 use phantom_lsm::Sight;
 
-use crate::changes::IntentCommits;
 use crate::intents::{Fate, Records};
+
+/// The commit timestamps of intents, by the intents' own timestamps.
+pub type IntentCommits = Map<u64, u64>;
 
 #[derive(Debug, Default)]
 struct State {

@@ -3,7 +3,7 @@
 
 use phantom_base::{GroupId, LogIndex, NodeId, ReplicaId, SqlState, Term, sqlstate};
 
-use crate::Step;
+use crate::ChangeRefused;
 
 /// A message that contradicts local state: its sender has a bug or has lost
 /// durable state.
@@ -94,54 +94,6 @@ pub enum Refused {
     /// The snapshot would be, or is, older than what its receiver has committed.
     #[error("the sender has not applied all that the receiver has committed")]
     NoSnapshot,
-}
-
-/// The reason why a leader refused to change the member list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeRefused {
-    /// A leadership transfer is pending.
-    #[error("leadership is being transferred")]
-    Leaving,
-    /// A change of an earlier term may be in other logs until an entry of this term is committed.
-    #[error("the leader has not committed an entry of its term yet")]
-    NewLeader,
-    /// The previous change is not committed.
-    #[error("the change at index {index} is not committed yet")]
-    Pending {
-        /// Its index.
-        index: LogIndex,
-    },
-    /// The caller has decided on an outdated list.
-    #[error("the member list has index {current}, not {expected}")]
-    Stale {
-        /// The index that the caller named.
-        expected: LogIndex,
-        /// The index of the list in force.
-        current: LogIndex,
-    },
-    /// The leader would lose its own vote.
-    #[error("the leader must transfer leadership before it loses its vote")]
-    OwnVote,
-    /// The node's place in the list does not allow the step.
-    #[error("the step {step:?} does not apply to {node} in this member list")]
-    Misfit {
-        /// The step.
-        step: Step,
-        /// Its node.
-        node: NodeId,
-    },
-    /// The new list would break a limit.
-    #[error("a member list {0}")]
-    Invalid(&'static str),
-    /// The learner to promote has not caught up.
-    #[error("the learner on {node} has not caught up")]
-    Lags {
-        /// Its node.
-        node: NodeId,
-    },
-    /// The new list could commit nothing, not even itself.
-    #[error("no majority of the new voters is responding")]
-    NoMajority,
 }
 
 impl Refused {

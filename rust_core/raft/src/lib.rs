@@ -26,6 +26,7 @@ mod machine;
 mod members;
 mod message;
 mod network;
+mod out;
 mod progress;
 mod quorum;
 mod support;
@@ -34,17 +35,18 @@ mod wire;
 
 pub use cause::{ElectionCause, Elections};
 pub use entries::{Entries, Entry, Position};
-pub use error::{ChangeRefused, Contradiction, Refused};
+pub use error::{Contradiction, Refused};
 pub use group::{GroupStatus, MemberStatus, RoleName};
 pub use machine::Machine;
-pub use members::{MEMBERS_KIND, MalformedMembers, Member, Members, Step};
+pub use members::{ChangeRefused, MEMBERS_KIND, MalformedMembers, Member, Members, Step};
 pub use message::{
-    Body, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer, Message, Parcel,
+    Body, FreeSpace, Heartbeat, HeartbeatAnswer, LeadershipTransfer, Line, LineAnswer, Message,
+    Parcel,
 };
 pub use network::Network;
 pub use support::{Promise, SupportState};
 pub use types::{
-    BarrierAnswer, BarrierOutcome, Committed, Done, Event, FreeSpace, HardState, Identity, Limits,
-    LogRecord, LostWhy, Outcome, Ready, Restored, Token,
+    BarrierAnswer, BarrierOutcome, Committed, Done, Event, HardState, Identity, Limits, LogRecord,
+    LostWhy, Outcome, Ready, Restored, Token,
 };
 pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_transferring};

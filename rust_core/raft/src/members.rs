@@ -14,7 +14,7 @@ use std::sync::Arc;
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{LogIndex, NodeId, ReplicaId, Set};
 
-use crate::{ChangeRefused, Entry};
+use crate::Entry;
 
 /// Five voters, and one more while a replica moves.
 pub const VOTERS_MAX: usize = 6;
@@ -233,6 +233,54 @@ impl Members {
         let members = Self::decode(entry.data.get(HEADER_BYTES..)?).ok()?;
         Some(Self { index: entry.index, ..members })
     }
+}
+
+/// The reason why a leader refused to change the member list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeRefused {
+    /// A leadership transfer is pending.
+    #[error("leadership is being transferred")]
+    Leaving,
+    /// A change of an earlier term may be in other logs until an entry of this term is committed.
+    #[error("the leader has not committed an entry of its term yet")]
+    NewLeader,
+    /// The previous change is not committed.
+    #[error("the change at index {index} is not committed yet")]
+    Pending {
+        /// Its index.
+        index: LogIndex,
+    },
+    /// The caller has decided on an outdated list.
+    #[error("the member list has index {current}, not {expected}")]
+    Stale {
+        /// The index that the caller named.
+        expected: LogIndex,
+        /// The index of the list in force.
+        current: LogIndex,
+    },
+    /// The leader would lose its own vote.
+    #[error("the leader must transfer leadership before it loses its vote")]
+    OwnVote,
+    /// The node's place in the list does not allow the step.
+    #[error("the step {step:?} does not apply to {node} in this member list")]
+    Misfit {
+        /// The step.
+        step: Step,
+        /// Its node.
+        node: NodeId,
+    },
+    /// The new list would break a limit.
+    #[error("a member list {0}")]
+    Invalid(&'static str),
+    /// The learner to promote has not caught up.
+    #[error("the learner on {node} has not caught up")]
+    Lags {
+        /// Its node.
+        node: NodeId,
+    },
+    /// The new list could commit nothing, not even itself.
+    #[error("no majority of the new voters is responding")]
+    NoMajority,
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use phantom_base::{GroupId, LogIndex, ReplicaId, Term, Timestamp};
 
-use crate::{Entry, FreeSpace, Position, Promise};
+use crate::{Entry, Position, Promise};
 
 /// Any message to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -223,4 +223,19 @@ pub struct LineAnswer {
     pub epoch: u64,
     /// The last index that the sender knows all members to hold. Sent only in answers to sums.
     pub all_have: LogIndex,
+}
+
+/// The free space level of a node's disk. Terms and votes are logged at every level.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FreeSpace {
+    /// Almost full: entries of groups that spare full members are neither stored nor acknowledged.
+    None,
+    /// The rest of the reserve is kept for the node itself, and no proposal is accepted.
+    Scarce,
+    /// Below the reserve: only entries that free space are accepted, and another member should
+    /// lead.
+    Short,
+    /// Enough for all writes.
+    #[default]
+    Enough,
 }

@@ -142,21 +142,6 @@ impl Default for Limits {
     }
 }
 
-/// The free space level of a node's disk. Terms and votes are logged at every level.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FreeSpace {
-    /// Almost full: entries of groups that spare full members are neither stored nor acknowledged.
-    None,
-    /// The rest of the reserve is kept for the node itself, and no proposal is accepted.
-    Scarce,
-    /// Below the reserve: only entries that free space are accepted, and another member should
-    /// lead.
-    Short,
-    /// Enough for all writes.
-    #[default]
-    Enough,
-}
-
 /// One record for the log. The order of a `Ready`'s records is part of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogRecord {

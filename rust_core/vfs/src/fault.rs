@@ -16,12 +16,11 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::str::FromStr;
 
 use phantom_base::{Random, SeededRandom};
 
-use crate::FileClass;
-use crate::glob;
-use crate::sim::Crash;
+use crate::{FileClass, glob};
 
 /// An I/O call, by its name in `Vfs` or `VfsFile`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -264,6 +263,37 @@ impl fmt::Display for Op {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = Self::NAMES.iter().find(|(_, op)| op == self).map_or("?", |(name, _)| name);
         f.write_str(name)
+    }
+}
+
+/// A crash policy: which unsynced changes survive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crash {
+    /// No unsynced change survives.
+    LoseAll,
+    /// All unsynced changes survive.
+    KeepAll,
+    /// A random prefix of the changes survives, in call order.
+    PrefixOfOps,
+    /// Each sector, length and name survives independently, with this probability in percent.
+    AnySubset(u8),
+}
+
+impl FromStr for Crash {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "LoseAll" => Ok(Self::LoseAll),
+            "KeepAll" => Ok(Self::KeepAll),
+            "PrefixOfOps" => Ok(Self::PrefixOfOps),
+            _ => {
+                let percent = text.strip_prefix("AnySubset:").and_then(|p| p.parse().ok());
+                percent.map(Self::AnySubset).ok_or_else(|| {
+                    format!("`{text}` is not LoseAll, KeepAll, PrefixOfOps or AnySubset:PERCENT")
+                })
+            }
+        }
     }
 }
 

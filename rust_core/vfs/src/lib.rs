@@ -22,9 +22,9 @@ use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 
-pub use fault::{Action, FaultScript, FaultSyntax, Op, Rule, SimErrno};
+pub use fault::{Action, Crash, FaultScript, FaultSyntax, Op, Rule, SimErrno};
 pub use real::RealFs;
-pub use sim::{Crash, SimFs};
+pub use sim::SimFs;
 pub use watched::{Pending, WatchedFs};
 
 /// The purpose of a file. Fault rules and statistics distinguish files by it.

@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Format;
 /// Shared bytes, in memory or in a mapped file.
-pub use crate::search::Bytes;
+pub use tantivy::directory::OwnedBytes as Bytes;
 
 const MAGIC: &[u8; 8] = b"PDBSEG01";
 const HEADER_BYTES: usize = 32;

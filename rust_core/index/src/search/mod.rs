@@ -20,7 +20,7 @@ use phantom_base::{Error, sqlstate};
 pub use self::mapping::{Finding, Mapping};
 pub use self::request::{Pin, PinAction, Request};
 pub use self::run::Search;
-pub use self::text::{Bytes, Documents, TextBody};
+pub use self::text::{Documents, TextBody};
 
 fn bad_request(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message.into())

@@ -32,11 +32,11 @@ use phantom_base::{Map, Set, mutant};
 use phantom_log::{Level, Log, Reclaimed, Record, Stream};
 use phantom_vfs::{Lock, Vfs};
 
-use crate::cache::BlockCache;
 use crate::compact::filter::{Garbage, GcRule};
 use crate::compact::unwanted::{KeySpan, Unwanted};
 use crate::manifest::{Manifest, State};
 use crate::stats::{Counters, Stats};
+use crate::table::BlockCache;
 use crate::version::{LEVELS, Levels, View};
 use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
 

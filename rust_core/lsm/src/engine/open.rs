@@ -16,11 +16,10 @@ use phantom_vfs::{Lock, Vfs};
 
 use super::{Commit, Inner, SpaceCheck, Tree};
 use crate::batch::Ops;
-use crate::cache::BlockCache;
 use crate::manifest::{self, Manifest, State};
 use crate::memtable::Memtable;
 use crate::stats::Counters;
-use crate::table::{Table, path_of};
+use crate::table::{BlockCache, Table, path_of};
 use crate::version::{LEVELS, Levels, View};
 use crate::{EngineOptions, Error, KeyspaceOptions, Result, key};
 

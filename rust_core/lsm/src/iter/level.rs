@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::cache::BlockCache;
-use crate::table::{Access, Table, TableCursor};
+use crate::table::{Access, BlockCache, Table, TableCursor};
 use crate::{Result, key};
 
 pub(crate) struct LevelCursor {

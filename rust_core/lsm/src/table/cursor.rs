@@ -7,8 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::block::Block;
-use super::{Access, Table};
-use crate::cache::BlockCache;
+use super::{Access, BlockCache, Table};
 use crate::{Error, Result, key};
 
 pub(crate) struct TableCursor {

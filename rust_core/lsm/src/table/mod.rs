@@ -7,6 +7,7 @@
 mod block;
 mod bloom;
 mod builder;
+mod cache;
 mod cursor;
 mod footer;
 mod index;
@@ -22,8 +23,8 @@ pub(crate) use builder::{Built, TableBuilder};
 pub(crate) use cursor::TableCursor;
 pub(crate) use footer::Properties;
 
-use crate::cache::BlockCache;
 use crate::{Error, Result, key};
+pub(crate) use cache::BlockCache;
 use footer::{FOOTER_BYTES, Footer};
 use index::{BlockAt, Index};
 

@@ -7,10 +7,11 @@
 //! timestamps are those of the commits. The next page is named by a key and a timestamp, so any
 //! replica can continue. Retention holds are never part of a page.
 
+use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Timestamp};
 use phantom_lsm::{Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Sight, Snapshot};
 
+pub use crate::horizon::IntentCommits;
 use crate::horizon::Reading;
 use crate::key::RelationId;
 
@@ -19,9 +20,6 @@ pub const BEFORE: Keyspace = Keyspace(0);
 
 /// A page ends after this many keys even if few have changed, so that its worker is soon free.
 const KEYS_MAX: usize = 250_000;
-
-/// The commit timestamps of intents, by the intents' own timestamps.
-pub type IntentCommits = Map<u64, u64>;
 
 /// What to read.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use phantom_base::{Clock, GroupId, Lsn, Nanos, Random, SeededRandom};
+use phantom_base::{Clock, GroupId, Lsn, Map, Nanos, Random, SeededRandom};
 use phantom_lsm::{EngineOptions, Ops};
 use phantom_vfs::SimFs;
 

@@ -8,7 +8,7 @@
 use phantom_base::{ReplicaId, Term, mark};
 
 use super::{Context, Group, Role, Votes};
-use crate::machine::Act;
+use crate::out::Act;
 use crate::{Body, ElectionCause, Event, LeadershipTransfer, LostWhy, Position, Refused};
 
 impl Group {

@@ -3,7 +3,7 @@
 use phantom_base::{LogIndex, ReplicaId, mark, mutant};
 
 use super::{Context, Group};
-use crate::machine::Act;
+use crate::out::Act;
 use crate::{
     Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, LostWhy, Position,
 };

@@ -19,8 +19,8 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::leader::Leader;
 use super::{Context, Group, Role};
-use crate::machine::Batch;
 use crate::members::VOTERS_MAX;
+use crate::out::Batch;
 use crate::progress::Progress;
 use crate::{BarrierOutcome, Body, ElectionCause, LeadershipTransfer, Member, quorum};
 

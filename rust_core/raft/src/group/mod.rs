@@ -22,7 +22,7 @@ use std::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Random, ReplicaId, Set, Term, mutant};
 
 use crate::entries::GroupLog;
-use crate::machine::{Act, Batch, Out};
+use crate::out::{Act, Batch, Out};
 use crate::support::Support;
 use crate::{
     Body, Contradiction, Done, ElectionCause, Entries, FreeSpace, HardState, Identity,

@@ -8,7 +8,6 @@
 
 mod beats;
 mod membership;
-mod out;
 mod support;
 
 use std::collections::VecDeque;
@@ -17,9 +16,9 @@ use std::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, Random, Set, Term, Timestamp};
 
 use beats::Pair;
-pub use out::{Act, Batch, Out};
 
 use crate::group::{Context, Group, GroupStatus};
+use crate::out::{Act, Batch, Out};
 use crate::support::Support;
 use crate::types::Noop;
 use crate::{

@@ -3,7 +3,8 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 
-use super::{Act, Machine};
+use super::Machine;
+use crate::out::Act;
 use crate::{BarrierOutcome, Event, LogRecord, Network, Parcel, Promise, SupportState};
 
 const MS: Nanos = 1_000_000;

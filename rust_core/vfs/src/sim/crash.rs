@@ -6,44 +6,13 @@
 //! sectors.
 
 use std::ffi::OsString;
-use std::str::FromStr;
 
 use phantom_base::{Map, Random, SeededRandom};
 
 use super::disk::{Change, DirNode, Disk, FileNode, Node, NodeId, ROOT, overwrite};
+use crate::fault::Crash;
 
 const SECTOR: u64 = 512;
-
-/// A crash policy: which unsynced changes survive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Crash {
-    /// No unsynced change survives.
-    LoseAll,
-    /// All unsynced changes survive.
-    KeepAll,
-    /// A random prefix of the changes survives, in call order.
-    PrefixOfOps,
-    /// Each sector, length and name survives independently, with this probability in percent.
-    AnySubset(u8),
-}
-
-impl FromStr for Crash {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "LoseAll" => Ok(Self::LoseAll),
-            "KeepAll" => Ok(Self::KeepAll),
-            "PrefixOfOps" => Ok(Self::PrefixOfOps),
-            _ => {
-                let percent = text.strip_prefix("AnySubset:").and_then(|p| p.parse().ok());
-                percent.map(Self::AnySubset).ok_or_else(|| {
-                    format!("`{text}` is not LoseAll, KeepAll, PrefixOfOps or AnySubset:PERCENT")
-                })
-            }
-        }
-    }
-}
 
 struct Survival {
     policy: Crash,

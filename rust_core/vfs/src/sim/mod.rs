@@ -19,11 +19,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use phantom_base::{Random, SeededRandom, Set, mutant};
 
-use crate::fault::{Call, SimErrno};
+use crate::fault::{Call, Crash, SimErrno};
 use crate::{
     Action, Advice, FaultScript, File, FileClass, Lock, Op, OpenMode, Space, Vfs, VfsFile,
 };
-pub use crash::Crash;
 use disk::{Change, DirChange, DirNode, Disk, FileNode, Node, NodeId};
 
 /// A simulated file system; clones share one disk.

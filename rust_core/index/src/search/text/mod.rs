@@ -22,7 +22,6 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, TypeId};
 use serde::{Deserialize, Serialize};
-pub use tantivy::directory::OwnedBytes as Bytes;
 use tantivy::schema::{
     FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
 };
@@ -38,7 +37,7 @@ pub use self::query::{Plan, key_of};
 pub use self::sets::RowSet;
 use super::bad_request;
 use super::mapping::{FieldType, Mapping, Scalar};
-use crate::derived::Format;
+use crate::derived::{Bytes, Format};
 
 /// The field that lists the other fields of a document.
 const PRESENT: Field = Field::from_field_id(0);

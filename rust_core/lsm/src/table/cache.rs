@@ -11,7 +11,7 @@ use phantom_base::sync::{AtomicU64, Ordering};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
-use crate::table::Block;
+use super::Block;
 
 const SHARDS: usize = 8;
 /// The average block size; used only to size the cache's hash tables.
