@@ -13,13 +13,13 @@ use crate::settings::Encoding;
 /// COPY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Copy {
-    /// What its data look like.
+    /// The data format and its options.
     pub form: CopyForm,
-    /// Where they come from, or go to.
+    /// The direction, with the target table or the source query.
     pub with: CopyWith,
 }
 
-/// What COPY copies.
+/// The target or source of a COPY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyWith {
     /// FROM STDIN into a table.
@@ -28,7 +28,7 @@ pub enum CopyWith {
         name: (String, String),
         /// The columns that are given, and their types.
         columns: Vec<(String, TypeId)>,
-        /// What whoever copies has to be allowed.
+        /// The privileges that the role needs.
         need: Need,
         /// The text of WHERE.
         filter: Option<String>,
@@ -37,20 +37,20 @@ pub enum CopyWith {
     Query(String),
 }
 
-/// What the data of a COPY look like.
+/// The data format of a COPY, with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyForm {
-    /// How values are written.
+    /// Text, CSV or binary.
     pub format: CopyFormat,
-    /// Between two values.
+    /// The separator between values.
     pub delimiter: u8,
-    /// What stands for NULL.
+    /// The string that represents NULL.
     pub null: String,
     /// Whether the first line names the columns.
     pub header: Header,
-    /// Around a value of CSV.
+    /// The CSV quote character.
     pub quote: u8,
-    /// Before a quote inside one.
+    /// The CSV character that escapes a quote.
     pub escape: u8,
     /// The encoding of text and CSV data; `None` is the client's.
     pub encoding: Option<Encoding>,
@@ -106,7 +106,7 @@ impl Forced {
     }
 }
 
-/// How values are written.
+/// Text, CSV or binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyFormat {
     /// Lines of values, with backslashes.
@@ -118,7 +118,7 @@ pub enum CopyFormat {
 }
 
 impl Copy {
-    /// The text of an INSERT of so many rows, all values of which are parameters.
+    /// The text of an INSERT of `rows` rows, with a parameter for each value.
     ///
     /// # Panics
     /// For a COPY that inserts nothing.
@@ -147,7 +147,7 @@ impl Copy {
     }
 }
 
-/// A name as it stands in a statement.
+/// Quotes an identifier unconditionally.
 pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }

@@ -9,27 +9,28 @@ use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Identity, NEXTVAL, SETVAL, STATE};
 use phantom_types::{Datum, Dictionary, Right, Securable};
 
-/// What is done with a table or a sequence.
+/// The privileges that a statement requires on a table or sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Need {
     /// Its OID.
     pub of: u32,
-    /// The sum of the `Right`s that it takes.
+    /// The required privileges, as a bitmask of `Right`.
     pub rights: u16,
     /// Whether one of them is enough.
     pub any: bool,
-    /// Who has to be allowed it: the owner of the view that does it, or else whoever runs the statement.
+    /// The role to check: the owner of the view that makes the access, or `None` for the current
+    /// role.
     pub by: Option<u32>,
 }
 
-/// What a binder knows of a query that its tree does not say.
+/// Facts for privilege checks that the binder knows and the bound tree does not record.
 #[derive(Debug, Default)]
 pub struct Seen {
     /// The written relations whose rows are compared with new ones, as ON CONFLICT does.
     pub compared: Vec<u16>,
-    /// The relations that views read, with the owners of these.
+    /// The relations that views read, each with the view's owner.
     pub owners: Map<u16, u32>,
-    /// The views.
+    /// The requirements on the views themselves.
     pub views: Vec<Need>,
     /// For each derived relation that is a view, its index in `views`.
     pub view_places: Map<u16, usize>,
@@ -44,7 +45,7 @@ impl Seen {
     }
 }
 
-/// Whether who asks a dictionary may do what a statement needs.
+/// Checks that the role of `names` has the privileges that a statement requires.
 ///
 /// # Errors
 /// `42501` if not.
@@ -54,7 +55,7 @@ pub fn check(needs: &[Need], names: &Dictionary) -> Result<()> {
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     };
     for Need { of, rights, any, by } in needs {
-        // What has gone is told by whoever looks for it.
+        // A dropped relation is reported when the statement looks it up.
         let Some((schema, name)) = names.whole_name(*of) else { continue };
         let of_schema = Securable::Schema(names.schema(&schema).unwrap_or_default());
         let usage = names.rights(*by, of_schema).map_or(0, |(held, _)| held & Right::Usage as u16);
@@ -69,7 +70,7 @@ pub fn check(needs: &[Need], names: &Dictionary) -> Result<()> {
     Ok(())
 }
 
-/// What a query needs.
+/// The privileges that a query requires.
 pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let compared = seen.compared.iter().map(|relation| (*relation, Right::Select as u16));
     let mut tables: Map<u16, u16> = compared.collect();
@@ -91,7 +92,7 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         *tables.entry(relation).or_default() |= right as u16;
     };
     let writes = match &query.command {
-        // Rules hold whoever has written.
+        // Constraints are checked regardless of the writer's privileges.
         Command::Select | Command::Settle(_) | Command::Analyze(_) => None,
         Command::Insert(_) => Some(Right::Insert),
         Command::Update { .. } | Command::Enforce(_) => Some(Right::Update),
@@ -115,7 +116,7 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         if matches!(&query.command, Command::Insert(insert) if insert.update.is_some()) {
             need(target, Right::Update);
         }
-        // What holds of its rows is looked at for the table, not for who writes it.
+        // Columns that only constraints and generated columns read need no SELECT privilege.
         let mut read = 0;
         query.for_each_expr(&mut |expr| read += columns_of(target, expr));
         let rules = query.checks.iter().map(|it| &it.condition);
@@ -134,7 +135,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     query.for_each_query(&mut |inside| add(inside, tables, sequences));
 }
 
-/// Whether a sequence is a part of an identity column: who writes the table has it.
+/// Whether a sequence belongs to an identity column, so that writers of the table need no privilege
+/// on it.
 fn is_part(catalog: &CatalogSnapshot, sequence: u32) -> bool {
     let owner = catalog.table_by_oid(sequence).and_then(|table| table.sequence?.owner);
     let column = owner.and_then(|(table, attnum)| catalog.table_by_oid(table)?.column(attnum));
@@ -153,7 +155,7 @@ fn columns_of(target: u16, expr: &Expr) -> usize {
     count
 }
 
-/// What a call does with a sequence.
+/// The privileges that a call requires on a sequence.
 fn sequence_of(expr: &Expr) -> Option<Need> {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return None };
     let (rights, any) = match *oid {

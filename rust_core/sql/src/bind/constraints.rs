@@ -31,10 +31,10 @@ impl Binder<'_> {
         Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
     }
 
-    /// Finds the constraints of a name, in the first schema that has some.
+    /// Finds the constraints with this name, in the first schema that has any.
     ///
     /// # Errors
-    /// `42704` if there is none, `42809` for one that is to be deferred and cannot be.
+    /// `42704` if none exists, `42809` for deferring a constraint that is not deferrable.
     fn named_constraints(
         &mut self,
         range: &protobuf::RangeVar,
@@ -74,13 +74,13 @@ impl Binder<'_> {
                 }
                 None => {}
             }
-            // Who makes these anew gives them other numbers.
+            // Recreating the constraints changes their OIDs, so depend on the table.
             self.rests_on.push(table.clone());
         }
         Ok(())
     }
 
-    /// What looks whether foreign keys hold. Those that are gone owe nothing.
+    /// Binds the statement that checks deferred foreign keys. Keys that were dropped are skipped.
     fn due_constraints(&mut self, constraints: &[protobuf::Node]) -> BoundStatement {
         let catalog = self.context.catalog;
         let mut keys = Vec::with_capacity(constraints.len());
@@ -88,7 +88,8 @@ impl Binder<'_> {
             let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
             let found = range.relname.parse().ok().and_then(|oid| catalog.foreign_key_by_oid(oid));
             let Some((table, key)) = found else {
-                // A transaction that has dropped it may not commit: the next one wants it again.
+                // The transaction that dropped the key may roll back, so this plan must not be
+                // cached.
                 self.of_the_moment = true;
                 continue;
             };
@@ -107,7 +108,7 @@ impl Binder<'_> {
         (Bound::Query(Box::new(query)), Vec::new())
     }
 
-    /// Adds a table to those of the statement, if it is not among them.
+    /// Adds a table to the statement's relations, unless it is already there.
     pub(super) fn connect_table(&mut self, table: &Table) {
         if self.relations.iter().all(|relation| relation.table != table.oid) {
             self.relations.push(Relation { table: table.oid, version: table.version });

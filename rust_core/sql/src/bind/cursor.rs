@@ -16,11 +16,11 @@ use crate::statement::{Declared, FetchRows, Utility};
 const BINARY: i32 = 0x01;
 const SCROLL: i32 = 0x02;
 const HOLD: i32 = 0x20;
-/// What the grammar gives as the number of rows for ALL.
+/// The row count that the grammar produces for ALL.
 const ALL: i64 = i64::MAX;
 
 impl Binder<'_> {
-    /// DECLARE is bound as its query; what is around that is kept aside.
+    /// Binds DECLARE as its query, and keeps the cursor's options separately.
     pub(super) fn declare_cursor(
         &mut self,
         declare: &protobuf::DeclareCursorStmt,
@@ -42,7 +42,7 @@ impl Binder<'_> {
         Ok(bound)
     }
 
-    /// PREPARE: its statement is bound when it runs.
+    /// Binds PREPARE. The prepared statement itself is bound when it runs.
     pub(super) fn prepare_statement(&mut self, prepare: &protobuf::PrepareStmt) -> Result<Utility> {
         let mut types = Vec::with_capacity(prepare.argtypes.len());
         for argument in &prepare.argtypes {
@@ -65,7 +65,8 @@ impl Binder<'_> {
         Ok(Utility::Prepare { name: prepare.name.clone(), text, types })
     }
 
-    /// EXECUTE: its values are known now, but for their types, which the statement says.
+    /// Binds EXECUTE. Its values are evaluated now, and get their types from the prepared
+    /// statement.
     pub(super) fn execute_statement(&mut self, execute: &protobuf::ExecuteStmt) -> Result<Utility> {
         let mut values = Vec::with_capacity(execute.params.len());
         for param in &execute.params {
@@ -80,7 +81,7 @@ impl Binder<'_> {
             }
             let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns);
             let value = value.map_err(|error| {
-                // It is computed where nobody can cancel it, and far from those who have sequences.
+                // Evaluation here cannot be cancelled, and has no access to sequences.
                 let is_refused = error.sqlstate.as_str().starts_with("53");
                 let absent =
                     Error::unsupported("EXECUTE with a large computed value or a sequence's");
@@ -98,10 +99,10 @@ impl Binder<'_> {
     }
 }
 
-/// FETCH and MOVE, which go forward.
+/// Binds FETCH and MOVE. Only forward movement is supported.
 ///
 /// # Errors
-/// `0A000` for what asks for one row further on, `55000` for what goes back.
+/// `0A000` for a direction that selects a single row, `55000` for moving backward.
 pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Result<Utility> {
     let word = if fetch.ismove { "MOVE" } else { "FETCH" };
     let count = match (fetch.direction(), fetch.how_many) {

@@ -29,7 +29,7 @@ fn names_of(ranges: &Map<u16, Range>) -> RelationNames {
 /// Prepares an EXPLAIN.
 ///
 /// # Errors
-/// Those of the statement, and of the options.
+/// Any error of the statement or of the options.
 pub(super) fn explain(
     text: &str,
     explain: &protobuf::ExplainStmt,
@@ -106,21 +106,21 @@ fn explaining(prepared: Prepared, planned: Planned, ty: TypeId) -> Prepared {
         body: Body::Query(Arc::new(planned)),
         columns: vec![column],
         explains: true,
-        // What is told is true of this moment's tables.
+        // The output describes the tables as they are now, so it must not be cached.
         of_the_moment: true,
         ..prepared
     }
 }
 
-/// What is to be told.
+/// The parsed options of EXPLAIN.
 #[derive(Default)]
 struct Options {
     is_json: bool,
     /// Whether the statement is run.
     analyzes: bool,
-    /// COSTS OFF: nothing is told that was only expected.
+    /// COSTS OFF: estimates are omitted.
     hides_costs: bool,
-    /// TIMING and SUMMARY, which are as `analyzes` is if nothing is said.
+    /// TIMING and SUMMARY, which default to `analyzes`.
     has_times: Option<bool>,
     has_summary: Option<bool>,
 }
@@ -153,7 +153,7 @@ fn options(text: &str, options: &[protobuf::Node]) -> Result<Options> {
             "summary" => wanted.has_summary = Some(is_on),
             "wal" => asks_for_wal = is_on,
             "costs" => wanted.hides_costs = !is_on,
-            // There are no buffers to tell of.
+            // Accepted and ignored. There are no buffers to report.
             "verbose" | "buffers" | "settings" => {}
             other => {
                 let message = format!("unrecognized EXPLAIN option \"{other}\"");

@@ -4,8 +4,8 @@
 
 use super::tests::bind_with;
 
-/// Operands: parameters that get their type late or never, literals, columns, calls, and what is
-/// wrong in its place.
+/// Operands: parameters that are typed late or never, literals, columns, calls, and misplaced
+/// constructs.
 const OPERANDS: &[&str] = &[
     "$1",
     "$2",

@@ -57,11 +57,11 @@ use scope::{Range, Scope};
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
 
-/// How many parts of expressions one statement may have twice: IN, BETWEEN and CASE repeat operands,
-/// and where these repeat theirs a short text would become a tree without end.
+/// The maximum number of expression nodes that one statement may copy. IN, BETWEEN and CASE repeat
+/// operands, so nesting them could expand a short text exponentially.
 const COPIES_MAX: usize = 1 << 18;
 
-/// What binding rests on.
+/// The inputs of binding besides the statement's text.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// The catalog.
@@ -79,7 +79,7 @@ pub struct Context<'a> {
 /// `parameter_types` are the types that the client declared for `$1`, `$2`, ..; 0 is "infer".
 ///
 /// # Errors
-/// Everything that PostgreSQL's parser and analyser answer; `42601` for several statements.
+/// The errors of PostgreSQL's parser and analyzer; `42601` for several statements.
 pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Result<Prepared> {
     let mut statements = parse::parse(text)?.into_iter();
     let Some(statement) = statements.next() else {
@@ -100,7 +100,7 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     Ok(prepare_node(text, &statement.node, parameter_types, context)?.0)
 }
 
-/// Binds a statement of a text; also what its relations are called.
+/// Binds one parsed statement of `text`. Also returns its range table.
 fn prepare_node(
     text: &str,
     node: &Node,
@@ -149,7 +149,7 @@ fn prepare_node(
     let looked_for = binder.looked_for.take();
     let (named, types, mut rests_on) = (binder.named, binder.types, binder.rests_on);
     if matches!(prepared.body, Body::Schema(_)) {
-        // What it makes has the columns of what it has read.
+        // The new relation's columns derive from the tables that were read, so it depends on them.
         let read = binder.relations.iter().map(|relation| relation.table);
         rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
     }
@@ -173,7 +173,7 @@ fn prepare_node(
     Ok((prepared, binder.ranges))
 }
 
-/// A statement that was bound, its parameters perhaps not yet.
+/// A bound statement whose parameter types may still be open.
 enum Bound {
     /// A query.
     Query(Box<Query>),
@@ -195,79 +195,79 @@ struct Binder<'a> {
     relations: Vec<Relation>,
     /// All relations of the statement, by their numbers.
     ranges: Map<u16, Range>,
-    /// How many of them are no tables.
+    /// The number of derived relations, which are not tables.
     next_derived: u16,
-    /// How many queries there are in expressions.
+    /// The number of subqueries in expressions.
     next_subquery: u16,
-    /// The queries of WITH that can be named, the nearest last, and how many there were.
+    /// The visible WITH queries, innermost last, and the count of all so far.
     common: Vec<Named>,
     next_common: u16,
     /// The error for a write in the next WITH; `None` for the first WITH of a statement that may have one.
     no_writes_in_with: Option<&'static str>,
     /// The arguments of GROUPING, each with its position in the text.
     grouping_arguments: Vec<(Expr, i32)>,
-    /// Relations that are the rows of a recursive query, inside of that.
+    /// The working tables of recursive queries, as referenced inside them.
     working: Set<u16>,
-    /// The queries around the one that is bound, the nearest last.
+    /// The enclosing query levels, innermost last.
     outer: Vec<Level>,
     scope: Scope,
-    /// Aggregates of the query, as they are met; equal ones stand once.
+    /// The distinct aggregates of the current query, in order of appearance.
     aggregates: Vec<Aggregate>,
-    /// Where aggregates may not stand, the clause to name; else `None`.
+    /// The current clause's name if it forbids aggregates.
     no_aggregates_in: Option<&'static str>,
-    /// What OVER computes, and the windows that have names.
+    /// The windows with their calls, and the named windows.
     windows: Vec<Window>,
     named_windows: Vec<protobuf::WindowDef>,
-    /// Where window functions may not stand, beside where aggregates may not.
+    /// The current clause's name if it forbids window functions, in addition to `no_aggregates_in`.
     no_windows_in: Option<&'static str>,
     /// Whether an aggregate's argument is being bound: they do not nest.
     inside_aggregate: bool,
-    /// Where functions that return rows may not stand, the clause to name; `None` in a select list.
+    /// The current clause's name if it forbids set-returning functions; `None` in a select list.
     no_sets_in: Option<&'static str>,
-    /// Those of the select list.
+    /// The set-returning functions of the select list.
     listed: Option<Listed>,
-    /// What stands before an item of FROM, if one may read that.
+    /// The scopes of the preceding FROM items, if a lateral item may read them.
     siblings: Option<Vec<Scope>>,
-    /// Where each column was first referred to, in bytes, for errors that are found later: in an
-    /// aggregate or not.
+    /// The byte offset of each column's first reference, inside and outside aggregates, for errors
+    /// that are found later.
     first_use: Map<(bool, u16, u16), i32>,
-    /// Names in the FROM that is bound, and in those around it, which its subqueries do not see.
+    /// The names in the current and enclosing FROM clauses that their subqueries cannot see.
     beside: Vec<String>,
-    /// Names of WITH whose queries come later.
+    /// The names of WITH queries that are defined later in their list.
     later: Vec<String>,
-    /// Whether a literal was read that speaks of the present.
+    /// True if the plan must not be cached, for example because a literal such as 'now' was bound.
     of_the_moment: bool,
-    /// Whether something was read that is another one for each session: its role, its schema.
+    /// True if the statement reads a per-session value, such as the role or the current schema.
     asks_session: bool,
-    /// Names that were looked for, with their schemas, and whether they were there.
+    /// The qualified names that were looked up, and whether each existed.
     looked_for: RefCell<Vec<(TableName, bool)>>,
     /// The OIDs that literals name, as `'t'::regclass` does.
     named: Vec<u32>,
     /// The OIDs of `regclass` literals, by their byte offsets in the text.
     relation_literals: Map<i32, u32>,
-    /// The enumerated types of which it names something.
+    /// The enum types that the statement uses.
     types: Vec<Arc<Enumeration>>,
-    /// The tables that it names itself, for a view that is made of it; where it does so without their
-    /// schemas, in bytes, and those.
+    /// For CREATE VIEW: the tables that the statement names directly, and the byte offsets and
+    /// schemas of its unqualified table names.
     read: Vec<ViewTable>,
     unqualified: Vec<(usize, String)>,
-    /// The views whose queries are bound, the innermost last, and all that it has met.
+    /// The views being expanded, innermost last, and all views met so far.
     views: Vec<Arc<Table>>,
     rests_on: Vec<Arc<Table>>,
     /// The cursor that is declared for the query, if one is.
     declared: Option<Declared>,
-    /// Its call of a function that the control plane runs.
+    /// The statement's call of a function that the control plane runs.
     cluster_call: Option<Arc<ClusterCall>>,
-    /// Parts of expressions that were copied.
+    /// The number of expression nodes copied so far.
     copied: usize,
-    /// What it has seen of what the statement does with tables.
+    /// The statement's accesses to tables, for privilege checks.
     seen: needs::Seen,
-    /// What the names in a view mean, if it is bound in order to print it.
+    /// How the names in a view resolve, if it is bound in order to print it.
     notes: Option<RefCell<view::Notes>>,
     /// The table that CREATE TABLE defines.
     creating: Option<TableName>,
-    /// Aggregates that subqueries have handed to outer queries, by the relations that stand for them: the depth
-    /// of their query, and their values there.
+    /// Aggregates that subqueries have moved to outer queries, by placeholder relation: the depth
+    /// of that query, and the value there.
     outer_aggregates: Map<u16, (usize, Expr)>,
     /// The depths of the outer queries that are binding a subquery in an expression.
     sublink_depths: Vec<usize>,
@@ -330,7 +330,7 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// Adds field P for a byte offset of the text, unless the error has one.
+    /// Sets the error's position (field P) from a byte offset in the text, unless it has one.
     fn at<T>(&self, location: i32, result: Result<T>) -> Result<T> {
         result.map_err(|error| self.located(location, error))
     }
@@ -357,7 +357,7 @@ impl<'a> Binder<'a> {
         self.located(location, Error::unsupported(what))
     }
 
-    /// An operand once more.
+    /// Copies an operand, counting it against `COPIES_MAX`.
     ///
     /// # Errors
     /// `54001` past `COPIES_MAX`.
@@ -405,7 +405,7 @@ impl<'a> Binder<'a> {
         Ok((Bound::Other(Box::new(body)), Vec::new()))
     }
 
-    /// A change of the catalog, if it is one.
+    /// Binds a statement if it is a schema change.
     fn schema_statement(&mut self, node: &Node) -> Result<Option<Body>> {
         if let Some(of_database) = self.database_statement(node)? {
             return Ok(Some(of_database));
@@ -451,8 +451,8 @@ impl<'a> Binder<'a> {
         change.map(Some)
     }
 
-    /// Whether each parameter has its type wherever it stands: it may have got one elsewhere, after
-    /// it stood where any type does (`$1 IS NULL`).
+    /// Checks that no use of a parameter is still untyped. A later use can infer the type after an
+    /// earlier one accepted any (`$1 IS NULL`).
     fn check_parameters(&self, query: &Query) -> Result<()> {
         let Some((index, location)) = untyped_parameter(query, &self.parameters) else {
             return Ok(());
@@ -476,7 +476,8 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// A parameter that has one of `types`, and where it stands without. To have none at all is another error.
+/// Finds an untyped use of a parameter that has a type in `types`, and its position. A parameter
+/// with no type at all is a different error.
 fn untyped_parameter(query: &Query, types: &[Option<TypeId>]) -> Option<(u16, i32)> {
     let mut untyped = None;
     query.for_each_expr(&mut |expr| {
@@ -496,7 +497,7 @@ fn untyped_parameter(query: &Query, types: &[Option<TypeId>]) -> Option<(u16, i3
     untyped
 }
 
-/// The type that a client declared for a parameter; `None` is left to the statement.
+/// The type that a client declared for a parameter; `None` means that it is inferred.
 fn declared_type(oid: u32, catalog: &CatalogSnapshot) -> Result<Option<TypeId>> {
     match TypeId::from_oid(oid).filter(|ty| catalog.has_type(*ty)) {
         Some(TypeId::UNKNOWN) => Ok(None),

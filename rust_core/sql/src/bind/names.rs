@@ -11,10 +11,10 @@ use super::scope::{Item, Scope};
 use super::{Binder, foreign, inner, strings_of};
 use crate::statement::Body;
 
-/// Columns that PostgreSQL gives every table, and this release does not show.
+/// PostgreSQL's system columns, which are unsupported here.
 pub(super) const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];
 
-/// Refuses a relation of the system that this release lacks by its name: it is absent, not empty.
+/// Refuses an unsupported system catalog by name, instead of treating it as empty.
 pub(super) fn refuse_system_catalog(schema: &str, name: &str) -> Result<()> {
     let is_storage = (schema == "pg_toast" && name.starts_with("pg_toast_"))
         || (schema == "pg_catalog" && name.starts_with("pg_") && name.ends_with("_index"));
@@ -24,10 +24,10 @@ pub(super) fn refuse_system_catalog(schema: &str, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Refuses to change or to lock what the system shows of itself.
+/// Refuses writes and locks on system catalogs.
 ///
 /// # Errors
-/// `42501`; `0A000` for locks of its rows.
+/// `42501`; `0A000` for row locks.
 pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
     let refused = |name: &str| {
         let message = format!("permission denied: \"{name}\" is a system catalog");
@@ -51,15 +51,15 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
             let found = names.find(|(schema, name)| system::named(schema, name).is_some());
             found.map_or(Ok(()), |(_, name)| refused(&name))
         }
-        // Statements that are bound by themselves when they run.
+        // These statements are bound separately when they run.
         Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Lock(_) | Body::Utility(_) => Ok(()),
     }
 }
 
-/// The schema, if one is written, and the name of what a qualified name means.
+/// Splits a qualified name into its optional schema and its name.
 ///
 /// # Errors
-/// `0A000` for another database, `42601` for too many names.
+/// `0A000` for another database, `42601` for too many dotted parts.
 pub(super) fn qualified<'a>(
     words: &[&'a str],
     database: &str,
@@ -89,7 +89,7 @@ impl<'a> Binder<'a> {
 }
 
 impl Binder<'_> {
-    /// A column by the fields of its reference.
+    /// Resolves a column reference.
     pub(super) fn column_reference(&mut self, column: &protobuf::ColumnRef) -> Result<Expr> {
         let fields = strings_of(&column.fields);
         if fields.len() != column.fields.len() {
@@ -122,7 +122,7 @@ impl Binder<'_> {
         Ok(bound)
     }
 
-    /// Remembers where a column is referred to, if this is the first place.
+    /// Records the position of a column's first reference.
     pub(super) fn note_use(&mut self, expr: &Expr, location: i32) {
         if let ExprKind::Column { relation, attnum } = expr.kind {
             let place = (self.inside_aggregate, relation, attnum);
@@ -130,7 +130,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Where a column was first referred to, if can be outside of aggregates.
+    /// The position of a column's first reference, preferring one outside aggregates.
     pub(super) fn used_at(&self, relation: u16, attnum: u16) -> i32 {
         let place = |inside| self.first_use.get(&(inside, relation, attnum)).copied();
         place(false).or_else(|| place(true)).unwrap_or(-1)
@@ -165,7 +165,7 @@ impl Binder<'_> {
         Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
     }
 
-    /// The item of FROM that a qualifier means.
+    /// The FROM item that a qualifier names.
     ///
     /// # Errors
     /// `42P01` if there is none.
@@ -230,7 +230,7 @@ pub(super) fn column_name(node: &Node) -> String {
     figure(node).map_or_else(|| "?column?".to_owned(), |(name, _)| name)
 }
 
-/// What an expression is called among the keys of an index (PostgreSQL's `FigureIndexColname`).
+/// The name of an index expression's column (PostgreSQL's `FigureIndexColname`).
 pub(super) fn key_name(node: &Node) -> String {
     figure(node).map_or_else(|| "expr".to_owned(), |(name, _)| name)
 }
@@ -291,7 +291,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
     }
 }
 
-/// The name of a function that is written without brackets.
+/// The name of a function that is written without parentheses.
 pub(super) fn sql_value_function_name(op: SqlValueFunctionOp) -> &'static str {
     match op {
         SqlValueFunctionOp::SvfopCurrentDate => "current_date",

@@ -13,7 +13,7 @@ use super::Binder;
 use crate::schema::TableName;
 
 impl Binder<'_> {
-    /// The schemas that the search path names and that exist, in its order.
+    /// The existing schemas of the search path, in order.
     pub(super) fn path(&self) -> Vec<&str> {
         let names = self.context.settings.named_path().iter().map(String::as_str);
         // The plan is out of date once one of them is created or dropped.
@@ -21,7 +21,7 @@ impl Binder<'_> {
         names.filter(|name| self.context.catalog.has_schema(name)).collect()
     }
 
-    /// A schema by its name; `pg_temp` is another one for each session that has made something there.
+    /// Resolves the alias `pg_temp` to the session's temporary schema, if it uses one.
     pub(super) fn schema_meant<'n>(&'n self, schema: &'n str) -> &'n str {
         let settings = self.context.settings;
         if schema == TEMPORARY && settings.uses_temporary() {
@@ -30,7 +30,7 @@ impl Binder<'_> {
         schema
     }
 
-    /// What the session's temporary schema has, where that stands before the system's.
+    /// Looks a name up in the session's temporary schema, if that precedes the system schemas.
     fn ahead<T>(&self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         let schema = self.context.settings.leading_schema()?;
         let found = find(schema);
@@ -40,7 +40,7 @@ impl Binder<'_> {
         found
     }
 
-    /// What the first schema of the path has that has it.
+    /// Looks a name up along the search path, and returns the first match.
     pub(super) fn along_path<T>(&self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         for schema in self.context.settings.path().iter() {
             if let Some(found) = find(schema) {
@@ -52,7 +52,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn looked_for(&self, name: TableName) {
-        // What has it need not be what was looked for.
+        // The name may be held by another kind of object than the one looked for.
         let is_there = self.context.catalog.has_name(&name);
         let mut looked_for = self.looked_for.borrow_mut();
         if !looked_for.iter().any(|(known, _)| *known == name) {
@@ -60,7 +60,7 @@ impl Binder<'_> {
         }
     }
 
-    /// A table or a sequence by its name; the system's stand in front of every path.
+    /// Resolves a relation name. System relations take precedence over the search path.
     pub(super) fn relation(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
         let catalog = self.context.catalog;
         let schema = self.schema_meant(schema);
@@ -75,7 +75,7 @@ impl Binder<'_> {
         self.ahead(name, find).or_else(systems).or_else(|| self.along_path(name, find))
     }
 
-    /// The whole name of what is to be changed; it need not be there.
+    /// The qualified name of a relation to change, which need not exist.
     pub(super) fn whole_name(&self, schema: &str, name: &str) -> TableName {
         let of = |schema: &str| (schema.to_owned(), name.to_owned());
         if !schema.is_empty() {
@@ -95,29 +95,29 @@ impl Binder<'_> {
         found.unwrap_or_else(|| of(self.path().first().copied().unwrap_or("pg_catalog")))
     }
 
-    /// The schema in which something is made whose name says none.
+    /// The schema in which an object with an unqualified name is created.
     ///
     /// # Errors
     /// `3F000` if there is none.
     pub(super) fn first_schema(&self) -> Result<String> {
         let settings = self.context.settings;
         for schema in settings.named_path() {
-            // That of temporary tables is made with the first.
+            // The temporary schema is created with its first table.
             if self.context.catalog.has_schema(schema) || **schema == **settings.temporary_schema()
             {
                 return Ok(schema.to_owned());
             }
-            // Schemas themselves are in the one without a name.
+            // Schema names are recorded under the empty schema name.
             self.looked_for((String::new(), schema.to_owned()));
         }
         let message = "no schema has been selected to create in";
         Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message))
     }
 
-    /// Whether a schema exists.
+    /// Checks that a schema exists.
     ///
     /// # Errors
-    /// `3F000` for one that does not.
+    /// `3F000` if it does not.
     pub(super) fn check_schema(&self, schema: &str) -> Result<()> {
         if self.context.catalog.has_schema(schema) {
             return Ok(());

@@ -13,7 +13,7 @@ use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_query::catalog::{Collation, Table};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
-/// A relation of the statement, under the name that it has where it stands.
+/// A range table entry: a relation of the statement, under its alias or name.
 #[derive(Clone, Debug)]
 pub(super) struct Range {
     /// The alias, or the table's name.
@@ -33,9 +33,9 @@ pub(super) struct RangeColumn {
     pub ty: TypeId,
     /// Its type's modifier.
     pub typmod: i32,
-    /// The collation that comes with its texts.
+    /// Its collation.
     pub collation: Collation,
-    /// The table and column number that it shows unchanged; (0, 0) for anything computed.
+    /// The source table and column number, if it is a plain column; (0, 0) for anything computed.
     pub origin: (u32, u16),
 }
 
@@ -61,7 +61,7 @@ impl Range {
     }
 }
 
-/// Something with a name in FROM.
+/// A named item of FROM.
 #[derive(Clone, Debug)]
 pub(super) struct Item {
     /// The alias, or the table's name; empty without one.
@@ -72,29 +72,31 @@ pub(super) struct Item {
     pub table: Option<Arc<Table>>,
     /// The schema that may qualify its name, if it is a relation without an alias.
     pub schema: Option<String>,
-    /// A column that is NULL only where an outer join has no row of it, as the join's condition shows.
+    /// A column that is NULL only where an outer join found no matching row, as the join condition
+    /// implies.
     pub witness: Option<Expr>,
-    /// Whether an outer join may show NULLs in the place of its rows.
+    /// Whether the item is on the nullable side of an outer join.
     pub may_lack: bool,
-    /// Whether it is a function of one column: its name means that value, and no row.
+    /// Whether it is a function with one column, so that its name means that value instead of a
+    /// row.
     pub is_scalar: bool,
-    /// What it shows.
+    /// Its columns.
     pub columns: Vec<Visible>,
 }
 
-/// A column under the name that it has here.
+/// A column under its name in this scope.
 #[derive(Clone, Debug)]
 pub(super) struct Visible {
     /// Its name.
     pub name: String,
-    /// Its value: a column, or what a merged one becomes of it.
+    /// Its value: a column reference, or the expression of a merged column.
     pub value: Expr,
 }
 
-/// What names mean.
+/// The names that are visible at one point of a query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scope {
-    /// Whatever has a name.
+    /// The FROM items.
     pub items: Vec<Item>,
     /// The columns in the order of `*`.
     pub visible: Vec<Visible>,
@@ -133,7 +135,7 @@ impl Scope {
     /// Both scopes side by side.
     ///
     /// # Errors
-    /// `42712` if a name stands in both.
+    /// `42712` for a name that appears in both.
     pub fn beside(mut self, other: Self) -> Result<Self> {
         for item in &other.items {
             if let Some(twin) = self.item(&item.name).filter(|_| !item.name.is_empty()) {
@@ -151,10 +153,10 @@ impl Scope {
         Ok(self)
     }
 
-    /// The number of the table that a row is of: `tableoid`.
+    /// The value of an unqualified `tableoid`.
     ///
     /// # Errors
-    /// `42702` if there are several tables; as that of an item.
+    /// `42702` if there are several tables; otherwise as `Item::table_oid`.
     pub fn table_oid(&self) -> Result<Option<Expr>> {
         let mut tables = self.items.iter().filter(|item| item.table.is_some());
         let (Some(first), second) = (tables.next(), tables.next()) else { return Ok(None) };
@@ -187,35 +189,35 @@ impl Scope {
         }
     }
 
-    /// What has that name.
+    /// The item with this name.
     pub fn item(&self, name: &str) -> Option<&Item> {
         self.items.iter().find(|item| item.name == name)
     }
 
-    /// The column that a bare name means: `None` if nothing has it.
+    /// Resolves an unqualified column name; `None` if there is no such column.
     ///
     /// # Errors
-    /// `42702` if several have it.
+    /// `42702` if it is ambiguous.
     pub fn bare(&self, name: &str) -> Result<Option<Expr>> {
         only(&self.visible, name)
     }
 }
 
 impl Item {
-    /// The number of the table that it is, if it is one.
+    /// The value of `tableoid`, if the item is a table.
     ///
     /// # Errors
-    /// `0A000` where an outer join may have no row of it, and no column tells.
+    /// `0A000` on the nullable side of an outer join, if no column shows whether a row matched.
     pub fn table_oid(&self) -> Result<Option<Expr>> {
         let Some(table) = &self.table else { return Ok(None) };
         let oid = Expr::constant(Datum::Oid(table.oid), TypeId::OID);
         self.unless_lacking(oid, "tableoid").map(Some)
     }
 
-    /// A value that is NULL where an outer join has no row of it.
+    /// Wraps `value` so that it is NULL where an outer join found no row of this item.
     ///
     /// # Errors
-    /// `0A000`, naming `what`, where no column tells.
+    /// `0A000`, naming `what`, if no column shows whether a row matched.
     pub fn unless_lacking(&self, value: Expr, what: &str) -> Result<Expr> {
         if !self.may_lack {
             return Ok(value);

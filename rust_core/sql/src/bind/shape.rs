@@ -14,8 +14,8 @@ use crate::parse::Shape;
 use crate::simplify::simplify;
 use crate::statement::{Body, Planned, Prepared};
 
-/// The statement of a shape and the values of the text, if that is what `whole`, the statement of the text, is
-/// with other values.
+/// Prepares a shape, and returns it with the text's literal values. `None` unless substituting them
+/// gives the same plan as `whole`, the bound original.
 pub fn prepare_shape(
     shape: &Shape,
     whole: &Prepared,
@@ -31,7 +31,7 @@ pub fn prepare_shape(
     is_same.then_some((prepared, values))
 }
 
-/// The query of a statement that is one, says the same at any time, and has none inside.
+/// The statement's plan, if it is a cacheable query without subqueries.
 fn plain(statement: &Prepared) -> Option<&Planned> {
     let is_plain = !statement.of_the_moment
         && !statement.explains
@@ -43,7 +43,7 @@ fn plain(statement: &Prepared) -> Option<&Planned> {
     (is_plain && !planned.query.is_nested()).then_some(planned)
 }
 
-/// A query as it is bound with constants in place of its parameters.
+/// The query as it would be bound with constants in place of its parameters.
 fn with_values(mut query: Query, values: &[Datum], eval: &EvalContext) -> Option<Query> {
     query.for_each_expr_mut(&mut |expr| put(expr, values));
     query.parameters.clear();

@@ -11,39 +11,39 @@ use crate::parse;
 pub struct Piece {
     /// Its text.
     pub text: String,
-    /// How many characters stand before it.
+    /// The number of characters before it in the text.
     pub offset: u32,
     /// Whether it changes rows or the catalog.
     pub is_write: bool,
 }
 
-/// A text on its way to be split. Between two steps it may wait, or be given up.
+/// Splits a text incrementally. The caller may pause or stop between steps.
 pub struct Splitter {
     text: Arc<str>,
     /// Where the next chunk starts, in bytes.
     start: usize,
-    /// Up to where characters are counted, in bytes, and how many there are.
+    /// The byte offset up to which characters are counted, and their count.
     counted: (usize, usize),
     pieces: Vec<Piece>,
 }
 
 impl Splitter {
-    /// Begins with a text.
+    /// Starts splitting a text.
     pub fn new(text: Arc<str>) -> Self {
         Self { text, start: 0, counted: (0, 0), pieces: Vec::new() }
     }
 
-    /// Takes the next chunk apart; false once there is none left.
+    /// Splits the next chunk. Returns false once none is left.
     ///
     /// # Errors
-    /// What the grammar refuses.
+    /// Syntax errors.
     pub fn step(&mut self) -> Result<bool> {
         let end = parse::chunk_end(&self.text, self.start);
         let start = std::mem::replace(&mut self.start, end);
         let text = self.text.clone();
         let chunk = text.get(start..end).unwrap_or_default();
         if start == 0 && end == text.len() && parse::is_alone(chunk) {
-            // Parsed once, when it is bound: it is long.
+            // A single long statement is parsed only once, when it is bound.
             let piece = chunk.trim_end().trim_end_matches(';').to_owned();
             self.pieces.push(Piece { text: piece, offset: 0, is_write: true });
             return Ok(false);
@@ -75,8 +75,8 @@ impl Splitter {
         self.pieces
     }
 
-    /// How many characters stand before a byte; counted on from the place of the last time, or many
-    /// statements would take for ever.
+    /// The number of characters before a byte offset. Counting resumes from the previous call,
+    /// since it would otherwise be quadratic in the number of statements.
     fn characters_before(&mut self, at: usize) -> u32 {
         let (counted, characters) = self.counted;
         assert!(counted <= at, "statements come one after the other");
@@ -90,7 +90,7 @@ impl Splitter {
 /// Splits a text into its statements.
 ///
 /// # Errors
-/// What the grammar refuses, wherever in the text.
+/// A syntax error anywhere in the text.
 pub fn split(text: &str) -> Result<Vec<Piece>> {
     let mut splitter = Splitter::new(Arc::from(text));
     while splitter.step()? {}

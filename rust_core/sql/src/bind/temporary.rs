@@ -11,14 +11,15 @@ use super::{Binder, Context};
 use crate::schema::{OnCommit, SchemaChange};
 use crate::statement::Body;
 
-/// How a name is written that is to be that of something temporary.
+/// The `relpersistence` of a name that is declared temporary.
 const SAID_TEMPORARY: &str = "t";
 
 impl Binder<'_> {
-    /// The schema in which something temporary is made; `None` if it is to be a lasting one.
+    /// The schema for a new temporary object; `None` if the object is permanent.
     ///
     /// # Errors
-    /// `42P16` for another schema than that of the session, and for that of another session.
+    /// `42P16` for a temporary object in another schema, and for another session's temporary
+    /// schema.
     pub(super) fn temporary_schema(&self, range: &protobuf::RangeVar) -> Result<Option<String>> {
         let own = self.context.settings.temporary_schema();
         let is_said = range.relpersistence == SAID_TEMPORARY;
@@ -38,10 +39,10 @@ impl Binder<'_> {
     }
 }
 
-/// What becomes of a new table when a transaction commits.
+/// The ON COMMIT action of a new table.
 ///
 /// # Errors
-/// `42P16` if that is said of a lasting one.
+/// `42P16` if one is given for a permanent table.
 pub(super) fn on_commit(action: OnCommitAction, schema: &str) -> Result<OnCommit> {
     let action = match action {
         OnCommitAction::OncommitNoop | OnCommitAction::Undefined => return Ok(OnCommit::Preserve),
@@ -104,13 +105,13 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
             let mut touched = lock.tables.iter().map(|it| it.schema.as_str());
             touched.find(is_others).map_or(Ok(()), |schema| refused(schema, "lock"))
         }
-        // Statements that are bound by themselves when they run.
+        // These statements are bound separately when they run.
         Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Utility(_) => Ok(()),
     }
 }
 
-/// Refuses expressions of lasting tables that name something temporary, given what the statement's literals name:
-/// they would outlive it.
+/// Refuses expressions of permanent tables whose literals name temporary objects, which they would
+/// outlive.
 ///
 /// # Errors
 /// `0A000`.
@@ -131,7 +132,7 @@ pub(super) fn refuse_defaults(body: &Body, named: &[u32], context: Context<'_>) 
     Ok(())
 }
 
-/// What is in the schemas of others only superusers hear of.
+/// Only superusers may learn what another session's temporary schema holds.
 fn check_superuser(context: Context<'_>, schema: &str) -> Result<()> {
     let role = context.catalog.role(context.role);
     if role.is_some_and(|role| context.catalog.is_superuser(role.oid)) {

@@ -228,7 +228,7 @@ fn operands_that_double_with_each_level_are_refused_before_they_fill_the_memory(
         assert_eq!(code, sqlstate::STATEMENT_TOO_COMPLEX, "{}", text(1));
         assert!(bind_with(&text(7), &[]).is_ok(), "{}", text(1));
     }
-    // Only what is looked at twice is copied.
+    // Only operands that are used twice are copied.
     let ends = nested(40, "(false between false and ", ")");
     assert!(bind_with(&ends, &[]).is_ok());
 }
@@ -260,7 +260,7 @@ fn a_merged_column_has_the_type_of_both_sides() {
     let joined = "from flights f (carrier, k) join flights g (c, d, k) using (k)";
     assert_eq!(ty(&format!("select k {joined}")), TypeId::FLOAT8);
     assert_eq!(ty(&format!("select f.k {joined}")), TypeId::INT4);
-    // Each of text and varchar becomes the other: the first one stays.
+    // text and varchar cast to each other implicitly, so the first type wins.
     let joined = "left join flights using (carrier)";
     assert_eq!(ty(&format!("select carrier from carriers {joined}")), TypeId::VARCHAR);
     assert_eq!(ty("select carrier from flights join carriers using (carrier)"), TypeId::TEXT);
@@ -434,7 +434,7 @@ fn constants_that_cost_much_or_take_much_are_left_to_those_who_run_them() {
     let first = |text: &str| planned(text).query.targets[0].expr.clone();
     assert!(matches!(first("select repeat('x', 8000)").kind, ExprKind::Const(_)));
     assert!(matches!(first("select repeat('x', 100000000)").kind, ExprKind::Call(..)));
-    // The next one is folded again: only what is large is left out.
+    // Only the large call stays unfolded.
     assert!(matches!(
         first("select length(repeat('x', 8000)) + length(repeat('x', 100000))").kind,
         ExprKind::Call(..)
@@ -521,7 +521,7 @@ fn keys_of_a_grouping_are_bounded_with_the_targets() {
     let beyond =
         (sqlstate::TOO_MANY_COLUMNS, 0, "target lists can have at most 1664 entries".into());
     assert_eq!(refused(&text(1_664, "1")), beyond);
-    // More than sixteen bits count.
+    // More keys than sixteen bits can count.
     assert_eq!(refused(&text(70_000, "flight + 69999")), beyond);
 }
 

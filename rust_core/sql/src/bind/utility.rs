@@ -79,7 +79,7 @@ impl Binder<'_> {
 }
 
 impl Binder<'_> {
-    /// REINDEX, of what is there: entries are rows, and as good as new.
+    /// Binds REINDEX, which only checks its target: index entries are rows, and need no rebuild.
     fn reindex(&self, reindex: &protobuf::ReindexStmt) -> Result<Utility> {
         let name = &reindex.name;
         match (reindex.kind(), &reindex.relation) {
@@ -134,7 +134,7 @@ pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {
     }
 }
 
-/// The words of a value; only lists have several.
+/// The items of a setting's value. Only list settings have several.
 pub(super) fn setting_words(set: &protobuf::VariableSetStmt, name: &str) -> Result<Vec<String>> {
     let mut words = Vec::with_capacity(set.args.len());
     for argument in &set.args {
@@ -170,7 +170,7 @@ fn setting_word(node: Option<&Node>) -> Result<String> {
     }
 }
 
-/// Settings are named in any case.
+/// Normalizes a setting's name, which is case-insensitive.
 fn setting_name(name: &str) -> String {
     let lower = name.to_ascii_lowercase();
     if lower == "timezone" || lower == "time zone" { "timezone".into() } else { lower }

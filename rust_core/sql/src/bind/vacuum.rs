@@ -15,10 +15,10 @@ use super::{Binder, Bound, BoundStatement, inner, strings_of};
 use crate::schema::Step;
 use crate::statement::{Body, Utility};
 
-/// The most workers that VACUUM can be given.
+/// The limit on VACUUM's PARALLEL option.
 const WORKERS_MAX: i32 = 1024;
 
-/// What options ask for.
+/// The parsed options of VACUUM or ANALYZE.
 #[derive(Default)]
 struct Options {
     vacuums: bool,
@@ -32,7 +32,7 @@ impl Options {
     }
 }
 
-/// What becomes of the tables that a statement is about.
+/// The notices and steps for the statement's tables.
 #[derive(Default)]
 struct Meant {
     notices: Vec<Error>,
@@ -40,7 +40,7 @@ struct Meant {
 }
 
 impl Binder<'_> {
-    /// See the module.
+    /// Binds VACUUM or ANALYZE.
     pub(super) fn vacuum(&mut self, vacuum: &VacuumStmt) -> Result<BoundStatement> {
         let options = self.vacuum_options(vacuum)?;
         let mut meant = Meant::default();
@@ -65,7 +65,7 @@ impl Binder<'_> {
                 }
             }
         }
-        // Which tables there are, and whose, may be otherwise the next time.
+        // The tables and their owners can change, so the plan must not be cached.
         self.of_the_moment = true;
         let Meant { notices, steps } = meant;
         let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
@@ -86,7 +86,7 @@ impl Binder<'_> {
         }
         let (schema, name) = self.whole_name(&range.schemaname, &range.relname);
         let Some(table) = self.context.catalog.holder(&schema, &name).cloned() else {
-            // Whoever looks for tables says why there is none.
+            // The look-up reports why there is no such table.
             self.look_up(range).map_err(|error| error.with_position(0))?;
             return Ok(());
         };
@@ -120,13 +120,13 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Whether a table is the role's to look after, or its database is; else that is told.
+    /// Whether the role owns the table or its database. If not, adds a warning.
     fn may_maintain(&self, table: &Table, options: &Options, meant: &mut Meant) -> bool {
         let catalog = self.context.catalog;
         if is_temporary(&table.schema)
             && *table.schema != **self.context.settings.temporary_schema()
         {
-            return false; // Nobody else reads them, which goes without saying.
+            return false; // Those of other sessions are skipped silently.
         }
         let role = catalog.role(self.context.role).map_or(0, |role| role.oid);
         let mut owners = [table.access.owner, catalog.database().access.owner].into_iter();
@@ -139,7 +139,7 @@ impl Binder<'_> {
         false
     }
 
-    /// Finds out what is in a table, by its OID; one that has gone has nothing.
+    /// Binds the ANALYZE of one table, named by OID. A table that was dropped is skipped.
     fn analyze(&mut self, range: &protobuf::RangeVar, columns: &[&str]) -> BoundStatement {
         let catalog = self.context.catalog;
         let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
@@ -159,7 +159,7 @@ impl Binder<'_> {
     }
 
     /// # Errors
-    /// PostgreSQL's for options that there are not, and for those that exclude each other.
+    /// PostgreSQL's errors for unknown or conflicting options.
     fn vacuum_options(&self, vacuum: &VacuumStmt) -> Result<Options> {
         let mut options = Options { vacuums: vacuum.is_vacuumcmd, ..Options::default() };
         options.analyzes = !options.vacuums;
@@ -222,9 +222,9 @@ impl Meant {
         self.notices.push(warning);
     }
 
-    /// Does to a table what is asked for.
+    /// Adds the steps that the options require for one table.
     fn maintain(&mut self, table: &Table, columns: &[u16], options: &Options) {
-        // The system's relations are made of the catalog.
+        // System relations are computed from the catalog, and have no rows to analyze.
         let has_rows = table.colocation != NOBODYS;
         if !options.analyzes || !has_rows {
             return;
@@ -238,7 +238,7 @@ impl Meant {
     }
 }
 
-/// The word that an option has, if it has one.
+/// An option's value as text, if it has one.
 fn word(option: &protobuf::DefElem) -> Option<String> {
     match inner(option.arg.as_deref())? {
         Node::String(word) => Some(word.sval.to_ascii_lowercase()),
@@ -259,7 +259,7 @@ fn switch(option: &protobuf::DefElem) -> Result<bool> {
     }
 }
 
-/// What makes the statistics of a table, or of some of its columns.
+/// The step that computes the statistics of a table, or of some of its columns.
 fn analyzing(table: &Table, columns: &[u16]) -> Step {
     let columns: Vec<String> = columns.iter().map(|column| format!("\"{column}\"")).collect();
     let columns = columns.join(", ");

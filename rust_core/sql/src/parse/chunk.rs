@@ -6,7 +6,8 @@
 
 use super::tokens::{Token, Tokens};
 
-/// A chunk is at least as long, in bytes, unless the text ends. It takes some milliseconds to parse.
+/// The minimum length of a chunk in bytes, except for the last. It takes a few milliseconds to
+/// parse.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// Where the chunk that starts at `start` ends; the end of the text if it is the last.
@@ -20,7 +21,7 @@ pub fn chunk_end(text: &str, start: usize) -> usize {
     while let Some(token) = tokens.next() {
         match token {
             Token::Open => open += 1,
-            // END is a statement of its own, too.
+            // END is also a statement, so it may have nothing to close.
             Token::Close => open = open.saturating_sub(1),
             Token::End if open == 0 && tokens.at() >= CHUNK_BYTES => return start + tokens.at(),
             Token::Atomic => break,

@@ -57,7 +57,7 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
             (CStr::from_ptr(error.message).to_string_lossy().into_owned(), error.cursor)
         };
         let position = u32::try_from(cursor).unwrap_or(0);
-        // PostgreSQL 15 does not say where a mark stands; newer ones do.
+        // PostgreSQL 15 reports these errors without a position, unlike newer versions.
         let position = if is_of_marks(&message) { 0 } else { position };
         let error = Error::new(sqlstate_of(&message), message).with_position(position);
         Err(error.with_routine("scanner_yyerror"))
@@ -67,8 +67,8 @@ pub(super) fn parse(text: &str) -> Result<protobuf::ParseResult> {
     parsed
 }
 
-/// The library hands over the message of an error but not its code. One that quotes the text is
-/// `42601`, and so is any other but these, by how they begin or end.
+/// Derives an error's SQLSTATE from its message, since the library returns no code. Errors that
+/// quote the text are `42601`, as are all that match none of these patterns.
 fn sqlstate_of(message: &str) -> phantom_base::SqlState {
     let begins = |with: &[&str]| with.iter().any(|start| message.starts_with(start));
     if begins(&["memory exhausted", "stack depth", "parse tree is nested too deeply"]) {
@@ -97,7 +97,8 @@ fn sqlstate_of(message: &str) -> phantom_base::SqlState {
     }
 }
 
-/// Whether an error is of DEFERRABLE, NOT VALID or NO INHERIT on what takes none.
+/// Whether an error is about DEFERRABLE, NOT VALID or NO INHERIT on a constraint that does not
+/// allow it.
 fn is_of_marks(message: &str) -> bool {
     message.contains("constraints cannot be marked ")
 }

@@ -16,13 +16,13 @@ use super::tokens::{Token, Tokens};
 /// stack.
 pub const DEPTH_MAX: usize = 10_000;
 
-/// The deepest nest of comments: the grammar's scanner takes time with the square of it.
+/// The maximum nesting depth of comments. The scanner's time is quadratic in it.
 const COMMENT_DEPTH_MAX: usize = 1_000;
 
-/// How deep a text may nest at most.
+/// Returns an upper bound of a text's nesting depth.
 ///
 /// # Errors
-/// `54001` for more than `DEPTH_MAX`, and for comments deeper than theirs.
+/// `54001` beyond `DEPTH_MAX` or `COMMENT_DEPTH_MAX`.
 pub(super) fn check_depth(text: &str) -> Result<usize> {
     let mut open = vec![Bracket::default()];
     let (mut depth, mut deepest) = (0, 0);
@@ -68,7 +68,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
     Ok(deepest)
 }
 
-/// The same for texts that are bound inside of each other.
+/// Checks the combined depth of nested texts, such as a statement and its views.
 ///
 /// # Errors
 /// `54001` if they are too deep together.

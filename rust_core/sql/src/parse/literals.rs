@@ -6,11 +6,11 @@
 
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
-/// Longer texts have no shape, nor those with more literals: they are not repeated.
+/// Texts that are longer or have more literals get no shape, since they rarely repeat.
 const BYTES_MAX: usize = 4 << 10;
 const LITERALS_MAX: usize = 128;
 
-/// A value that stood in a text.
+/// A literal that was extracted from a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Literal {
     Integer(i64),
@@ -54,10 +54,10 @@ impl Shape {
         (count > 0 && count <= LITERALS_MAX).then_some(shape)
     }
 
-    /// The types that its parameters are declared with; 0 is what the statement wants.
+    /// The declared parameter types; 0 leaves a type to be inferred.
     pub fn types(&self) -> Vec<u32> {
         let ty = |literal: &Literal| match literal {
-            // As the grammar has it, which reads a number before its sign.
+            // Follow the grammar, which types a number before applying its sign.
             Literal::Integer(value)
                 if value.unsigned_abs() <= u64::from(i32::MAX.unsigned_abs()) =>
             {
@@ -69,8 +69,8 @@ impl Shape {
         self.literals.iter().map(ty).collect()
     }
 
-    /// The literals as values of the types that its parameters have come to; `None` if one is none, or says
-    /// something else at another time.
+    /// Converts the literals to the inferred parameter types; `None` if one is invalid, or if its
+    /// value can change over time.
     pub fn values(&self, types: &[TypeId], eval: &EvalContext) -> Option<Vec<Datum>> {
         if types.len() != self.literals.len() {
             return None;
@@ -89,7 +89,7 @@ impl Shape {
         self.literals.iter().zip(types).map(value).collect()
     }
 
-    /// Copies what is no literal.
+    /// Copies `length` bytes that are not a literal.
     fn copy(&mut self, left: &str, length: usize) -> usize {
         self.text.push_str(left.get(..length).unwrap_or_default());
         length
@@ -101,7 +101,7 @@ impl Shape {
         self.text.push_str(&self.literals.len().to_string());
     }
 
-    /// Takes a quoted text out, with nothing before its quote that would give it another meaning.
+    /// Extracts a string literal, unless it has a prefix that changes its meaning.
     fn take_text(&mut self, left: &str) -> Option<usize> {
         if self.text.bytes().last().is_some_and(|before| is_word(before) || before == b'&') {
             return None;
@@ -125,7 +125,7 @@ impl Shape {
         Some(at)
     }
 
-    /// Takes a whole number out, with a minus that belongs to it.
+    /// Extracts an integer, with its minus sign if it has one.
     fn take_number(&mut self, left: &str) -> usize {
         let length = left
             .bytes()
@@ -136,7 +136,7 @@ impl Shape {
             return self.copy(left, length);
         };
         let is_cast = left.get(length..).is_some_and(|rest| rest.trim_start().starts_with("::"));
-        // Without a blank before it a minus may be a part of another operator.
+        // A minus without a space before it may be part of another operator.
         let before = self.text.trim_end().strip_suffix('-');
         let before = before.filter(|it| it.ends_with([' ', '\n', '\t', '(', ',']));
         let is_operator = |it: &&str| it.ends_with(['=', '<', '>', '(', ',', '+', '*', '/', '%']);
@@ -161,7 +161,7 @@ fn word_length(text: &str) -> usize {
     text.bytes().take_while(|byte| is_word(*byte)).count()
 }
 
-/// Whether a text means the same value of a type at any time, and names nothing.
+/// Whether a literal of this type always has the same value, and names no catalog object.
 fn is_plain(ty: TypeId) -> bool {
     matches!(
         ty,

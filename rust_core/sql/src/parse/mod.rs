@@ -48,8 +48,7 @@ pub struct Statement {
 /// Splits a text into its statements; an empty text has none.
 ///
 /// # Errors
-/// `42601` with a position for what the grammar refuses; `54001` past `DEPTH_MAX`; `22021` for a
-/// zero byte.
+/// `42601` with a position for a syntax error; `54001` past `DEPTH_MAX`; `22021` for a zero byte.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
     if text.contains('\0') {
         return Err(Error::new(
@@ -61,7 +60,7 @@ pub fn parse(text: &str) -> Result<Vec<Statement>> {
     let mut statements = Vec::with_capacity(tree.stmts.len());
     for raw in tree.stmts {
         let start = usize::try_from(raw.stmt_location).unwrap_or(0);
-        // The grammar says 0 where a statement goes to the end of the text.
+        // The parser reports length 0 for a statement that extends to the end of the text.
         let length = usize::try_from(raw.stmt_len).ok().filter(|length| *length > 0);
         let length = length.unwrap_or(text.len() - start.min(text.len()));
         let Some(node) = raw.stmt.and_then(|boxed| boxed.node) else { continue };
@@ -72,7 +71,7 @@ pub fn parse(text: &str) -> Result<Vec<Statement>> {
 
 fn parse_whole(text: &str) -> Result<protobuf::ParseResult> {
     if let Some(shortened) = values::shorten(text) {
-        // What was taken out nests no deeper than the row that is left.
+        // The removed rows nest no deeper than the one that remains.
         guard::check_depth(&shortened.text)?;
         let mut tree = ffi::parse(&shortened.text)?;
         if values::restore(&mut tree, shortened) {

@@ -22,7 +22,7 @@ pub(super) enum Token {
 pub(super) struct Tokens<'a> {
     text: &'a [u8],
     at: usize,
-    /// The deepest nest of comments so far.
+    /// The deepest nesting of comments so far.
     pub comment_depth: usize,
 }
 

@@ -12,24 +12,23 @@ use std::ops::Range;
 
 use pg_query::protobuf::{self, AConst, Node, a_const, node};
 
-/// Shorter lists are not worth looking for, in bytes of the text.
+/// The minimum length of a text for the fast path, in bytes.
 const TEXT_BYTES_MIN: usize = 2 << 10;
-/// A list of at least so many rows is.
+/// The minimum number of rows for the fast path.
 const ROWS_MIN: usize = 16;
 
 /// The constants of a row. A `Node` is as large as the largest statement and slow to move, so each
 /// is built once, in its final place.
 type Row = Vec<AConst>;
 
-/// A text without its rows but the first, and those rows.
+/// A text with all rows after the first removed, and those rows.
 #[derive(Debug)]
 pub struct Shortened {
     pub text: String,
     rows: Vec<Row>,
-    /// Where the statement ends in the whole text, in bytes, if nothing comes behind the rows but a
-    /// semicolon.
+    /// The statement's end offset in the original text, if at most a semicolon follows the rows.
     end: Option<usize>,
-    /// Bytes of the whole text.
+    /// The length of the original text, in bytes.
     length: usize,
 }
 
@@ -38,16 +37,16 @@ pub fn is_alone(text: &str) -> bool {
     find(text, false).is_some_and(|found| found.end.is_some())
 }
 
-/// The rows behind the first.
+/// The rows after the first.
 struct Found {
     rows: Vec<Row>,
-    /// Where they begin and end, in bytes.
+    /// Their byte range in the text.
     range: Range<usize>,
     /// See `Shortened`.
     end: Option<usize>,
 }
 
-/// Looks for the rows of a text; `builds` them, or says only where they are.
+/// Finds the rows of a text. Unless `builds` is set, only their range is returned.
 fn find(text: &str, builds: bool) -> Option<Found> {
     if text.len() < TEXT_BYTES_MIN {
         return None;
@@ -96,7 +95,8 @@ pub fn shorten(text: &str) -> Option<Shortened> {
     Some(Shortened { text, rows, end, length })
 }
 
-/// Puts the rows into the tree of the shortened text; false if that is not what they came out of.
+/// Adds the rows to the shortened text's tree. Returns false if the tree is not the expected
+/// INSERT.
 pub fn restore(tree: &mut protobuf::ParseResult, rows: Shortened) -> bool {
     let Some(raw) = tree.stmts.first_mut() else { return false };
     let statement = raw.stmt.as_mut().and_then(|boxed| boxed.node.as_mut());
@@ -112,7 +112,7 @@ pub fn restore(tree: &mut protobuf::ParseResult, rows: Shortened) -> bool {
         Node { node: Some(node::Node::List(protobuf::List { items })) }
     }));
     if let Some(end) = rows.end {
-        // The grammar says 0 where a statement goes to the end of the text.
+        // The parser reports length 0 for a statement that extends to the end of the text.
         let is_cut = end < rows.length;
         let start = usize::try_from(raw.stmt_location).unwrap_or(0);
         raw.stmt_len = if is_cut { i32::try_from(end - start).unwrap_or(0) } else { 0 };
@@ -123,7 +123,7 @@ pub fn restore(tree: &mut protobuf::ParseResult, rows: Shortened) -> bool {
 struct Scan<'a> {
     text: &'a [u8],
     at: usize,
-    /// Whether what is read is wanted: else rows and strings are empty.
+    /// Whether to build values. If false, rows and strings are left empty.
     builds: bool,
 }
 
@@ -153,7 +153,8 @@ impl Scan<'_> {
         self.text.get(start..self.at).unwrap_or_default()
     }
 
-    /// `INSERT INTO name (columns) VALUES`, in plain or quoted names; the cursor is at the first row.
+    /// Consumes `INSERT INTO name (columns) VALUES`, with plain or quoted names, up to the first
+    /// row.
     fn head(&mut self) -> Option<()> {
         for word in ["insert", "into"] {
             self.blanks();
@@ -182,7 +183,7 @@ impl Scan<'_> {
         }
     }
 
-    /// A row of constants in its brackets.
+    /// Parses a parenthesized row of constants.
     fn row(&mut self) -> Option<Row> {
         self.takes(b'(').then_some(())?;
         let mut items = Vec::new();
@@ -201,7 +202,7 @@ impl Scan<'_> {
         Some(items)
     }
 
-    /// A constant as the grammar has it.
+    /// Parses a constant into the node that the grammar would produce.
     fn constant(&mut self) -> Option<AConst> {
         let location = i32::try_from(self.at).ok()?;
         let val = match self.peek() {
@@ -234,11 +235,12 @@ impl Scan<'_> {
                 found.push(b'\'');
             }
         }
-        // It was cut at quotes, so what was UTF-8 is.
+        // The text was split only at quotes, so it is still valid UTF-8.
         String::from_utf8(found).ok()
     }
 
-    /// Digits, with a sign or a point among them: an integer where 32 bits hold its digits.
+    /// Parses digits with an optional sign and point. The node is an integer if the digits fit 32
+    /// bits.
     fn number(&mut self) -> Option<a_const::Val> {
         let is_negative = self.takes(b'-');
         let start = self.at;
@@ -267,7 +269,7 @@ mod tests {
     use super::*;
     use crate::parse::ffi;
 
-    /// The tree by both ways; whether the short one was taken.
+    /// Checks that both paths give the same tree. Returns whether the fast path applied.
     fn compare(text: &str) -> bool {
         let whole = ffi::parse(text).expect("the grammar takes it");
         let Some(shortened) = shorten(text) else { return false };

@@ -5,31 +5,31 @@ use phantom_query::catalog::{CatalogSnapshot, Database, Object};
 use super::Written;
 use super::write::Out;
 
-/// A change of databases. All have their names beside each other.
+/// A change of a database. Databases share one cluster-wide namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatabaseChange {
     /// Its name.
     pub name: String,
-    /// What becomes of it.
+    /// The action.
     pub action: DatabaseAction,
 }
 
-/// What becomes of a database.
+/// An action on a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DatabaseAction {
-    /// CREATE DATABASE, for a role.
+    /// CREATE DATABASE, with its owner.
     Create(String),
     /// RENAME TO.
     Rename(String),
     /// OWNER TO.
     SetOwner(String),
-    /// COMMENT ON DATABASE; without a text there is no comment.
+    /// COMMENT ON DATABASE; `None` removes the comment.
     Comment(Option<String>),
-    /// DROP DATABASE: all that is in it goes with it.
+    /// DROP DATABASE, with all its contents.
     Drop {
         /// IF EXISTS.
         if_exists: bool,
-        /// FORCE: whoever is in it is thrown out.
+        /// FORCE: terminates the sessions that are connected to it.
         is_forced: bool,
     },
 }
@@ -44,12 +44,12 @@ impl DatabaseChange {
         }
     }
 
-    /// Whether it is refused where other statements are in its transaction.
+    /// Whether the change cannot run inside a transaction block.
     pub(super) fn is_alone(&self) -> bool {
         matches!(self.action, DatabaseAction::Create(_) | DatabaseAction::Drop { .. })
     }
 
-    /// Whether nobody may be in the database meanwhile.
+    /// Whether the database must have no sessions during the change.
     pub fn wants_nobody(&self) -> bool {
         matches!(
             self.action,
@@ -57,7 +57,7 @@ impl DatabaseChange {
         )
     }
 
-    /// The databases that have the names in question: its own, and the new one.
+    /// The existing databases with the current name and with the new one.
     pub fn there<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<Option<&'c Database>> {
         let new = match &self.action {
             DatabaseAction::Rename(new) => Some(new),
@@ -102,7 +102,7 @@ impl DatabaseChange {
     }
 }
 
-/// The OIDs of all that a database has for itcatalog.
+/// The OIDs of all objects that belong to a database.
 fn objects_inside(catalog: &CatalogSnapshot, database: u32) -> Vec<u32> {
     let is_inside = |object: &Object| {
         let seen = object.clone().seen_from(database);

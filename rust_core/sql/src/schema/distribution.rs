@@ -80,11 +80,11 @@ pub struct DistributionChange {
     pub function: DistributionFunction,
     /// An argument for each parameter; NULL where none was given. A table may be given as text.
     pub arguments: Vec<Expr>,
-    /// What the call does, once it is resolved.
+    /// The call's effect, once it is resolved.
     plan: Option<Plan>,
 }
 
-/// What a call is resolved with.
+/// The context in which a call is resolved.
 #[derive(Clone, Copy)]
 pub struct CallContext<'a> {
     /// The values of the statement's parameters.
@@ -97,7 +97,7 @@ pub struct CallContext<'a> {
     pub shard_copies: u32,
     /// The session's database, as its transaction sees it.
     pub catalog: &'a CatalogSnapshot,
-    /// The same of all databases, which share the shard groups.
+    /// The catalog of all databases, which share the shard groups.
     pub cluster: &'a CatalogSnapshot,
 }
 

@@ -10,15 +10,15 @@ use super::{Action, SchemaChange, TableName, Written};
 /// A change of enumerated types.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EnumerationChange {
-    /// The types: their schemas and their names.
+    /// The qualified names of the types.
     pub names: Vec<TableName>,
-    /// What they were called in the statement, for errors.
+    /// The names as written in the statement, for errors.
     pub said: Vec<String>,
-    /// What is done.
+    /// The action.
     pub action: EnumerationAction,
 }
 
-/// What is done with enumerated types.
+/// An action on enum types.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EnumerationAction {
     /// CREATE, with the labels in their order.
@@ -27,7 +27,7 @@ pub enum EnumerationAction {
     AddLabel {
         /// Its text.
         label: String,
-        /// BEFORE or AFTER: another label, and whether it comes behind that.
+        /// BEFORE or AFTER: the neighbouring label, and true for AFTER.
         beside: Option<(String, bool)>,
         /// IF NOT EXISTS.
         if_not_exists: bool,
@@ -40,13 +40,13 @@ pub enum EnumerationAction {
     SetSchema(String),
     /// OWNER TO.
     SetOwner(String),
-    /// COMMENT ON; without a text there is no comment.
+    /// COMMENT ON; `None` removes the comment.
     Comment(Option<String>),
     /// DROP.
     Drop {
         /// IF EXISTS.
         if_exists: bool,
-        /// CASCADE: columns of the types go with them.
+        /// CASCADE: also drops the columns of these types.
         cascades: bool,
     },
 }
@@ -61,7 +61,7 @@ impl EnumerationChange {
         }
     }
 
-    /// The name that a type gets.
+    /// The type's new name, if the change gives it one.
     pub(super) fn new_name(&self) -> Option<TableName> {
         let (schema, name) = self.names.first()?;
         match &self.action {
@@ -72,7 +72,7 @@ impl EnumerationChange {
         }
     }
 
-    /// The types, then what has the name that one gets: a type, and a table.
+    /// The names to look up: the types, then the new name both as a type and as a relation.
     pub(super) fn names(&self) -> Vec<TableName> {
         let of_type = |(schema, name): &TableName| (Enumeration::names_of(schema), name.clone());
         let mut names: Vec<TableName> = self.names.iter().map(of_type).collect();
@@ -83,7 +83,7 @@ impl EnumerationChange {
         names
     }
 
-    /// The types that are dropped: nobody else may make a column of one meanwhile.
+    /// The types that are dropped. No other transaction may create a column of one meanwhile.
     pub(super) fn dropped<'c>(
         &self,
         catalog: &'c CatalogSnapshot,
@@ -149,7 +149,8 @@ fn write_texts(texts: &[String], out: &mut Out<'_>) -> Written {
 }
 
 impl SchemaChange {
-    /// What it takes for itself before it looks what rests on that: schemas, and types that are dropped.
+    /// The objects that the change locks before it looks for dependents: affected schemas, and
+    /// dropped types.
     pub fn taken(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
         let schemas = schemas.map(|it| (**it).clone().into());
@@ -160,7 +161,7 @@ impl SchemaChange {
         schemas.chain(types.into_iter().map(|it| it.clone().into())).collect()
     }
 
-    /// Whether it may take something so.
+    /// Whether `taken` can return any object.
     pub fn takes_first(&self) -> bool {
         let drops_types = matches!(self, Self::Enumeration(change)
             if matches!(change.action, EnumerationAction::Drop { .. }));
@@ -174,7 +175,7 @@ impl SchemaChange {
         all.filter(|it| moved.contains(&it.schema)).collect()
     }
 
-    /// The tables that rest on types which may go with it.
+    /// The tables that depend on types which the change may drop.
     pub(super) fn resting_on_types<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let mut gone = self.types_inside(catalog);
         if let Self::Enumeration(change) = self {
@@ -188,10 +189,10 @@ impl SchemaChange {
         tables.filter(|table| !table.enumerations().is_disjoint(&gone)).collect()
     }
 
-    /// Whether the name that a table gets is not that of a type: a table is one too.
+    /// Checks that a relation's new name is not a type's, since a relation also defines a row type.
     ///
     /// # Errors
-    /// `42710` if it is.
+    /// `42710` if a type has the name.
     pub fn check_types(&self, catalog: &CatalogSnapshot) -> Result<()> {
         let name = match self {
             Self::CreateTable(create) => Some(&create.name),

@@ -14,19 +14,19 @@ use crate::schema::{Action, SchemaChange, Step, TableName, Written, object_name}
 /// A FOREIGN KEY or REFERENCES.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewForeignKey {
-    /// Its name; empty is one made of those of its table and its columns.
+    /// Its name. If empty, one is derived from the table and columns.
     pub name: String,
     /// Its columns.
     pub columns: Vec<String>,
     /// The table that it refers to.
     pub parent: TableName,
-    /// The columns there; none are those of the primary key.
+    /// The referenced columns; empty means the primary key.
     pub parent_columns: Vec<String>,
     /// ON DELETE.
     pub on_delete: Referential,
     /// ON UPDATE.
     pub on_update: Referential,
-    /// Of its columns those that SET NULL and SET DEFAULT of ON DELETE are about; none are all.
+    /// The columns that ON DELETE SET NULL or SET DEFAULT changes; empty means all.
     pub set_columns: Vec<String>,
     /// When it is checked.
     pub deferral: Deferral,
@@ -36,10 +36,10 @@ pub struct NewForeignKey {
     pub is_unproven: bool,
 }
 
-/// The same, once it is known what it leads to.
+/// A new foreign key whose table and columns have been resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedKey {
-    /// The table that it refers to; 0 is its own, which may have no number yet.
+    /// The referenced table's OID; 0 for a self-reference, since the table may have no OID yet.
     pub parent: u32,
     name: String,
     columns: Vec<String>,
@@ -75,16 +75,16 @@ impl ResolvedKey {
     }
 }
 
-/// The schema in which foreign keys are named by their OIDs: nobody can make it.
+/// The reserved pseudo-schema in which foreign keys are named by OID.
 pub(crate) const BY_OID: &str = "pg_constraint";
 
-/// What looks whether foreign keys hold of all that a transaction has written.
+/// The step that checks these foreign keys against the transaction's writes.
 pub fn due(keys: &Set<u32>) -> Step {
     let names: Vec<String> = keys.iter().map(|oid| format!("{BY_OID}.\"{oid}\"")).collect();
     Step::of(format!("SET CONSTRAINTS {} IMMEDIATE", names.join(", ")))
 }
 
-/// A table as it will be: what a change makes of it, as far as foreign keys ask.
+/// The parts of a table that foreign keys need, as they will be after the change.
 #[derive(Default)]
 struct Own {
     name: TableName,
@@ -96,10 +96,10 @@ struct Own {
 }
 
 impl SchemaChange {
-    /// Its foreign keys, in their order.
+    /// Resolves the change's new foreign keys, in order.
     ///
     /// # Errors
-    /// What PostgreSQL answers for those that lead nowhere.
+    /// PostgreSQL's errors for an invalid reference.
     pub fn foreign_keys(&self, catalog: &CatalogSnapshot) -> Result<Vec<ResolvedKey>> {
         let mut own = Own::default();
         let mut resolved = Vec::new();
@@ -229,7 +229,7 @@ impl Own {
         Ok(set)
     }
 
-    /// The columns that a foreign key refers to here.
+    /// The columns of this table that a foreign key references.
     fn referenced(&self, key: &NewForeignKey) -> Result<Vec<u16>> {
         let name = &self.name.1;
         if key.parent_columns.is_empty() {
@@ -271,10 +271,11 @@ impl Own {
     }
 }
 
-/// Whether a table of one schema may refer to one of another: what lasts rests on nothing that goes.
+/// Checks that a foreign key does not connect a permanent table with a temporary one, or the
+/// temporary tables of two sessions.
 ///
 /// # Errors
-/// `42P16` if it may not.
+/// `42P16` if it does.
 fn check_lifetimes(own: &str, parent: &str) -> Result<()> {
     let message = match (is_temporary(own), is_temporary(parent)) {
         (false, true) => "constraints on permanent tables may reference only permanent tables",
@@ -320,7 +321,7 @@ fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {
     names.iter().map(number).collect()
 }
 
-/// Whether values of one column can be looked up among those of another.
+/// Checks that values of a column can be looked up in the referenced column.
 fn check_types(
     name: &str,
     column: &Column,

@@ -6,10 +6,10 @@ use phantom_types::Right;
 use super::write::Out;
 use super::{TableName, Written};
 
-/// What rights are to.
+/// The kind of object that privileges are granted on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Granted {
-    /// Tables, and sequences in the words of tables.
+    /// Tables, and sequences that are named with the TABLE syntax.
     Tables,
     /// Sequences.
     Sequences,
@@ -29,7 +29,7 @@ impl Granted {
         }
     }
 
-    /// The sum of all rights that there are to them.
+    /// The bitmask of all privileges on this kind of object.
     pub fn all(self) -> u16 {
         match self {
             Self::Tables => Right::OF_TABLES,
@@ -43,23 +43,23 @@ impl Granted {
 /// GRANT or REVOKE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GrantChange {
-    /// The role that wants it.
+    /// The role that runs the statement.
     pub by: String,
-    /// What the rights are to.
+    /// The kind of the objects.
     pub to: Granted,
     /// The objects.
     pub names: Vec<TableName>,
-    /// ALL .. IN SCHEMA: where they are all that there are.
+    /// The schemas of ALL .. IN SCHEMA, from which `names` was expanded.
     pub all_in: Vec<String>,
-    /// The sum of the rights; 0 is all.
+    /// The bitmask of the privileges; 0 means ALL.
     pub rights: u16,
-    /// Who gets or loses them; an empty name is everybody.
+    /// The grantees; an empty name is PUBLIC.
     pub grantees: Vec<String>,
     /// WITH GRANT OPTION, or GRANT OPTION FOR.
     pub is_option: bool,
     /// REVOKE.
     pub revokes: bool,
-    /// CASCADE: with what others were given by whoever loses them.
+    /// CASCADE: also revokes the privileges that the grantees have passed on.
     pub cascades: bool,
 }
 
@@ -73,7 +73,7 @@ impl GrantChange {
         tables.map(|table| (table.schema.clone(), table.name.clone())).collect()
     }
 
-    /// Whether all that it names are still there as they were.
+    /// Whether the grantees still exist, and ALL .. IN SCHEMA still expands to the same objects.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         let has_all = || Self::all_of(catalog, self.to, &self.all_in) == self.names;
         let named = self.grantees.iter().filter(|name| !name.is_empty());
@@ -81,8 +81,8 @@ impl GrantChange {
             && named.into_iter().all(|name| catalog.role(name).is_some())
     }
 
-    /// [.., what, names, rights, grantees, option, revoke, cascade, who, what those are for whom it acts,
-    /// who may do what with each object]
+    /// Writes [`grant`, kind, names, privileges, grantees, option, revoke, cascade, role, the roles
+    /// whose privileges it has, each object's ACL].
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let oid = |name: &str| catalog.role(name).map_or(PUBLIC_ROLE, |role| role.oid);
         let by = oid(&self.by);

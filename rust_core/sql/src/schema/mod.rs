@@ -36,10 +36,10 @@ pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub(crate) use write::Written;
 
-/// A schema and the name of something in it; schemas themselves are in the one without a name.
+/// A schema and an object name. Schemas themselves are named under the empty schema.
 pub type TableName = (String, String);
 
-/// PostgreSQL's bound of a name, in bytes; longer ones are cut.
+/// PostgreSQL's limit on the length of a name, in bytes. Longer names are truncated.
 const NAME_BYTES_MAX: usize = 63;
 
 /// A schema change.
@@ -93,9 +93,9 @@ pub struct CreateView {
     pub view: View,
     /// OR REPLACE.
     pub replaces: bool,
-    /// Whether it is temporary since it reads something that is, and nobody has said so.
+    /// Whether the view was not declared temporary, but reads a temporary relation.
     pub becomes_temporary: bool,
-    /// What had its name when it was bound.
+    /// The relation that had its name at bind time.
     pub bound: Option<Arc<Table>>,
 }
 
@@ -104,30 +104,30 @@ pub struct CreateView {
 pub struct CreateIndex {
     /// Its table.
     pub table: TableName,
-    /// What it is like.
+    /// The index definition.
     pub index: NewIndex,
-    /// What it is over that is no column, and the table that this was bound to.
+    /// Its bound expressions and predicate, if it has any, with the table that they were bound to.
     pub over: Option<(Arc<Table>, IndexFormulas)>,
     /// IF NOT EXISTS.
     pub if_not_exists: bool,
-    /// CONCURRENTLY: it is no part of a transaction.
+    /// CONCURRENTLY: the statement cannot run inside a transaction block.
     pub is_alone: bool,
 }
 
-/// An index that is made, by itself or for a UNIQUE constraint.
+/// A new index, which may back a UNIQUE constraint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewIndex {
-    /// Its name; empty is one made of those of its table and its columns.
+    /// Its name. If empty, one is derived from the table and columns.
     pub name: String,
     /// Its columns in key order.
     pub keys: Vec<NewIndexKey>,
-    /// Whether rows must differ in them.
+    /// Whether the index is unique.
     pub is_unique: bool,
-    /// Whether it is that of a constraint.
+    /// Whether it backs a constraint.
     pub is_constraint: bool,
     /// NULLS NOT DISTINCT.
     pub nulls_are_equal: bool,
-    /// What stands in place of columns without a name, in key order.
+    /// The expressions of the keys that have no column name, in key order.
     pub expressions: Vec<KeyExpression>,
     /// WHERE.
     pub condition: Option<Formula>,
@@ -138,12 +138,12 @@ pub struct NewIndex {
 }
 
 impl NewIndex {
-    /// Whether it is over columns alone, and has an entry of each row.
+    /// Whether the index has neither expressions nor a predicate.
     pub(crate) fn is_plain(&self) -> bool {
         self.expressions.is_empty() && self.condition.is_none()
     }
 
-    /// What its keys are called, each otherwise (PostgreSQL's `ChooseIndexColumnNames`).
+    /// A distinct name for each key (PostgreSQL's `ChooseIndexColumnNames`).
     fn key_names(&self) -> Vec<String> {
         let mut names: Vec<String> = Vec::with_capacity(self.keys.len());
         let mut expressions = self.expressions.iter();
@@ -168,7 +168,7 @@ impl NewIndex {
         }
     }
 
-    /// Its name, if it was said, in the schema of its table.
+    /// The index's explicit name, if it has one, in its table's schema.
     fn said_name(&self, table: &TableName) -> Option<TableName> {
         (!self.name.is_empty()).then(|| (table.0.clone(), self.name.clone()))
     }
@@ -177,7 +177,7 @@ impl NewIndex {
 /// A column of an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewIndexKey {
-    /// Its name; empty is an expression.
+    /// The column's name; empty for an expression.
     pub column: String,
     /// DESC.
     pub descending: bool,
@@ -196,19 +196,19 @@ pub struct CreateTable {
     pub primary_key: Vec<u16>,
     /// The name of the primary key's constraint; empty without one.
     pub primary_key_name: String,
-    /// Sequences that are made with it.
+    /// The sequences that are created for its columns.
     pub sequences: Vec<OwnSequence>,
     /// The indexes of its UNIQUE constraints.
     pub indexes: Vec<NewIndex>,
-    /// Its CHECK constraints, without their numbers.
+    /// Its CHECK constraints, which have no OIDs yet.
     pub checks: Vec<Check>,
-    /// Whether it is made of a query, and what puts the rows of that into it.
+    /// For CREATE TABLE AS, the steps that insert the query's rows.
     pub of_query: Option<Vec<Step>>,
     /// Its foreign keys.
     pub foreign_keys: Vec<NewForeignKey>,
     /// IF NOT EXISTS.
     pub if_not_exists: bool,
-    /// ON COMMIT, of a temporary one: its session sees to it.
+    /// The ON COMMIT action of a temporary table, which its session performs.
     pub on_commit: OnCommit,
     /// The key prefixes among its options.
     pub prefixes: KeyPrefixes,
@@ -219,38 +219,38 @@ pub struct CreateTable {
     /// The comments that LIKE copies. In place of an OID, each has 0 for a column, or the 1-based position of its
     /// index or CHECK constraint.
     pub comments: Vec<Comment>,
-    /// Where its name stands in the text, for errors; 0 is not told.
+    /// The position of its name in the text, for errors; 0 means none.
     pub position: u32,
 }
 
 impl CreateTable {
-    /// The table as it will be, as far as expressions over its columns ask.
+    /// A provisional descriptor, sufficient to bind expressions over its columns.
     pub(crate) fn described(&self) -> Table {
         let (schema, name) = self.name.clone();
         Table { schema, name, columns: self.columns.clone(), ..Table::default() }
     }
 }
 
-/// What becomes of a temporary table when a transaction commits.
+/// The ON COMMIT action of a temporary table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnCommit {
-    /// Nothing.
+    /// PRESERVE ROWS.
     #[default]
     Preserve,
-    /// It is empty.
+    /// DELETE ROWS: the table is emptied at each commit.
     DeleteRows,
-    /// It goes with the transaction that has made it.
+    /// DROP: the table is dropped when the creating transaction commits.
     Drop,
 }
 
-/// A sequence that goes with a column; it has its name from the two.
+/// A sequence that a column owns. Its name derives from the table and the column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OwnSequence {
     /// The column's number.
     pub column: u16,
-    /// How the column came to it.
+    /// Whether the column is a `serial` or an identity column.
     pub identity: Identity,
-    /// What it is like; its owner has no number yet.
+    /// The sequence's options. Its owning table has no OID yet.
     pub sequence: Sequence,
 }
 
@@ -259,7 +259,7 @@ pub struct OwnSequence {
 pub struct CreateSequence {
     /// Its schema and its name.
     pub name: TableName,
-    /// What it is like.
+    /// The sequence's options.
     pub sequence: Sequence,
     /// IF NOT EXISTS.
     pub if_not_exists: bool,
@@ -268,13 +268,13 @@ pub struct CreateSequence {
 /// ALTER SEQUENCE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterSequence {
-    /// Which one.
+    /// The sequence's name.
     pub names: Vec<TableName>,
-    /// The one that it was bound to, if there was one.
+    /// The sequence at bind time, if it existed.
     pub bound: Option<Arc<Table>>,
-    /// What it is like then.
+    /// The new options.
     pub sequence: Sequence,
-    /// RESTART: whether it begins anew.
+    /// Whether RESTART was given.
     pub restarts: bool,
     /// IF EXISTS.
     pub if_exists: bool,
@@ -285,7 +285,7 @@ pub struct AlterSequence {
 pub struct Truncate {
     /// The tables.
     pub names: Vec<TableName>,
-    /// RESTART IDENTITY: whether the sequences of their columns begin anew.
+    /// RESTART IDENTITY: restarts the sequences that their columns own.
     pub restarts: bool,
     /// CASCADE.
     pub cascades: bool,
@@ -294,22 +294,22 @@ pub struct Truncate {
 /// ALTER TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterTable {
-    /// What the statement calls it: ALTER TABLE is for views and sequences too.
+    /// The kind of relation that the statement names. ALTER TABLE also accepts views and sequences.
     pub said: Kind,
-    /// The table, and behind it the name that it gets, if it gets one.
+    /// The table's name, followed by its new name if it gets one.
     pub names: Vec<TableName>,
-    /// The table that it was bound to, if there was one.
+    /// The table at bind time, if it existed.
     pub bound: Option<Arc<Table>>,
-    /// What is done, one after the other.
+    /// The actions, in order.
     pub actions: Vec<Action>,
-    /// What is run then.
+    /// The steps that run after the actions.
     pub steps: Vec<Step>,
     /// IF EXISTS.
     pub if_exists: bool,
 }
 
 impl AlterTable {
-    /// One that does one thing, which no rows are read for.
+    /// An ALTER TABLE with one action, which reads no rows.
     pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
         let (actions, steps) = (vec![action], Vec::new());
         Self { said: Kind::Table, names, bound, actions, steps, if_exists: false }
@@ -325,7 +325,7 @@ impl AlterTable {
     }
 }
 
-/// What ALTER TABLE does.
+/// An action of ALTER TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// RENAME TO.
@@ -344,7 +344,7 @@ pub enum Action {
     AddColumn {
         /// The column.
         column: Column,
-        /// What older rows have in it, in binary; `None` is NULL.
+        /// The column's value in older rows, in binary format; `None` is NULL.
         missing: Option<Vec<u8>>,
         /// IF NOT EXISTS.
         if_not_exists: bool,
@@ -366,23 +366,23 @@ pub enum Action {
     SetNotNull(String),
     /// SET DATA TYPE of a column.
     SetType(NewType),
-    /// Rows are to be written anew: this is the name that a table has for as long as it holds the old ones.
+    /// Starts a rewrite. Holds the name of the hidden table that keeps the old rows meanwhile.
     MoveRows(String),
     /// ADD of a UNIQUE constraint.
     AddIndex(NewIndex),
-    /// SET DEFAULT `nextval(..)` of a sequence that goes with the column.
+    /// SET DEFAULT `nextval(..)` of a sequence that the column owns.
     SetSequence(String, u32),
     /// ADD GENERATED .. AS IDENTITY.
     AddIdentity {
         /// The column.
         column: String,
-        /// How it comes to its values.
+        /// ALWAYS or BY DEFAULT.
         identity: Identity,
-        /// The name of the sequence that is made with it.
+        /// The name of the new sequence.
         name: String,
-        /// What that is like.
+        /// The sequence's options.
         sequence: Sequence,
-        /// Whether the column is defined with it, so that existing rows get values.
+        /// Whether the same statement adds the column, so that existing rows get values.
         fills_rows: bool,
     },
     /// SET GENERATED of an identity column; `None` only checks that it is one.
@@ -396,16 +396,16 @@ pub enum Action {
     },
     /// The OIDs of the views that rely on the primary key, which a later action drops.
     KeyIsUsedBy(Vec<u32>),
-    /// ADD PRIMARY KEY: rows get other keys.
+    /// ADD PRIMARY KEY, which changes the keys of all rows.
     AddKey {
         /// The name of the constraint.
         name: String,
         /// Its columns.
         columns: Vec<String>,
     },
-    /// COMMENT ON the table or a part of it; without a text there is none.
+    /// COMMENT ON the table or a part of it. A comment without text removes it.
     Comment(Comment),
-    /// ADD CONSTRAINT .. CHECK; it has no number yet.
+    /// ADD CONSTRAINT .. CHECK. The constraint has no OID yet.
     AddCheck(Check),
     /// DROP CONSTRAINT.
     DropConstraint {
@@ -426,7 +426,7 @@ pub enum Action {
     RenameConstraint(String, String),
 }
 
-/// What a column's type becomes.
+/// A column's new type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewType {
     /// The column's name.
@@ -435,34 +435,34 @@ pub struct NewType {
     pub ty: TypeId,
     /// Its modifier.
     pub typmod: i32,
-    /// How its texts are sorted.
+    /// Its collation.
     pub collation: Collation,
-    /// USING: what its values are made of; without it, of those that it has.
+    /// The USING expression. Without it, the old values are cast.
     pub using: Option<String>,
-    /// Whether rows stay as they are.
+    /// Whether the stored rows need no rewrite.
     pub keeps_rows: bool,
 }
 
-/// A statement that belongs to a schema change: it is run in the same transaction, which sees what the
-/// change has made.
+/// A statement that is part of a schema change. It runs in the same transaction, and sees the new
+/// descriptors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// Its text.
     pub text: String,
-    /// Why the change is refused if a row is returned, or if it fails with the same code.
+    /// The error to raise if the statement returns a row, or fails with the same SQLSTATE.
     pub refusal: Option<Error>,
-    /// Foreign keys that are not checked of the rows that it writes, by their OIDs: those only move.
+    /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
     pub untouched: Vec<u32>,
 }
 
 impl Step {
-    /// A statement that is run as any other.
+    /// A step that runs like an ordinary statement.
     pub fn of(text: String) -> Self {
         Self { text, refusal: None, untouched: Vec::new() }
     }
 }
 
-/// What has a name among the tables.
+/// A kind of relation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A table.
@@ -476,7 +476,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// A word of SQL.
+    /// The SQL word for the kind.
     pub fn name(self) -> &'static str {
         match self {
             Self::Table => "table",
@@ -490,13 +490,13 @@ impl Kind {
 /// DROP TABLE, SEQUENCE, INDEX or VIEW.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Drop {
-    /// What they must be.
+    /// The expected kind of the relations.
     pub kind: Kind,
-    /// Which.
+    /// The names to drop.
     pub names: Vec<TableName>,
     /// IF EXISTS.
     pub if_exists: bool,
-    /// CONCURRENTLY: it is no part of a transaction.
+    /// CONCURRENTLY: the statement cannot run inside a transaction block.
     pub is_alone: bool,
     /// CASCADE.
     pub cascades: bool,
@@ -529,7 +529,7 @@ impl SchemaChange {
         }
     }
 
-    /// What the index that it makes is over, given its OID, if that is no column.
+    /// The bound expressions and predicate of the new index, if it has any, under its OID.
     pub fn index_formulas(&self, index: u32) -> Option<IndexFormulas> {
         match self {
             Self::CreateIndex(CreateIndex { over: Some((_, formulas)), .. }) => {
@@ -539,7 +539,7 @@ impl SchemaChange {
         }
     }
 
-    /// What is run behind it, one after the other.
+    /// The steps that run after the change, in order.
     pub fn steps(&self) -> &[Step] {
         match self {
             Self::AlterTable(alter) => &alter.steps,
@@ -561,7 +561,7 @@ impl SchemaChange {
             name: (schema, name), if_not_exists: true, ..
         }) = self
         {
-            // Rows do not go into one that was there before.
+            // Rows must not be inserted into a table that already existed.
             return self.steps().is_empty() || catalog.table(schema, name).is_none();
         }
         if let Self::CreateIndex(CreateIndex { table, over: Some((bound, _)), .. }) = self {
@@ -582,7 +582,8 @@ impl SchemaChange {
         now == bound.as_ref()
     }
 
-    /// The schema of temporary tables that it is to make something in, and that is not there yet.
+    /// The temporary schema that the change creates an object in, if that schema does not exist
+    /// yet.
     pub fn new_schema(&self, catalog: &CatalogSnapshot) -> Option<&str> {
         let (schema, _) = match self {
             Self::CreateTable(create) => &create.name,
@@ -593,7 +594,8 @@ impl SchemaChange {
         Some(schema.as_str()).filter(|it| is_temporary(it) && !catalog.has_schema(it))
     }
 
-    /// What it names: the control plane gets the descriptors, in this order.
+    /// The names that the change refers to. The control plane receives their descriptors in this
+    /// order.
     pub fn names(&self) -> Vec<TableName> {
         match self {
             Self::CreateTable(create) => {
@@ -612,7 +614,7 @@ impl SchemaChange {
             Self::Drop(drop) => drop.names.clone(),
             Self::CreateView(create) => vec![create.name.clone()],
             Self::Namespace(change) => change.names(),
-            // They go by other names.
+            // Roles and databases are looked up in their own namespaces.
             Self::Role(_) | Self::Database(_) => Vec::new(),
             Self::Grant(change) if change.to == Granted::Databases => Vec::new(),
             Self::Grant(change) => change.names.clone(),
@@ -621,7 +623,7 @@ impl SchemaChange {
         }
     }
 
-    /// The schemas of which all that is in them moves or goes.
+    /// The schemas whose contents are all moved or dropped.
     pub fn moved_schemas(&self) -> &[String] {
         match self {
             Self::Namespace(change) => change.moved(),
@@ -629,7 +631,7 @@ impl SchemaChange {
         }
     }
 
-    /// The tables that change with it beside those that it names.
+    /// The tables that the change affects besides those that it names.
     pub fn contents<'c>(&'c self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let mut contents = self.resting_on_types(catalog);
         if let Self::Namespace(change) = self {
@@ -662,7 +664,7 @@ impl SchemaChange {
         let mut found = Vec::new();
         for table in catalog.tables() {
             let drawn = table.columns.iter().filter_map(Column::sequence);
-            // A table takes its own sequences along.
+            // A table's own sequences are dropped with it.
             let drawn = drawn.filter(|_| !is_named(table) && !schemas.contains(&table.schema));
             let oids = table.columns.iter().flat_map(Column::default_relations).chain(drawn);
             for relation in
@@ -674,7 +676,8 @@ impl SchemaChange {
         found
     }
 
-    /// Whether a table may get what has to hold of the rows that it has.
+    /// Whether the change adds an index or a foreign key, or validates a constraint, so that
+    /// existing rows must be processed.
     pub fn adds_rules(&self) -> bool {
         match self {
             Self::CreateIndex(_) => true,
@@ -689,12 +692,12 @@ impl SchemaChange {
         }
     }
 
-    /// Whether it is about what is no single database's.
+    /// Whether the change concerns cluster-wide objects: roles or databases.
     pub fn is_of_cluster(&self) -> bool {
         matches!(self, Self::Role(_)) || self.databases_there(&CatalogSnapshot::default()).is_some()
     }
 
-    /// The databases that have the names in question, if it is about databases.
+    /// The existing databases with the names involved, if the change concerns databases.
     pub fn databases_there<'c>(
         &self,
         catalog: &'c CatalogSnapshot,
@@ -709,7 +712,7 @@ impl SchemaChange {
         }
     }
 
-    /// Whether it is refused where other statements are in its transaction.
+    /// Whether the change cannot run inside a transaction block.
     pub fn is_alone(&self) -> bool {
         match self {
             Self::CreateIndex(create) => create.is_alone,
@@ -720,8 +723,8 @@ impl SchemaChange {
     }
 }
 
-/// A name made of a table's, a column's if it is not empty, and a label. The longer of the two is cut so
-/// that the whole is a name (PostgreSQL's `makeObjectName`).
+/// Builds a name from a table, an optional column and a label. The longer of the first two is
+/// truncated until the result fits (PostgreSQL's `makeObjectName`).
 pub fn object_name(table: &str, column: &str, label: &str) -> String {
     let is_of_column = !column.is_empty();
     let room = NAME_BYTES_MAX - label.len() - 1 - usize::from(is_of_column);

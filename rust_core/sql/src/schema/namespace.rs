@@ -5,7 +5,7 @@ use phantom_query::catalog::{CatalogSnapshot, Table};
 use super::write::Out;
 use super::{Extension, TableName, Written};
 
-/// A change of schemas in the sense of SQL.
+/// A change of SQL schemas, or namespaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NamespaceChange {
     /// CREATE SCHEMA.
@@ -21,29 +21,29 @@ pub enum NamespaceChange {
     Rename([String; 2]),
     /// ALTER SCHEMA .. OWNER TO: its name, and the role.
     SetOwner(String, String),
-    /// COMMENT ON SCHEMA: its name; without a text there is no comment.
+    /// COMMENT ON SCHEMA: its name and the text. `None` removes the comment.
     Comment(String, Option<String>),
     /// DROP SCHEMA.
     Drop {
-        /// Which.
+        /// The names to drop.
         names: Vec<String>,
         /// IF EXISTS.
         if_exists: bool,
-        /// CASCADE: what is in them goes with them.
+        /// CASCADE: also drops their contents.
         cascades: bool,
     },
-    /// DISCARD TEMP: the schema of the session, which stays and is empty then.
+    /// DISCARD TEMP: empties the session's temporary schema, which itself remains.
     Clear(String),
     /// CREATE EXTENSION.
     CreateExtension {
-        /// Which.
+        /// The extension.
         extension: &'static Extension,
         /// IF NOT EXISTS.
         if_not_exists: bool,
     },
     /// DROP EXTENSION.
     DropExtension {
-        /// Which.
+        /// The extension.
         extension: &'static Extension,
         /// IF EXISTS.
         if_exists: bool,
@@ -78,17 +78,18 @@ impl NamespaceChange {
         names.iter().map(|name| (String::new(), name.clone())).collect()
     }
 
-    /// The schemas whose tables change with them: nobody else may make one there meanwhile.
+    /// The schemas whose tables change with them. No other transaction may create a table there
+    /// meanwhile.
     pub(super) fn moved(&self) -> &[String] {
         match self {
             Self::Rename(names) => names.get(..1).unwrap_or_default(),
             Self::Drop { names, .. } => names,
-            // In a temporary one nobody else makes anything.
+            // No other session creates objects in a temporary schema.
             _ => &[],
         }
     }
 
-    /// The tables and sequences in those, or that go.
+    /// The tables and sequences in the schemas that are renamed, dropped or emptied.
     pub(super) fn contents<'c>(
         &'c self,
         catalog: &'c CatalogSnapshot,

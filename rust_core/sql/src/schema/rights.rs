@@ -12,14 +12,14 @@ use super::{
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
-/// A role, as a catalog has it.
+/// The role whose privileges are checked, and the catalog.
 struct Asked<'c> {
     catalog: &'c CatalogSnapshot,
     role: u32,
 }
 
 impl SchemaChange {
-    /// Whether a role may make it.
+    /// Checks that a role may make this change.
     ///
     /// # Errors
     /// `42501` if it may not.
@@ -163,14 +163,14 @@ impl Asked<'_> {
     fn may_drop(&self, name: &TableName, kind: Kind) -> Result<()> {
         let schema = self.catalog.access_of_schema(&name.0).owner;
         if self.catalog.acts_for(self.role, schema) {
-            return Ok(()); // All that is in it is its owner's to drop.
+            return Ok(()); // A schema's owner may drop anything in it.
         }
         self.owns(Some(name), kind)
     }
 
     fn may_create(&self, schema: &str) -> Result<()> {
         if is_temporary(schema) {
-            // The schema is the session's own, whoever that runs as.
+            // The temporary schema belongs to the session, whatever its current role.
             if self.may_in_database(Right::Temporary) {
                 return Ok(());
             }
@@ -214,7 +214,8 @@ impl Asked<'_> {
         Ok(())
     }
 
-    /// Whether something may be given to another role: to one that one could be, and that could have made it.
+    /// Checks a change of owner: the caller must be a member of the new owner, which needs CREATE
+    /// on the schema.
     fn may_give(&self, (schema, _): &TableName, owner: &str) -> Result<()> {
         self.may_become(owner)?;
         let Some(new) = self.catalog.role(owner) else { return Ok(()) };

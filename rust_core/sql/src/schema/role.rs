@@ -12,63 +12,63 @@ use super::write::Out;
 /// A change of roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleChange {
-    /// Who wants it: the role of the moment, and that of the session.
+    /// The calling roles: the current one, and the session's.
     pub by: [String; 2],
-    /// What.
+    /// The action.
     pub action: RoleAction,
 }
 
-/// What becomes of roles.
+/// An action on roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RoleAction {
     /// CREATE ROLE, USER or GROUP.
     Create {
         /// Its name.
         name: String,
-        /// What it may do.
+        /// Its attributes and other options.
         options: RoleOptions,
-        /// IN ROLE: what it is a member of.
+        /// IN ROLE: the roles that it becomes a member of.
         member_of: Vec<String>,
-        /// ROLE and ADMIN: its members, and those who may say who else is one.
+        /// ROLE and ADMIN: its ordinary members, and those with the admin option.
         members: [Vec<String>; 2],
     },
     /// ALTER ROLE.
     Alter(String, RoleOptions),
     /// RENAME TO: its name, and the new one.
     Rename([String; 2]),
-    /// ALTER ROLE .. SET: what its sessions begin with; without a value it is what others begin with,
-    /// and without a setting all are.
+    /// ALTER ROLE .. SET: a default for the role's sessions. No value means RESET, and no setting
+    /// means RESET ALL.
     Set(String, Option<(String, Option<String>)>),
-    /// COMMENT ON ROLE; without a text there is no comment.
+    /// COMMENT ON ROLE; `None` removes the comment.
     Comment(String, Option<String>),
     /// GRANT and REVOKE of roles.
     Grant {
-        /// What is granted.
+        /// The roles that are granted or revoked.
         roles: Vec<String>,
-        /// To whom.
+        /// The grantees.
         members: Vec<String>,
         /// WITH ADMIN OPTION, or ADMIN OPTION FOR.
         is_admin: bool,
         /// REVOKE.
         revokes: bool,
-        /// ALTER GROUP says the same in other words.
+        /// Whether the statement was written as ALTER GROUP.
         is_alter: bool,
     },
     /// DROP ROLE.
     Drop {
-        /// Which.
+        /// The names to drop.
         names: Vec<String>,
         /// IF EXISTS.
         if_exists: bool,
     },
 }
 
-/// What a statement says of a role; the rest stays.
+/// The role options that a statement specifies. Others are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleOptions {
-    /// The sum of the `Attribute`s that it gets.
+    /// The bitmask of the `Attribute`s to set.
     pub given: u8,
-    /// Of those that it loses.
+    /// The bitmask of those to clear.
     pub taken: u8,
     /// CONNECTION LIMIT.
     pub connection_limit: Option<i32>,
@@ -78,14 +78,14 @@ pub struct RoleOptions {
     pub password: Option<Password>,
 }
 
-/// A password, as far as it has come.
+/// A password, before or after hashing.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Password {
-    /// There is none.
+    /// No password.
     None,
-    /// As it was said. Nobody else may see it.
+    /// The plain text, which must not be exposed.
     Said(String),
-    /// What is kept of it.
+    /// The stored form.
     Kept(String),
 }
 
@@ -120,7 +120,7 @@ impl RoleChange {
         }
     }
 
-    /// All roles that it names, and who wants it.
+    /// The calling roles, and all roles that the change names.
     fn names(&self) -> Vec<&String> {
         let mut names: Vec<&String> = self.by.iter().collect();
         match &self.action {
@@ -138,8 +138,8 @@ impl RoleChange {
         names
     }
 
-    /// The roles by which it is decided: those that it names and what these are members of, and the
-    /// members of those that go.
+    /// The roles needed to decide the change: the named ones, the roles that they belong to, and
+    /// the members of dropped roles.
     pub fn concerned<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Arc<Role>> {
         let named = self.names().into_iter().filter_map(|name| catalog.role(name));
         let all = named.flat_map(|role| catalog.memberships(role.oid, |_| true));
@@ -213,8 +213,8 @@ impl RoleChange {
 }
 
 impl RoleOptions {
-    /// [given, taken, connection limit, valid until, password]: nothing for what stays, and `false` for a
-    /// password that goes.
+    /// Writes [given, taken, connection limit, valid until, password]. Null means unchanged, and
+    /// `false` removes the password.
     fn write(&self, out: &mut Out<'_>) -> Written {
         out.array(5)?.u8(self.given)?.u8(self.taken)?;
         match self.connection_limit {

@@ -14,7 +14,8 @@ pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
 pub(crate) type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
 impl SchemaChange {
-    /// Writes it: an array, led by what is done. New names that are not said are free in `catalog`.
+    /// Writes the change as an array that starts with its kind. Generated names are chosen to be
+    /// free in `catalog`.
     ///
     /// # Errors
     /// None: a `Vec` takes every write.
@@ -65,7 +66,8 @@ impl SchemaChange {
                     out.str(name)?;
                 }
                 out.bool(*cascades)?;
-                // Those of tables that are emptied with them come along; they are told apart there.
+                // Send all owned sequences, since CASCADE may truncate more tables. The control
+                // plane filters them.
                 let owned = catalog.tables().filter(|table| {
                     table.sequence.is_some_and(|sequence| sequence.owner.is_some())
                 });
@@ -97,7 +99,7 @@ impl Drop {
     }
 }
 
-/// The sequences that go with columns of some tables.
+/// The sequences that columns of these tables own.
 fn owned_by<'a>(
     names: &[TableName],
     catalog: &'a CatalogSnapshot,
@@ -123,7 +125,7 @@ impl CreateView {
     fn write(&self, out: &mut Out<'_>) -> Written {
         let (schema, name) = self.name.clone();
         let (columns, view) = (self.columns.clone(), Some(self.view.clone()));
-        // As it will be, but for its numbers.
+        // The final descriptor, except for its OIDs.
         let table = Table { schema, name, columns, view, ..Table::default() };
         out.array(4)?.str("create_view")?.bytes(&table.encode())?.bool(self.replaces)?;
         out.bool(self.becomes_temporary)?;
@@ -167,7 +169,7 @@ impl CreateTable {
     }
 }
 
-/// Names that a table's own sequences and indexes get.
+/// Chooses names for a table's sequences and indexes.
 struct Names<'a> {
     catalog: &'a CatalogSnapshot,
     table: TableName,
@@ -179,7 +181,8 @@ impl<'a> Names<'a> {
         Self { catalog, table: table.cloned().unwrap_or_default(), taken: Vec::new() }
     }
 
-    /// The sequences that go with the table's columns; and if it is one itself, the table that it goes with.
+    /// Writes the sequences that the table's columns own and, if it is itself a sequence, its
+    /// owning table.
     fn write_owned(&self, out: &mut Out<'_>) -> Written {
         let owned: Vec<_> = owned_by(std::slice::from_ref(&self.table), self.catalog).collect();
         out.array(owned.len() as u64)?;
@@ -195,7 +198,7 @@ impl<'a> Names<'a> {
         Ok(())
     }
 
-    /// One that nothing has yet.
+    /// Generates a name that is not in use.
     fn free(&mut self, column: &str, label: &str) -> String {
         let (schema, table) = &self.table;
         let names = (0..).map(|n| {
@@ -210,8 +213,9 @@ impl<'a> Names<'a> {
 }
 
 impl NewIndex {
-    /// [name, [[column, flags]..], unique, constraint, nulls are equal], and if it is not plain what it is
-    /// over as its descriptor has it; the flags of a column are 1: descending, 2: NULLs first.
+    /// Writes [name, [[column, flags]..], unique, constraint, nulls are equal], then any
+    /// expressions and predicate as in a descriptor. A column's flags are 1: descending, 2: NULLs
+    /// first.
     fn write(&self, names: &mut Names<'_>, out: &mut Out<'_>) -> Written {
         let more = more_fields(self.hnsw, &self.included);
         let is_short = self.is_plain() && more == 0;
@@ -236,7 +240,8 @@ impl NewIndex {
 }
 
 impl Action {
-    /// What the sequences of the table's columns go along with.
+    /// Writes SET SCHEMA or OWNER TO, which also apply to the sequences that the table's columns
+    /// own.
     fn write_moved(&self, names: &Names<'_>, out: &mut Out<'_>) -> Written {
         match self {
             Self::SetSchema(schema) => drop(out.array(4)?.str("set_schema")?.str(schema)?),
@@ -305,7 +310,7 @@ impl Action {
                 out.array(2)?.str("add_check")?;
                 check.write(out)?;
             }
-            // It is told of beside the change, with what it leads to.
+            // The resolved foreign key is sent separately from the actions.
             Self::AddForeignKey(_) => drop(out.array(1)?.str("add_foreign_key")?),
             Self::DropConstraint { name, if_exists, cascades } => {
                 out.array(4)?.str("drop_constraint")?.str(name)?;
@@ -318,7 +323,7 @@ impl Action {
         Ok(())
     }
 
-    /// What becomes of a constraint that stays.
+    /// Writes an action that alters a constraint without dropping it.
     fn write_constraint(&self, out: &mut Out<'_>) -> Written {
         match self {
             Self::AlterConstraint(name, deferral) => {

@@ -6,16 +6,16 @@ use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
 
-/// What a transaction has said of when its constraints are checked.
+/// A transaction's SET CONSTRAINTS state.
 #[derive(Clone, Debug, Default)]
 pub struct Constraints {
-    /// Whether ALL are deferred, if that was said.
+    /// Whether SET CONSTRAINTS ALL deferred them; `None` if it was not run.
     all: Option<bool>,
-    /// What was said since of single ones, by their OIDs.
+    /// Later overrides for single constraints, by OID.
     named: Map<u32, bool>,
-    /// Those that the running statement neither checks nor leaves to the commit (`Step::untouched`).
+    /// The foreign keys that the running statement neither checks nor defers (`Step::untouched`).
     untouched: Vec<u32>,
-    /// Whether that holds for all, because the statement writes a table whose triggers are disabled.
+    /// Whether all are skipped, because the statement writes a table whose triggers are disabled.
     checks_none: bool,
 }
 
@@ -24,7 +24,7 @@ impl Constraints {
         self.checks_none || self.untouched.contains(&key.oid)
     }
 
-    /// Whether the running statement leaves a foreign key to the commit.
+    /// Whether the running statement defers a foreign key's check to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
         let said = self.named.get(&key.oid).copied().or(self.all);
         match key.deferral {
@@ -35,7 +35,7 @@ impl Constraints {
         }
     }
 
-    /// Those foreign keys of some tables that are checked at another time than at first.
+    /// The foreign keys of these tables whose check time differs from their declared one.
     pub(crate) fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
         if self.all.is_none()
             && self.named.is_empty()
@@ -54,12 +54,12 @@ impl Constraints {
 }
 
 impl Settings {
-    /// When the transaction checks its constraints.
+    /// The transaction's SET CONSTRAINTS state.
     pub fn constraints(&self) -> &Constraints {
         &self.transaction.constraints
     }
 
-    /// Says which foreign keys are no matter of the next statement.
+    /// Sets the foreign keys that the next statement skips.
     pub fn leave_untouched(&mut self, keys: Vec<u32>) {
         self.transaction.constraints.untouched = keys;
     }
@@ -91,7 +91,7 @@ impl Settings {
         self.transaction.constraints.checks_none
     }
 
-    /// Says when it does: of some, by their OIDs, or of all.
+    /// Applies SET CONSTRAINTS to the constraints with these OIDs, or to all if `named` is `None`.
     pub fn set_constraints(&mut self, named: Option<&[u32]>, deferred: bool) {
         let said = &mut self.transaction.constraints;
         match named {

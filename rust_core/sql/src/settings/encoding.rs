@@ -47,7 +47,8 @@ impl Encoding {
 impl Settings {
     /// The value of `client_encoding`.
     pub fn client_encoding(&self) -> Encoding {
-        // Each message asks, so this compares the stored, canonical name and does not allocate.
+        // This runs for each message, so it compares the stored, canonical name and does not
+        // allocate.
         let name = self.values.get("client_encoding").map(String::as_str);
         let others = [Encoding::SqlAscii, Encoding::Latin1, Encoding::Win1252];
         others.into_iter().find(|it| name == Some(it.name())).unwrap_or(Encoding::Utf8)

@@ -9,28 +9,28 @@ pub(super) const SESSION_TOKEN: &str = "phantom.session_token";
 /// In milliseconds.
 pub(super) const READ_STALENESS_DEFAULT: &str = "5000";
 
-/// How old what a session reads may be, if it is not written in the same transaction.
+/// How stale a session's reads may be, in a transaction that does not write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Freshness {
-    /// It is the newest.
+    /// Reads see the newest data.
     #[default]
     Newest,
-    /// So many milliseconds.
+    /// Reads may be this many milliseconds old.
     Within(u64),
-    /// As old as the nearest replica is.
+    /// Reads may be as stale as the nearest replica.
     Any,
 }
 
-/// How new what a session reads has to be.
+/// The freshness that a session's reads require.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reads {
     pub freshness: Freshness,
-    /// The newest commit that it wants to see, wherever it has heard of it.
+    /// The newest commit that reads must see, wherever the session learned of it.
     pub token: Timestamp,
 }
 
 impl Reads {
-    /// By the values of settings that differ from the defaults.
+    /// Derives it from the settings that differ from their defaults.
     pub fn of(values: &Map<String, String>) -> Self {
         let number = |name, default: &str| {
             let value = values.get(name).map_or(default, String::as_str);

@@ -6,17 +6,17 @@ use phantom_types::vector::SearchSettings;
 use super::freshness::{FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN};
 use super::networks::LOGIN_FROM;
 
-/// What values a setting takes.
+/// The values that a setting accepts.
 pub(super) enum Kind {
     Bool,
-    /// Whole numbers from..=to, and the unit that a bare number has.
+    /// An integer in an inclusive range, and the unit of a bare number.
     Integer(i64, i64, Unit),
-    /// Numbers from..=to.
+    /// A real number in an inclusive range.
     Real(f64, f64),
     Text,
-    /// Text of at most so many bytes.
+    /// Text of at most this many bytes.
     Short(usize),
-    /// What `phantom_session_token()` returns.
+    /// A result of `phantom_session_token()`.
     Token,
     /// Names of schemas.
     Path,
@@ -24,13 +24,13 @@ pub(super) enum Kind {
     Word(&'static [&'static str]),
     DateStyle,
     TimeZone,
-    /// A switch that has no other side here.
+    /// A boolean that can only be off here.
     Off,
-    /// The session's role by its name, the only one that it can be.
+    /// A role name, which can only be the session's role.
     Role,
-    /// Shown, never set.
+    /// Read-only.
     Fixed,
-    /// Networks; said of roles, and never set in a session.
+    /// A list of networks. It is set for roles, never in a session.
     Networks,
 }
 
@@ -43,11 +43,11 @@ pub(super) enum Unit {
 }
 
 pub(super) struct Setting {
-    /// As SHOW ALL prints it.
+    /// The name as SHOW ALL prints it.
     pub(super) name: &'static str,
     pub(super) kind: Kind,
     pub(super) default: &'static str,
-    /// Whether a change is told with ParameterStatus.
+    /// Whether a change is reported with ParameterStatus.
     pub(super) reported: bool,
     /// Whether SHOW ALL leaves it out.
     pub(super) hidden: bool,
@@ -61,22 +61,22 @@ const fn reported(name: &'static str, kind: Kind, default: &'static str) -> Sett
     Setting { name, kind, default, reported: true, hidden: false }
 }
 
-/// As it is without SHOW ALL.
+/// Hides a setting from SHOW ALL.
 const fn hidden(setting: Setting) -> Setting {
     Setting { name: setting.name, hidden: true, ..setting }
 }
 
-/// Under which key transactions commit once.
+/// The key under which a transaction commits at most once.
 pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 
-/// How many shards a table gets if `create_distributed_table` does not say.
+/// The default shard count of `create_distributed_table`.
 const SHARD_COUNT: &str = "citus.shard_count";
 
 /// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
 const EF_SEARCH: &str = "hnsw.ef_search";
 const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
 
-/// Whether queries are cut into fragments.
+/// Whether queries are split into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
 
 /// How many copies each shard gets when a table is distributed.
@@ -86,11 +86,11 @@ const SHARD_COPIES: &str = "phantom.shard_copies";
 pub const REPAIR_AFTER: &str = "phantom.repair_after";
 
 impl super::Settings {
-    /// Sets one; `None` is its default.
+    /// Sets a setting; `None` resets it to its default.
     ///
     /// # Errors
-    /// `42704` unknown name, `22023` bad value, `55P02` fixed, `0A000` a value that would have to
-    /// change answers in a way that this release does not.
+    /// `42704` for an unknown name, `22023` for a bad value, `55P02` for a read-only setting,
+    /// `0A000` for a value whose effect on results is not implemented.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         if name.eq_ignore_ascii_case(REPAIR_AFTER) {
             let message = format!("parameter \"{REPAIR_AFTER}\" belongs to the cluster");
@@ -166,7 +166,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("default_transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     reported("default_transaction_read_only", Kind::Bool, "off"),
     setting("effective_cache_size", Kind::Integer(1, INT_MAX, Unit::Pages), "524288"),
-    // Off since PostgreSQL 12, and still sent by clients that are older.
+    // Always off since PostgreSQL 12, but older clients still send it.
     hidden(setting("default_with_oids", Kind::Off, "off")),
     setting("enable_async_append", Kind::Bool, "on"),
     setting("enable_bitmapscan", Kind::Bool, "on"),
@@ -216,7 +216,8 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("max_parallel_workers_per_gather", Kind::Integer(0, 1024, Unit::None), "2"),
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
-    // Ours: PostgreSQL lists no such names before an extension has them.
+    // PhantomDB's own settings are hidden, as PostgreSQL hides such names until an extension
+    // defines them.
     hidden(setting(SHARD_COUNT, Kind::Integer(1, phantom_query::catalog::SHARD_COUNT_MAX as i64, Unit::None), "32")),
     // Accepted for scripts written for Citus. `phantom.shard_copies` decides instead.
     hidden(setting("citus.shard_replication_factor", Kind::Integer(1, 100, Unit::None), "1")),
@@ -264,12 +265,12 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("xmloption", Kind::Word(&["content", "document"]), "content"),
 ];
 
-/// A setting of ours by its name in lower case.
+/// The supported setting with this lower-case name.
 pub(super) fn find(lower: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|known| known.name.eq_ignore_ascii_case(lower))
 }
 
-/// Whether PostgreSQL 15 has a setting of that name that we lack.
+/// Whether this names a setting of PostgreSQL 15 that is unsupported here.
 pub(crate) fn is_foreign(lower: &str) -> bool {
     FOREIGN.split_whitespace().any(|name| name.eq_ignore_ascii_case(lower))
 }
@@ -339,7 +340,7 @@ const FOREIGN: &str = "
     zero_damaged_pages
 ";
 
-/// A row of `pg_settings`, but for the value.
+/// A row of `pg_settings`, without the value.
 pub(crate) struct Facts {
     pub name: &'static str,
     pub unit: Option<&'static str>,
@@ -351,7 +352,7 @@ pub(crate) struct Facts {
     pub is_fixed: bool,
 }
 
-/// Those that SHOW ALL shows.
+/// The rows for the settings that SHOW ALL lists.
 pub(crate) fn facts() -> impl Iterator<Item = Facts> {
     SETTINGS.iter().filter(|known| !known.hidden).map(|known| {
         let (ty, min, max) = match known.kind {

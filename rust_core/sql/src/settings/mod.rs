@@ -40,12 +40,12 @@ pub const POSTGRES_VERSION: &str = "15.14";
 /// PhantomDB's own version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// What `SHOW server_version` says.
+/// The value of `server_version`.
 pub fn server_version() -> String {
     format!("{POSTGRES_VERSION} (PhantomDB {VERSION})")
 }
 
-/// What `version()` says.
+/// The result of `version()`.
 pub fn version_text() -> Arc<str> {
     static TEXT: LazyLock<Arc<str>> = LazyLock::new(|| {
         format!("PostgreSQL {} on {}-linux, 64-bit", server_version(), std::env::consts::ARCH)
@@ -54,36 +54,36 @@ pub fn version_text() -> Arc<str> {
     Arc::clone(&TEXT)
 }
 
-/// The values of one session.
+/// The settings of one session.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Values that differ from the built-in defaults, by lower-case name.
     values: Map<String, String>,
-    /// What RESET goes back to: the values of the startup packet.
+    /// The values of the startup packet, which RESET returns to.
     startup: Map<String, String>,
-    /// Those that say how values look, ready for use.
+    /// The formatting settings, already parsed.
     format: Arc<SessionFormat>,
-    /// Those that each statement asks for, ready for use.
+    /// The settings that every statement reads, already parsed.
     timeouts: Timeouts,
     idempotency_key: Option<Arc<str>>,
     reads: Reads,
-    /// The schemas in which names are looked up that say none; not all of them need exist.
+    /// The search path. Its schemas need not exist.
     path: Path,
     temporary: Temporary,
-    /// The name of the session's database, and its OID if it is not the first.
+    /// The name of the session's database, and its OID unless it is the initial one.
     database: (Arc<str>, Option<u32>),
-    /// What the names of a statement rest on, as text.
+    /// The session state that name resolution depends on, as text.
     names_rest_on: Arc<str>,
     transaction: Modes,
-    /// What the next transaction begins with.
+    /// The modes that the next transaction starts with.
     modes: Modes,
-    /// The values that there are again when the transaction ends, if SET LOCAL changed some.
+    /// The values to restore when the transaction ends, if SET LOCAL changed any.
     lasting: Option<Map<String, String>>,
     /// The OIDs of the tables whose foreign keys the session does not check (DISABLE TRIGGER ALL).
     unchecked_tables: Vec<u32>,
 }
 
-/// How far a transaction is kept apart from others.
+/// A transaction isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Isolation {
     /// Each statement sees what was committed before it.
@@ -95,13 +95,13 @@ pub enum Isolation {
 }
 
 impl Isolation {
-    /// Whether statements of one transaction may see different things.
+    /// Whether each statement of a transaction takes its own snapshot.
     pub fn is_read_committed(self) -> bool {
         self == Self::ReadCommitted
     }
 }
 
-/// How long things may take, in milliseconds; 0 is for ever.
+/// The session's timeouts in milliseconds; 0 disables one.
 #[derive(Clone, Copy, Debug, Default)]
 struct Timeouts {
     statement: u64,
@@ -152,10 +152,10 @@ impl Settings {
         Ok(printed(known, known.default))
     }
 
-    /// The value of one in its own unit, as `pg_settings` has it.
+    /// A setting's value in its base unit, as `pg_settings` shows it.
     ///
     /// # Errors
-    /// `42704` for a name that is none.
+    /// `42704` for an unknown name.
     pub fn raw(&self, name: &str) -> Result<String> {
         let lower = name.to_ascii_lowercase();
         match (self.transaction.show(&lower), self.values.get(&lower), find(&lower)) {
@@ -183,7 +183,8 @@ impl Settings {
     fn set_any(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let lower = name.to_ascii_lowercase();
         let Some(known) = find(&lower) else {
-            // PostgreSQL keeps any name with a dot for extensions; ours are not such.
+            // PostgreSQL accepts any dotted name as a custom setting. Our own prefixes are
+            // excluded.
             if !lower.contains('.') || lower.starts_with("phantom.") || lower.starts_with("citus.")
             {
                 return Err(unknown(name));
@@ -221,7 +222,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Whether the sessions of a role can begin with a value; `None` is the default.
+    /// Checks a value for ALTER ROLE .. SET; `None` is the default.
     ///
     /// # Errors
     /// As `set`.
@@ -241,7 +242,7 @@ impl Settings {
         self.values.insert(lower, value);
     }
 
-    /// Sets one until the transaction ends.
+    /// Sets a setting until the transaction ends (SET LOCAL).
     ///
     /// # Errors
     /// As `set`.
@@ -252,7 +253,7 @@ impl Settings {
         result
     }
 
-    /// A transaction ends, and what was set for it alone.
+    /// Ends a transaction, and discards its SET LOCAL values.
     pub fn end_transaction(&mut self) {
         let Some(mut lasting) = self.lasting.take() else { return };
         // A custom setting stays known once it was set.
@@ -263,13 +264,13 @@ impl Settings {
         self.read_again();
     }
 
-    /// A query of the transaction begins, which may write.
+    /// Records that the transaction runs a query, and whether that writes.
     pub fn begin_query(&mut self, is_write: bool) {
         self.transaction.course.has_queried = true;
         self.transaction.course.has_written |= is_write;
     }
 
-    /// A transaction begins: its modes are the defaults of this moment.
+    /// Begins a transaction with the current default modes.
     pub fn begin_transaction(&mut self) {
         self.transaction = self.modes.clone();
     }
@@ -284,12 +285,13 @@ impl Settings {
         }
     }
 
-    /// Whether the transaction has savepoints now.
+    /// Records whether the transaction has savepoints.
     pub fn nest(&mut self, is_nested: bool) {
         self.transaction.course.is_nested = is_nested;
     }
 
-    /// Takes the values of an earlier moment of the transaction. What it has done it has done.
+    /// Restores the settings of an earlier point in the transaction. Whether it has queried,
+    /// written or used temporary tables is kept.
     pub fn go_back(&mut self, before: Self) {
         let (course, has_tables) = (self.transaction.course, self.temporary.is_used);
         *self = before;
@@ -299,13 +301,13 @@ impl Settings {
         }
     }
 
-    /// The schemas in which names are looked up that say none, in their order; not all need exist. The
-    /// system's stands before them.
+    /// The search path, in order, after the system schema. Its schemas need not exist.
     pub fn path(&self) -> &Arc<[String]> {
         &self.path.schemas
     }
 
-    /// What a statement's names rest on beside the catalog: the search path, and who the session is.
+    /// The state besides the catalog that name resolution depends on: the search path and the
+    /// session's identity.
     pub fn names_rest_on(&self) -> &Arc<str> {
         &self.names_rest_on
     }
@@ -347,7 +349,7 @@ impl Settings {
         self.see(names);
     }
 
-    /// Sets one from the startup packet: what RESET goes back to.
+    /// Sets a value from the startup packet, which RESET then returns to.
     pub fn set_at_startup(&mut self, name: &str, value: &str) -> Result<()> {
         self.set_any(name, Some(value))?;
         let lower = name.to_ascii_lowercase();
@@ -356,7 +358,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Sets all back to what they were at startup.
+    /// RESET ALL: restores the startup values.
     pub fn reset_all(&mut self) {
         self.lasting = None;
         let given = std::mem::replace(&mut self.values, self.startup.clone());
@@ -370,7 +372,7 @@ impl Settings {
         self.read_again();
     }
 
-    /// Those that are told with ParameterStatus, with their values.
+    /// The settings that ParameterStatus reports, with their values.
     pub fn reported(&self) -> Vec<(&'static str, String)> {
         SETTINGS
             .iter()
@@ -379,34 +381,34 @@ impl Settings {
             .collect()
     }
 
-    /// How values look in this session.
+    /// The session's formatting settings.
     pub fn format(&self) -> &Arc<SessionFormat> {
         &self.format
     }
 
-    /// Says what relations are called, which is no setting but of the catalog.
+    /// Sets the catalog view for name look-ups, adapted to the session's path, database and role.
     pub fn see(&mut self, names: Dictionary) {
         let names = names.along(Some(Arc::clone(&self.path.schemas))).in_database(self.database.1);
         let role = names.role(self.role());
         let is_superuser = role.is_some_and(|role| names.is_superuser(role));
         let shown = if is_superuser { "on" } else { "off" };
         self.values.insert("is_superuser".into(), shown.into());
-        // Nobody has the number of a role that is not there.
+        // A role that no longer exists gets an OID that no role has.
         let asker = role.unwrap_or(u32::MAX);
         Arc::make_mut(&mut self.format).names = names.asked_by((!is_superuser).then_some(asker));
     }
 
-    /// `phantom.idempotency_key`: the name under which the transaction commits once, if it has one.
+    /// `phantom.idempotency_key`: the key under which the transaction commits at most once, if set.
     pub fn idempotency_key(&self) -> Option<&Arc<str>> {
         self.idempotency_key.as_ref()
     }
 
-    /// How old what it reads may be (`phantom.follower_reads`).
+    /// How stale the session's reads may be (`phantom.follower_reads`).
     pub fn freshness(&self) -> Freshness {
         self.reads.freshness
     }
 
-    /// A commit that its reads must see (`phantom.session_token`); the first timestamp is none.
+    /// A commit that reads must see (`phantom.session_token`). The lowest timestamp means none.
     pub fn session_token(&self) -> Timestamp {
         self.reads.token
     }
@@ -421,7 +423,8 @@ impl Settings {
         u32::try_from(self.timeouts.lock).unwrap_or(u32::MAX)
     }
 
-    /// Whether the client is to be told of something (`client_min_messages`). Errors it always is.
+    /// Whether a message of this severity is sent to the client (`client_min_messages`). Errors
+    /// always are.
     pub fn wants(&self, severity: Severity) -> bool {
         let least = self.values.get("client_min_messages").map_or("notice", String::as_str);
         match severity {
@@ -431,7 +434,7 @@ impl Settings {
         }
     }
 
-    /// How far the transaction is kept apart from others. READ UNCOMMITTED is READ COMMITTED here.
+    /// The transaction's isolation level. READ UNCOMMITTED behaves as READ COMMITTED.
     pub fn isolation(&self) -> Isolation {
         match self.transaction.isolation.as_deref() {
             Some("repeatable read") => Isolation::RepeatableRead,
@@ -440,7 +443,7 @@ impl Settings {
         }
     }
 
-    /// These values with the modes of the transaction that others have.
+    /// These settings with the transaction modes of `others`.
     #[must_use]
     pub fn with_modes_of(mut self, others: &Self) -> Self {
         self.transaction = others.transaction.clone();
@@ -463,7 +466,7 @@ impl Settings {
         self.transaction.is_read_only
     }
 
-    /// What a plan depends on, as text: part of the key of a plan cache.
+    /// The settings that a plan depends on, as text. It is part of the plan cache's key.
     pub fn plan_key(&self) -> String {
         let parts = [
             "datestyle",
@@ -509,7 +512,7 @@ impl Settings {
     }
 }
 
-/// The name of a setting as PostgreSQL writes it; an unknown one stays.
+/// A setting's name in PostgreSQL's spelling. An unknown name is unchanged.
 pub fn shown_name(name: &str) -> &str {
     find(&name.to_ascii_lowercase()).map_or(name, |known| known.name)
 }
@@ -533,7 +536,8 @@ pub fn is_list(lower: &str) -> bool {
     LISTS.contains(&lower)
 }
 
-/// Names with a dot are identifiers on both sides of it (PostgreSQL's `valid_custom_variable_name`).
+/// Checks that each dotted part of a custom name is an identifier (PostgreSQL's
+/// `valid_custom_variable_name`).
 fn check_custom_name(name: &str) -> Result<()> {
     let is_identifier = |part: &str| {
         part.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || !c.is_ascii())

@@ -8,7 +8,7 @@ use super::known::IDEMPOTENCY_KEY;
 /// The `transaction_` settings: those of one transaction, which begins with the defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Modes {
-    /// What is set; the rest is as the built-in defaults.
+    /// The isolation level; `None` means the built-in default.
     pub(super) isolation: Option<String>,
     pub(super) is_read_only: bool,
     pub(super) is_deferrable: bool,
@@ -16,7 +16,7 @@ pub(super) struct Modes {
     pub(super) course: Course,
 }
 
-/// How far a transaction has come: not all of its settings can change at any time.
+/// A transaction's progress, which decides whether its modes can still change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Course {
     pub(super) has_queried: bool,
@@ -37,12 +37,12 @@ impl Modes {
     }
 
     /// # Errors
-    /// `25001` for a value that a transaction takes only before its first query.
+    /// `25001` for a value that can be set only before the transaction's first query.
     pub(super) fn check_time_of(&self, lower: &str, value: &str) -> Result<()> {
         let isolation = self.isolation.as_deref().unwrap_or("read committed");
         let Course { has_queried, has_written, is_nested } = self.course;
         let message = match lower {
-            // What was written before would be done again by who repeats it.
+            // A retry would repeat the writes that were made before the key was set.
             IDEMPOTENCY_KEY if has_written => {
                 "phantom.idempotency_key must be set before the transaction writes"
             }
@@ -70,7 +70,7 @@ impl Modes {
         Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message))
     }
 
-    /// Takes a value that was read; whether the setting is one of these.
+    /// Stores a validated value. Returns whether the setting is a transaction mode.
     pub(super) fn set(&mut self, lower: &str, value: &str) -> bool {
         match lower {
             "transaction_isolation" => self.isolation = Some(value.to_owned()),

@@ -2,21 +2,21 @@
 
 use std::net::IpAddr;
 
-/// What it is called; it belongs to roles, and no session can set it.
+/// The setting's name. It belongs to roles, and no session can set it.
 pub const LOGIN_FROM: &str = "phantom.login_from";
 
-/// An address, and how many of its first bits count.
+/// A network: an address and a prefix length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Network {
     address: IpAddr,
     bits: u32,
 }
 
-/// Some networks.
+/// A list of networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Networks(Vec<Network>);
 
-/// An address as a number whose first bit is its first, and how many it has.
+/// An address as a left-aligned 128-bit number, and its width in bits.
 fn bits_of(address: IpAddr) -> (u128, u32) {
     match address {
         IpAddr::V4(address) => (u128::from(address.to_bits()) << 96, 32),
@@ -25,8 +25,8 @@ fn bits_of(address: IpAddr) -> (u128, u32) {
 }
 
 impl Networks {
-    /// Reads a list such as `10.0.0.0/8, 2001:db8::/32, 192.168.1.7`; `None` for what is none, also where bits
-    /// are set that do not count.
+    /// Parses a list such as `10.0.0.0/8, 2001:db8::/32, 192.168.1.7`; `None` if it is malformed or
+    /// has host bits set.
     pub fn read(list: &str) -> Option<Self> {
         let network = |text: &str| {
             let (address, bits) = text.split_once('/').map_or((text, None), |(a, b)| (a, Some(b)));
@@ -39,7 +39,7 @@ impl Networks {
         list.split(',').map(|text| network(text.trim())).collect::<Option<_>>().map(Self)
     }
 
-    /// Whether an address is in one.
+    /// Whether any of the networks contains `address`.
     pub fn contain(&self, address: IpAddr) -> bool {
         let (number, of) = bits_of(address.to_canonical());
         self.0.iter().any(|network| {

@@ -8,12 +8,12 @@ use phantom_types::{TEMPORARY, is_temporary};
 
 use super::Settings;
 
-/// The schema in which a session makes temporary tables.
+/// A session's temporary schema.
 #[derive(Clone, Debug)]
 pub(super) struct Temporary {
-    /// Its name, which no other session's has, now or later.
+    /// Its name, which no other session ever has.
     pub schema: Arc<str>,
-    /// Whether there may be something in it.
+    /// Whether it may contain objects.
     pub is_used: bool,
 }
 
@@ -24,56 +24,57 @@ impl Default for Temporary {
 }
 
 impl Temporary {
-    /// Its name, as far as names of a statement can rest on it.
+    /// The schema's name if it is in use, and so affects name resolution; otherwise empty.
     pub fn used(&self) -> &str {
         if self.is_used { &self.schema } else { "" }
     }
 }
 
-/// The schemas in which names are looked up.
+/// The effective search path.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Path {
     pub schemas: Arc<[String]>,
-    /// Whether the first is that of temporary tables, and nobody has named it.
+    /// Whether the temporary schema comes first implicitly, because the setting does not list it.
     pub is_led: bool,
 }
 
 impl Settings {
-    /// The schemas that the search path names: in the first of these that exists something is made.
+    /// The schemas that `search_path` lists. New objects go into the first that exists.
     pub fn named_path(&self) -> &[String] {
         self.path.schemas.get(usize::from(self.path.is_led)..).unwrap_or_default()
     }
 
-    /// The schema of temporary tables, where it stands before the system's too: the path does not name it.
+    /// The temporary schema, if the path does not list it, so that it precedes even the system
+    /// schema.
     pub fn leading_schema(&self) -> Option<&str> {
         self.path.schemas.first().filter(|_| self.path.is_led).map(String::as_str)
     }
 
-    /// Says in which schema the session makes temporary tables.
+    /// Sets the name of the session's temporary schema.
     pub fn keep_temporary_in(&mut self, schema: Arc<str>) {
         self.temporary = Temporary { schema, is_used: false };
         self.read_path();
     }
 
-    /// The session has made a temporary table, or wants to.
+    /// Records that the session has created a temporary table, or is about to.
     pub fn use_temporary(&mut self) {
         self.temporary.is_used = true;
         self.read_path();
     }
 
-    /// Where its temporary tables are.
+    /// The name of the session's temporary schema.
     pub fn temporary_schema(&self) -> &Arc<str> {
         &self.temporary.schema
     }
 
-    /// Whether it may have some.
+    /// Whether the session may have temporary tables.
     pub fn uses_temporary(&self) -> bool {
         self.temporary.is_used
     }
 }
 
-/// The schemas that a value of the setting names; `"$user"` is the one that is called like the role. Those of
-/// other sessions are passed over.
+/// Parses a value of `search_path`. `"$user"` is the schema named after the role. The temporary
+/// schemas of other sessions are skipped.
 pub(super) fn schemas(value: &str, user: &str, temporary: &Temporary) -> Path {
     let own = &*temporary.schema;
     let meant = |name: String| match name.as_str() {
@@ -90,7 +91,7 @@ pub(super) fn schemas(value: &str, user: &str, temporary: &Temporary) -> Path {
     Path { schemas: names.into(), is_led }
 }
 
-/// The names of a list, as PostgreSQL's `SplitIdentifierString` reads it; `None` if it is none.
+/// Splits a list of names as PostgreSQL's `SplitIdentifierString` does; `None` if it is malformed.
 pub(super) fn path_names(value: &str) -> Option<Vec<String>> {
     let mut names = Vec::new();
     let mut rest = value.trim_start();
@@ -119,7 +120,8 @@ pub(super) fn path_names(value: &str) -> Option<Vec<String>> {
     }
 }
 
-/// A name up to its closing quote, two of which stand for one, and the rest.
+/// Parses a quoted name up to its closing quote, and returns it with the rest. A doubled quote
+/// stands for one.
 fn quoted_name(text: &str) -> Option<(String, &str)> {
     let (mut name, mut rest) = (String::new(), text);
     loop {
@@ -143,7 +145,7 @@ pub(crate) fn quoted(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// The key words of PostgreSQL 15 that are not a name everywhere.
+/// The keywords of PostgreSQL 15 that are reserved in at least one context.
 const KEYWORDS: &str = "
     all analyse analyze and any array as asc asymmetric authorization between bigint binary bit
     boolean both case cast char character check coalesce collate collation column concurrently

@@ -7,7 +7,7 @@ use phantom_query::catalog::FIRST_DATABASE;
 use super::{Settings, known};
 
 impl Settings {
-    /// Says whether the session's node is another than the primary; between transactions, so that none takes it back.
+    /// Sets `in_hot_standby`. Call it between transactions, so that no rollback reverts it.
     pub fn stand_by(&mut self, is_standby: bool) {
         for values in [&mut self.values, &mut self.startup] {
             values.insert("in_hot_standby".into(), if is_standby { "on" } else { "off" }.into());
@@ -19,18 +19,18 @@ impl Settings {
         &self.database.0
     }
 
-    /// Its OID, if it is not the first.
+    /// The OID of the session's database, unless it is the initial one.
     pub fn other_database(&self) -> Option<u32> {
         self.database.1
     }
 
-    /// Says in which database the session is, by name and OID.
+    /// Sets the session's database, by name and OID.
     pub fn enter_database(&mut self, name: &str, oid: u32) {
         self.database = (name.into(), Some(oid).filter(|oid| *oid != FIRST_DATABASE));
         self.read_path();
     }
 
-    /// SET ROLE and SET SESSION AUTHORIZATION: to a role that the session's may become, or back.
+    /// SET ROLE and SET SESSION AUTHORIZATION: switches to a permitted role, or back.
     pub(super) fn set_role(&mut self, known: &known::Setting, value: Option<&str>) -> Result<()> {
         let is_role = known.name == "role";
         let own = if is_role { self.session_role() } else { self.login_role() };
@@ -65,7 +65,7 @@ impl Settings {
             }
         }
         if !is_role {
-            self.forget("role"); // It was the other one's.
+            self.forget("role"); // SET ROLE applied to the former session user.
         }
         self.read_again();
         Ok(())
@@ -78,17 +78,17 @@ impl Settings {
         }
     }
 
-    /// The role whose rights the session has now.
+    /// The current role, whose privileges apply.
     pub fn role(&self) -> &str {
         self.values.get("role").map_or_else(|| self.session_role(), String::as_str)
     }
 
-    /// The role that the session is said to be of.
+    /// The session user.
     pub fn session_role(&self) -> &str {
         self.values.get("session_authorization").map_or("", String::as_str)
     }
 
-    /// The role that began the session.
+    /// The authenticated role.
     fn login_role(&self) -> &str {
         self.startup.get("session_authorization").map_or("", String::as_str)
     }

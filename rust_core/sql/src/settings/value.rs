@@ -7,10 +7,10 @@ use super::known::{Kind, Setting, Unit};
 use super::networks::Networks;
 use super::path::path_names;
 
-/// Reads a value of a setting; `format` is what the session has.
+/// Parses and validates a setting's value. `format` has the session's current formats.
 ///
 /// # Errors
-/// `22023` for what is none, `0A000` for one that PostgreSQL takes and that is absent.
+/// `22023` for an invalid value, `0A000` for one that PostgreSQL accepts but is unsupported here.
 pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Result<String> {
     match &known.kind {
         Kind::Bool => boolean(known, value),
@@ -71,7 +71,7 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
     }
 }
 
-/// The zone of `INTERVAL '+02:00'`, or why there is none; `None` for any other form.
+/// The zone for `INTERVAL '+02:00'`, or the reason why it is invalid; `None` for any other form.
 fn interval_zone(value: &str) -> Option<std::result::Result<TimeZone, &'static str>> {
     const WEEK_S: i32 = 7 * 86_400;
     let rest =
@@ -107,7 +107,7 @@ fn boolean(known: &Setting, value: &str) -> Result<String> {
     }
 }
 
-/// The units of a kind, the greatest first, and how many of what is stored they are.
+/// The accepted units, largest first, each as a multiple of the base unit.
 fn units(unit: Unit) -> &'static [(&'static str, f64)] {
     match unit {
         Unit::None => &[],
@@ -136,8 +136,8 @@ fn units(unit: Unit) -> &'static [(&'static str, f64)] {
     }
 }
 
-/// A number with its unit in whole units of what is stored (PostgreSQL's `parse_int`): hexadecimal
-/// and octal numbers, fractions, and a fraction of a unit rounded to the next smaller unit.
+/// Parses a number with an optional unit into base units, like PostgreSQL's `parse_int`. It accepts
+/// hexadecimal, octal and fractions, and rounds a fraction to the next smaller unit.
 fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Result<String> {
     let (number, suffix) = leading_number(value).ok_or_else(|| invalid(known, value))?;
     let suffix = suffix.trim();
@@ -201,14 +201,14 @@ fn leading_number(text: &str) -> Option<(f64, &str)> {
 fn in_base(text: &str, base: u32) -> Option<(f64, &str)> {
     let end = text.find(|c: char| !c.is_digit(base)).unwrap_or(text.len());
     let (digits, rest) = text.split_at(end);
-    // What a number of 64 bits does not hold is beyond every range.
+    // A number that overflows is beyond every setting's range.
     let digits = (!digits.is_empty()).then_some(digits)?;
     let number =
         u64::from_str_radix(digits, base).ok().and_then(|number| u32::try_from(number).ok());
     Some((number.map_or(f64::MAX, f64::from), rest))
 }
 
-/// As much of a text as is a number: `1e3`, but not the `e` of `1 e`.
+/// Parses the longest numeric prefix: `1e3`, but not the `e` of `1 e`.
 fn decimal(text: &str) -> Option<(f64, &str)> {
     let is_part = |c: char| c.is_ascii_digit() || matches!(c, '.' | 'e' | 'E' | '+' | '-');
     let longest = text.find(|c| !is_part(c)).unwrap_or(text.len());
@@ -244,8 +244,8 @@ fn real(known: &Setting, value: &str, from: f64, to: f64) -> Result<String> {
     Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
 }
 
-/// The documented word for one that PostgreSQL takes besides: yes and no, where a setting is more
-/// than a switch, and a level of messages.
+/// Maps PostgreSQL's undocumented aliases to the documented value: boolean spellings in enum
+/// settings, and the message level `debug`.
 fn undocumented<'a>(known: &Setting, words: &[&'static str], wanted: &'a str) -> &'a str {
     match wanted.to_ascii_lowercase().as_str() {
         "true" | "yes" | "1" if words.contains(&"on") => "on",
@@ -287,7 +287,7 @@ fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> 
     Err(invalid(known, value).with_hint(hint))
 }
 
-/// Reads a `DateStyle`; the error is the detail of what is wrong.
+/// Parses a `DateStyle`. The error is the text for the DETAIL field.
 pub(super) fn date_style(
     value: &str,
     current: &SessionFormat,
@@ -328,7 +328,7 @@ fn date_style_text(output: DateOutput, order: DateOrder) -> String {
     format!("{output}, {order}")
 }
 
-/// A value as SHOW prints it: whole units where they divide it.
+/// A value as SHOW prints it, in the largest unit that divides it.
 pub(super) fn printed(known: &Setting, value: &str) -> String {
     let Kind::Integer(_, _, unit) = known.kind else { return value.to_owned() };
     let Ok(number) = value.parse::<i64>() else { return value.to_owned() };

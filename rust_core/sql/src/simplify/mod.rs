@@ -3,10 +3,10 @@
 //!
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
 //! - `factor`: conditions that all arms of an OR share move out of it.
-//! - `semi_join`: EXISTS and IN among the conditions of WHERE become joins that keep rows with a partner,
-//!   NOT EXISTS those without.
+//! - `semi_join`: EXISTS and IN conditions of WHERE become semi joins, and NOT EXISTS becomes an
+//!   anti join.
 //! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
-//! - A query of WITH that is named once, in FROM, stands where it is named, unless it locks or writes rows.
+//! - A WITH query that is referenced once, in FROM, is inlined, unless it locks or writes rows.
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
@@ -18,7 +18,7 @@ mod semi_join;
 use phantom_base::Map;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
-/// Simplifies a query and all inside it.
+/// Simplifies a query and its subqueries.
 pub fn simplify(query: &mut Query) {
     place_common(query);
     push_down::into_locking_subqueries(query);
@@ -29,7 +29,7 @@ pub fn simplify(query: &mut Query) {
     semi_join::semi_join(query);
 }
 
-/// Forgets the queries of WITH that nothing names, unless they write.
+/// Removes the WITH queries that are never referenced, unless they write.
 pub fn forget_unnamed(query: &mut Query) {
     for at in (0..query.with.len()).rev() {
         let common = query.with.remove(at);
@@ -40,10 +40,10 @@ pub fn forget_unnamed(query: &mut Query) {
     query.for_each_query_mut(&mut forget_unnamed);
 }
 
-/// Values that columns have elsewhere.
+/// Replacement expressions, by relation and column number.
 type Values = Map<(u16, u16), Expr>;
 
-/// Puts values in the place of columns, in a query and its parts.
+/// Replaces columns with expressions, in a query and its parts.
 fn replace_in(query: &mut Query, values: &Values) {
     if values.is_empty() {
         return;
@@ -56,7 +56,7 @@ fn replace(expr: &mut Expr, values: &Values) {
     if let ExprKind::Column { relation, attnum } = expr.kind
         && let Some(value) = values.get(&(relation, attnum))
     {
-        // The type stays the one that is expected there, if only by name.
+        // Keep the expected type, by relabelling if necessary.
         expr.kind = if value.ty == expr.ty {
             value.kind.clone()
         } else {
@@ -67,7 +67,7 @@ fn replace(expr: &mut Expr, values: &Values) {
     expr.for_each_operand_mut(&mut |operand| replace(operand, values));
 }
 
-/// What a nested query is handed, without what it reads under the same number outside.
+/// The outer values that a subquery receives, except plain columns that keep their numbers.
 fn handed(nested: &Nested) -> Values {
     let renamed = nested.outer.iter().filter(|outer| {
         let (relation, attnum) = (outer.relation, outer.attnum);
@@ -76,7 +76,7 @@ fn handed(nested: &Nested) -> Values {
     renamed.map(|outer| ((outer.relation, outer.attnum), outer.value.clone())).collect()
 }
 
-/// The items of FROM as one; `None` without any.
+/// Cross-joins the items of FROM into one tree; `None` if there are none.
 fn joined(from: Vec<JoinTree>) -> Option<JoinTree> {
     from.into_iter().reduce(|left, right| {
         let (left, right) = (Box::new(left), Box::new(right));
@@ -84,7 +84,7 @@ fn joined(from: Vec<JoinTree>) -> Option<JoinTree> {
     })
 }
 
-/// All of some conditions.
+/// The conjunction of these conditions.
 fn all_of(mut conditions: Vec<Expr>) -> Option<Expr> {
     match conditions.len() {
         0 | 1 => conditions.pop(),
@@ -92,7 +92,7 @@ fn all_of(mut conditions: Vec<Expr>) -> Option<Expr> {
     }
 }
 
-/// The conditions that one stands for.
+/// Splits a condition at its ANDs.
 fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
     match condition {
         None => Vec::new(),
@@ -103,7 +103,7 @@ fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
     }
 }
 
-/// Moves queries of WITH to where they are named, if that is in one place of FROM.
+/// Inlines the WITH queries that are referenced exactly once, in FROM.
 fn place_common(query: &mut Query) {
     for at in (0..query.with.len()).rev() {
         let common = query.with.remove(at);
@@ -120,14 +120,14 @@ fn place_common(query: &mut Query) {
     }
 }
 
-/// How often a query of WITH is named in another, however deep inside.
+/// The number of references to a WITH query, at any depth.
 fn references(query: &Query, number: u16) -> usize {
     let mut count = query.derived().filter(|derived| derived.rows == Rows::Common(number)).count();
     query.for_each_query(&mut |inside| count += references(inside, number));
     count
 }
 
-/// Where FROM of a query, or of one of its WITH, names a query of WITH.
+/// Finds the reference to a WITH query in the FROM of a query or of one of its WITH queries.
 fn place_of(query: &mut Query, number: u16) -> Option<&mut Rows> {
     let of_common = query.with.iter_mut().flat_map(|common| &mut common.query.from);
     let mut pending: Vec<&mut JoinTree> = of_common.chain(&mut query.from).collect();

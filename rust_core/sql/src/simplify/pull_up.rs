@@ -7,10 +7,10 @@ use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Ro
 
 use super::{Values, all_of, conjuncts, handed, replace, replace_in};
 
-/// The largest value of a subquery that may stand in several places instead of one, in expressions.
+/// The largest subquery output, in expression nodes, that may be duplicated by pulling it up.
 pub(super) const VALUE_MAX: usize = 16;
 
-/// Pulls up all that can be.
+/// Pulls up every eligible subquery.
 pub(super) fn pull_up(query: &mut Query) {
     let (mut found, mut conditions) = (Values::new(), Vec::new());
     let mut from = std::mem::take(&mut query.from);
@@ -20,7 +20,7 @@ pub(super) fn pull_up(query: &mut Query) {
     query.from = from;
     conditions.extend(conjuncts(query.filter.take()));
     query.filter = all_of(conditions);
-    // What one was handed of another stands before it, and is gone as well.
+    // A lateral subquery may read an earlier one that was pulled up too, so substitute in order.
     let mut values = Values::new();
     for (column, mut value) in found {
         replace(&mut value, &values);
@@ -29,7 +29,8 @@ pub(super) fn pull_up(query: &mut Query) {
     replace_in(query, &values);
 }
 
-/// Pulls up subqueries of a tree. Their conditions are for whatever joins the tree.
+/// Pulls up the subqueries of a join tree. Their conditions go to `conditions`, for the enclosing
+/// join.
 fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &mut Vec<Expr>) {
     match tree {
         JoinTree::Relation(_) => {}
@@ -44,7 +45,7 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
                 pull(right, *kind == JoinKind::Left, values, &mut own);
                 *on = all_of(own);
             }
-            // A condition of one side has no place there.
+            // A full join has no place for a condition on one side.
             JoinKind::Full => {}
         },
         JoinTree::Derived(derived) => {
@@ -65,7 +66,7 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
     }
 }
 
-/// Whether it joins rows with their partners alone: the sides of other joins read nothing beside them.
+/// Whether a tree has only inner joins. The sides of other joins cannot have lateral references.
 fn is_inner(tree: &JoinTree) -> bool {
     match tree {
         JoinTree::Relation(_) | JoinTree::Derived(_) => true,
@@ -92,7 +93,7 @@ fn is_simple(nested: &Nested, may_lack: bool) -> bool {
     let fits = |expr: &Expr| {
         is_plain(expr) || (!may_lack && expr.size() <= VALUE_MAX && !expr.has_subquery())
     };
-    // Whatever is handed in is known where the query goes, but for a join that may lack it.
+    // Outer references stay valid after the pull-up, except on the nullable side of an outer join.
     !query.from.is_empty()
         && query.with.is_empty()
         && query.windows.is_empty()

@@ -10,7 +10,7 @@ use phantom_query::bound::{
 
 use super::{all_of, conjuncts, handed, joined, replace};
 
-/// Makes joins of all conditions that can be.
+/// Converts every eligible condition into a semi or anti join.
 pub(super) fn semi_join(query: &mut Query) {
     if query.from.is_empty() {
         return;
@@ -28,7 +28,7 @@ pub(super) fn semi_join(query: &mut Query) {
     query.filter = all_of(kept);
 }
 
-/// The query that a condition asks for a row of, and which rows are kept.
+/// The join kind and the subquery, if a condition can become a join.
 fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
     let (kind, subquery) = match &condition.kind {
         ExprKind::Subquery(subquery) => (JoinKind::Semi, subquery),
@@ -65,7 +65,7 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
     fits.then_some((kind, &**subquery))
 }
 
-/// Whether an expression inside a subquery reads the rows around it.
+/// Whether an expression inside a subquery has an outer reference.
 fn reads_outer(expr: &Expr, subquery: &Subquery) -> bool {
     let outer = &subquery.nested.outer;
     expr.any(&mut |expr| match expr.kind {
@@ -76,7 +76,7 @@ fn reads_outer(expr: &Expr, subquery: &Subquery) -> bool {
     })
 }
 
-/// Whether FROM of the query reads nothing of the rows around it.
+/// Whether the query's FROM has no outer references.
 fn is_apart(query: &Query, subquery: &Subquery) -> bool {
     let from = Query::select(query.from.clone(), Vec::new());
     let mut is_apart = true;

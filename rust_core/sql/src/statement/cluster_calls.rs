@@ -111,7 +111,7 @@ impl ClusterCall {
     /// The arguments that are not NULL, as names and texts.
     ///
     /// # Errors
-    /// Those of evaluating an argument, and `42P01` for an unknown table.
+    /// Any error from evaluating an argument, and `42P01` for an unknown table.
     pub fn evaluate(
         &self,
         parameters: &[Datum],

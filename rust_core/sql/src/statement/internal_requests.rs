@@ -17,7 +17,7 @@ use phantom_types::{Datum, EvalContext, catalog};
 
 use crate::statement::{Body, Planned, Prepared};
 
-/// What an advisory lock is on: numbers that mean something to those who lock them.
+/// The key of an advisory lock, whose meaning is up to the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AdvisoryKey {
     /// `pg_locks.classid`: the upper half of a bigint, or the first of two integers.
@@ -28,34 +28,35 @@ pub struct AdvisoryKey {
     pub kind: u16,
 }
 
-/// What a session is to do.
+/// An action that the session performs for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InternalRequest {
     /// Take a lock.
     Lock {
-        /// What it is on.
+        /// The lock's key.
         key: AdvisoryKey,
-        /// Whether others may share it.
+        /// Whether the lock is shared.
         is_shared: bool,
-        /// Whether it is waited for; else its call tells whether it was free.
+        /// Whether to wait for it. Otherwise the call returns whether it was acquired.
         waits: bool,
-        /// Whether it ends with the transaction; else with the session, or where that says so.
+        /// Whether it is released with the transaction. Otherwise it lasts until it is unlocked or
+        /// the session ends.
         is_transactions: bool,
     },
-    /// Let a lock go that is the session's.
+    /// Release a session-level lock.
     Unlock {
-        /// What it is on.
+        /// The lock's key.
         key: AdvisoryKey,
-        /// Whether it is the shared one.
+        /// Whether the lock is shared.
         is_shared: bool,
     },
-    /// Let all go that are the session's.
+    /// Release all session-level locks.
     UnlockAll,
-    /// Wait for so many microseconds.
+    /// Sleep for this many microseconds.
     Sleep(u64),
 }
 
-/// The calls by their OIDs, those of a bigint and those of two integers side by side.
+/// The lock functions by OID: the variant for a bigint, then the one for two integers.
 const LOCKS: [([u32; 2], InternalRequest); 10] = [
     ([2880, 2886], lock(false, true, false)),
     ([2881, 2887], lock(true, true, false)),
@@ -70,7 +71,7 @@ const LOCKS: [([u32; 2], InternalRequest); 10] = [
 ];
 const UNLOCK_ALL: u32 = 2892;
 const SLEEP: u32 = 2626;
-/// Where the arguments say another.
+/// A placeholder until the arguments supply the key.
 const NO_KEY: AdvisoryKey = AdvisoryKey { class: 0, object: 0, kind: 0 };
 
 const fn lock(is_shared: bool, waits: bool, is_transactions: bool) -> InternalRequest {
@@ -89,7 +90,7 @@ fn of_call(oid: u32) -> Option<InternalRequest> {
     }
 }
 
-/// Whether an expression is such a call.
+/// Whether an expression is a call of an internal request.
 pub(crate) fn is_internal_request(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
 }
@@ -107,7 +108,7 @@ pub(crate) fn locks_for_transaction(query: &Query) -> bool {
 }
 
 impl InternalRequest {
-    /// The same about something; `None` if that is NULL, and then there is nothing to do.
+    /// Fills in the arguments; `None` if one is NULL, in which case there is nothing to do.
     fn about(self, arguments: &[Datum]) -> Option<Self> {
         let about = match arguments {
             [] => NO_KEY,
@@ -132,7 +133,7 @@ impl InternalRequest {
         })
     }
 
-    /// What its call returns, once it has come to that.
+    /// The call's result, given whether the request succeeded.
     pub fn value(self, is_done: bool) -> Datum {
         match self {
             Self::Lock { waits: true, .. } | Self::UnlockAll | Self::Sleep(_) => Datum::text(""),
@@ -141,7 +142,7 @@ impl InternalRequest {
     }
 }
 
-/// A time in microseconds, as far as it goes; a number below 0, or none, is no time.
+/// Converts seconds to microseconds, saturating. Negative numbers and NaN give 0.
 fn micros(seconds: f64) -> u64 {
     match Duration::try_from_secs_f64(seconds) {
         Ok(time) => u64::try_from(time.as_micros()).unwrap_or(u64::MAX),
@@ -151,15 +152,16 @@ fn micros(seconds: f64) -> u64 {
 }
 
 impl Prepared {
-    /// Whether its session has something to do before it runs.
+    /// Whether the session must perform requests before the statement runs.
     pub fn has_internal_requests(&self) -> bool {
         matches!(&self.body, Body::Query(planned) if planned.has_internal_requests)
     }
 
-    /// What its session is to do, in this order; `None` for a call of NULL.
+    /// The statement's requests, in order; `None` for a call with a NULL argument.
     ///
     /// # Errors
-    /// `0A000` for a call that may be evaluated more than once, or not at all; else those of arguments.
+    /// `0A000` for a call that may be evaluated repeatedly or never, and any error from evaluating
+    /// arguments.
     pub fn internal_requests(
         &self,
         parameters: &[Datum],
@@ -206,7 +208,7 @@ impl Prepared {
     }
 }
 
-/// Whether nobody knows it before the statement runs.
+/// Whether the expression's value is unavailable before the statement runs.
 fn is_unknown_yet(expr: &Expr) -> bool {
     let is_of_rows = matches!(
         expr.kind,
@@ -219,7 +221,7 @@ fn is_unknown_yet(expr: &Expr) -> bool {
     is_of_rows || is_internal_request(expr)
 }
 
-/// Takes a call, and whether it is evaluated exactly once.
+/// A visitor that receives a call, and whether it is evaluated exactly once.
 type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 
 /// Calls `visit` for the internal requests of a query, always in the same order. `is_certain` says
@@ -231,7 +233,7 @@ fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
             visit_query(&mut recursion.query, false, visit);
         }
     }
-    // What stands alone in FROM is read to its end, unless there is a limit.
+    // A single FROM item is read to its end, unless there is a limit.
     let has_limit = query.limit.is_some() || query.offset.is_some();
     let reads_all = is_certain && query.from.len() == 1 && !has_limit;
     let mut from = std::mem::take(&mut query.from);
@@ -287,7 +289,7 @@ fn visit_expr(expr: &mut Expr, is_certain: bool, visit: &mut Visit<'_>) {
         let is_certain = is_certain && subquery.kind == SubqueryKind::Scalar;
         visit_query(&mut subquery.nested.query, is_certain, visit);
     }
-    // What follows the first of these may not be looked at.
+    // These expressions may skip every operand after the first.
     let is_lazy = matches!(
         expr.kind,
         ExprKind::And(_)

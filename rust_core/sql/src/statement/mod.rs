@@ -24,7 +24,7 @@ use internal_requests::{is_internal_request, locks_for_transaction};
 pub use session_calls::{Fact, Wish};
 pub(crate) use session_calls::{RAW, is_asked};
 
-/// `pg_blocking_pids`, which wants to know who has locks.
+/// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;
 /// `pg_cancel_backend` and `pg_terminate_backend`.
 const SIGNALS: [u32; 3] = [2171, 2096, 9064];
@@ -34,30 +34,31 @@ const SIGNALS: [u32; 3] = [2171, 2096, 9064];
 pub struct Prepared {
     /// Its text.
     pub text: Arc<str>,
-    /// What it does.
+    /// The bound statement.
     pub body: Body,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
     /// The columns of its result; empty for a command that returns no rows.
     pub columns: Vec<ResultColumn>,
-    /// Whether a literal in it spoke of the present (`'now'`): it is nobody else's statement.
+    /// True if it must not be cached, for example because it has a literal such as `'now'`.
     pub of_the_moment: bool,
-    /// EXPLAIN: its rows tell how another statement is run.
+    /// True for EXPLAIN, whose rows describe another statement's plan.
     pub explains: bool,
-    /// What its names were looked up with: the search path, and who the session is.
+    /// The search path and session identity with which its names were resolved.
     pub search_path: Arc<str>,
-    /// Names that it has looked for, and whether they were there: were that to change, it would be another
-    /// statement.
+    /// The names that it looked up, and whether each existed. If that changes, it must be bound
+    /// again.
     pub looked_for: Vec<(TableName, bool)>,
     /// The OIDs of objects that literals in it name.
     pub named: Vec<u32>,
-    /// Views that it reads; of a schema change, all that it has read; of COPY, its table.
+    /// Its dependencies besides the range table: the views that it reads, every relation that a
+    /// schema change has read, or the table of a COPY.
     pub rests_on: Vec<Arc<Table>>,
-    /// Enumerated types of which it names something: labels mean other values when these change.
+    /// The enum types that it uses. If one changes, its labels may mean other values.
     pub types: Vec<Arc<Enumeration>>,
-    /// What it does with tables and sequences: whoever runs it has to be allowed that.
+    /// The privileges that a role needs to run it.
     pub needs: Vec<Need>,
-    /// Why it cannot be run, though it can be described: a call on constants fails.
+    /// The error from constant folding, if the statement can be described but not run.
     pub plan_error: Option<Error>,
     /// Its call of a function that the control plane runs before the query.
     pub cluster_call: Option<Arc<ClusterCall>>,
@@ -65,12 +66,12 @@ pub struct Prepared {
     pub catalog_version: Option<u64>,
 }
 
-/// A column of a result, as RowDescription tells it.
+/// A result column, as RowDescription reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultColumn {
     /// Its name.
     pub name: String,
-    /// The table that it shows a column of; 0 for a computed one.
+    /// The OID of its source table; 0 for a computed column.
     pub table: u32,
     /// The column's number there; 0 for a computed one.
     pub attnum: u16,
@@ -80,7 +81,7 @@ pub struct ResultColumn {
     pub typmod: i32,
 }
 
-/// What a statement does.
+/// The kinds of statements.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "a statement has one, behind its `Arc`")]
 pub enum Body {
@@ -96,7 +97,7 @@ pub enum Body {
     Declare(Arc<Declare>),
     /// LOCK TABLE.
     Lock(LockTables),
-    /// Works on the session alone.
+    /// Affects only the session.
     Utility(Utility),
 }
 
@@ -148,12 +149,12 @@ pub enum TableLockMode {
     AccessExclusive,
 }
 
-/// A cursor: a query whose rows are asked for by name.
+/// A declared cursor.
 #[derive(Clone, Debug)]
 pub struct Declare {
     /// Its name.
     pub name: String,
-    /// Whether its rows are in binary, for a client that says nothing of that.
+    /// Whether its rows are in binary format, unless the client requests a format.
     pub is_binary: bool,
     /// WITH HOLD: whether it lasts as long as its session, once its transaction has committed.
     pub outlives: bool,
@@ -161,28 +162,28 @@ pub struct Declare {
     pub query: Arc<Prepared>,
 }
 
-/// A query, ready to be run or sent: what it rests on, and its point plan if it has one.
+/// A query that is ready to run or send, with its dependencies and any point plan.
 #[derive(Clone, Debug)]
 pub struct Planned {
     /// The query.
     pub query: Arc<Query>,
     /// The tables of its range table, as they were bound.
     pub tables: Vec<Arc<Table>>,
-    /// How it is run by key; `None` for what needs a planner.
+    /// The plan for running it by key; `None` if it needs the planner.
     pub point: Option<PointPlan>,
-    /// What it and the queries inside it lock of the rows that they return.
+    /// The row locks of the query and its subqueries.
     pub locks: Vec<RowLock>,
     /// The CBOR form of the query.
     pub encoded: Arc<[u8]>,
-    /// A hash of that form, by which nodes name it to each other.
+    /// A hash of that form, by which nodes identify the query to each other.
     pub hash: u128,
-    /// The sequences that it takes values of, and how often they stand in it.
+    /// The sequences that it draws values from, each with its number of calls.
     pub sequences: Vec<(u32, u32)>,
-    /// What it asks beside its tables.
+    /// The state that it reads besides its tables.
     pub asks: Asks,
-    /// Whether its session has something to do before it runs.
+    /// Whether the session must perform requests before it runs.
     pub has_internal_requests: bool,
-    /// Whether it is about other sessions: it may end what they are at, or ask for whom they wait.
+    /// Whether it involves other sessions: it signals them, or reads which ones block them.
     pub signals_sessions: bool,
     /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
     pub has_application_sql: bool,
@@ -191,12 +192,12 @@ pub struct Planned {
     pub explained: Option<Arc<Planned>>,
 }
 
-/// What a query calls for that is in no table.
+/// The state that a query reads besides tables.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Asks {
-    /// Settings of its session, or values that it has drawn of sequences.
+    /// The session's settings, or its last sequence values.
     pub session: bool,
-    /// What the catalog holds.
+    /// The catalog.
     pub catalog: bool,
 }
 
@@ -207,7 +208,7 @@ impl Planned {
         Self::from_parts(query, encoded, tables)
     }
 
-    /// The same for a query that came in its CBOR form.
+    /// Like `new`, for a query that arrived in its CBOR form.
     pub fn from_parts(query: Query, encoded: Arc<[u8]>, tables: Vec<Arc<Table>>) -> Self {
         assert_eq!(query.relations.len(), tables.len(), "a table for each relation");
         let query = Arc::new(query);
@@ -236,8 +237,9 @@ impl Planned {
         }
     }
 
-    /// What makes rules hold of a table that it has got since its rows were written.
-    /// The tables that it refers to come behind it; `indexes` are what new ones are over that is no column.
+    /// The query that applies new indexes and constraints to a table's existing rows. The
+    /// referenced tables follow the table in `tables`. `indexes` has the new indexes' expressions
+    /// and predicates.
     pub fn enforcing(
         tables: Vec<Arc<Table>>,
         rules: Vec<u32>,
@@ -258,7 +260,7 @@ impl Planned {
         self.query.writes().filter_map(|write| self.tables.get(usize::from(write.target)))
     }
 
-    /// Whether it writes or locks rows: what is returned has to wait for that.
+    /// Whether it writes or locks rows, so that its results must wait for the locks.
     pub fn takes_locks(&self) -> bool {
         !self.locks.is_empty() || self.query.is_write()
     }
@@ -271,7 +273,7 @@ fn find_blocking(query: &Query, found: &mut bool) {
     query.for_each_query(&mut |inside| find_blocking(inside, found));
 }
 
-/// Whether a query writes temporary tables alone, which a transaction that only reads may do.
+/// Whether a query writes only temporary tables, which a read-only transaction may do.
 fn writes_temporary(planned: &Planned) -> bool {
     planned.query.is_write() && planned.written_tables().all(|table| is_temporary(&table.schema))
 }
@@ -285,7 +287,7 @@ fn sets_sequences(query: &Query) -> bool {
     found
 }
 
-/// What a query calls that is not for whoever evaluates it alone.
+/// The calls of a query that involve more than its own evaluation.
 #[derive(Default)]
 struct Calls {
     sequences: Vec<(u32, u32)>,
@@ -295,8 +297,8 @@ struct Calls {
 }
 
 impl Calls {
-    /// Counts the calls of `nextval`, by sequence, with those that are only looked at, and finds those that
-    /// ask the session for something.
+    /// Counts the `nextval` calls per sequence, including sequences that are only read, and finds
+    /// the calls that need the session.
     fn count(&mut self, query: &Query) {
         query.for_each_expr(&mut |expr| {
             expr.any(&mut |expr| {
@@ -330,7 +332,7 @@ impl Calls {
     }
 }
 
-/// What works on the session alone.
+/// A statement that affects only the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Utility {
     /// SET TRANSACTION SNAPSHOT, with the identifier that `pg_export_snapshot()` has returned.
@@ -351,9 +353,9 @@ pub enum Utility {
         /// SET LOCAL: it ends with the transaction, and warns outside a transaction block.
         local: bool,
     },
-    /// SET TRANSACTION, or SET SESSION CHARACTERISTICS for all transactions to come.
+    /// SET TRANSACTION, or SET SESSION CHARACTERISTICS for all later transactions.
     SetModes {
-        /// Whether it is for those to come.
+        /// True for SET SESSION CHARACTERISTICS.
         session: bool,
         /// Settings of a transaction (`transaction_..`) and their values.
         modes: Vec<(String, String)>,
@@ -368,7 +370,7 @@ pub enum Utility {
     Deallocate(Option<String>),
     /// PREPARE of a statement.
     Prepare {
-        /// The name that it gets.
+        /// The statement's name.
         name: String,
         /// Its text.
         text: String,
@@ -379,7 +381,7 @@ pub enum Utility {
     Execute {
         /// Its name.
         name: String,
-        /// The texts of its values, and where each stands in the statement.
+        /// The text of each value, and its position in the statement.
         values: Vec<(Option<String>, u32)>,
     },
     /// FETCH and MOVE.
@@ -390,7 +392,7 @@ pub enum Utility {
     Transaction(TransactionVerb),
     /// SET CONSTRAINTS.
     Constraints {
-        /// Which, by their OIDs; `None` is ALL.
+        /// The constraints by OID; `None` is ALL.
         named: Option<Vec<u32>>,
         /// Whether they are checked when the transaction commits.
         deferred: bool,
@@ -401,36 +403,36 @@ pub enum Utility {
     Unlisten(Option<String>),
     /// NOTIFY: the channel and the payload.
     Notify(String, String),
-    /// CHECKPOINT or REINDEX: nodes do by themselves what these ask for.
+    /// CHECKPOINT or REINDEX. Nodes do this work automatically.
     Maintain(&'static str),
-    /// VACUUM, which nodes do by themselves, or ANALYZE, or both.
+    /// VACUUM, which nodes do automatically, or ANALYZE, or both.
     Vacuum {
         /// Its tag.
         tag: &'static str,
-        /// What is told before it begins: of tables that it leaves out, and with VERBOSE of others.
+        /// The notices to send first: about skipped tables and, with VERBOSE, about the others.
         notices: Vec<Error>,
-        /// What makes the statistics of each table.
+        /// The steps that compute each table's statistics.
         steps: Vec<Step>,
     },
 }
 
-/// Rows that a cursor is to go forward.
+/// A forward FETCH or MOVE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRows {
-    /// Its name.
+    /// The cursor's name.
     pub cursor: String,
-    /// How many; `None` is all that are left.
+    /// The number of rows; `None` means all remaining ones.
     pub count: Option<u64>,
-    /// MOVE: whether nobody wants to see them.
+    /// True for MOVE, which discards the rows.
     pub is_move: bool,
 }
 
-/// What a transaction command does.
+/// A transaction control command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionVerb {
     /// BEGIN, or START TRANSACTION.
     Begin {
-        /// Whether it is the latter.
+        /// True for START TRANSACTION.
         is_start: bool,
         /// Settings of the transaction (`transaction_..`) and their values.
         modes: Vec<(String, String)>,
@@ -453,16 +455,16 @@ pub enum TransactionVerb {
     RollbackTo(String),
 }
 
-/// What DISCARD forgets.
+/// The target of DISCARD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Discard {
     /// Statements, portals and settings.
     All,
-    /// Plans, which are the node's: nothing that can be seen.
+    /// Plans. They belong to the node, so this has no visible effect.
     Plans,
     /// Cached sequence values; there are none.
     Sequences,
-    /// Temporary tables, of a session that has none: else it is a change of the catalog.
+    /// Temporary tables, in a session that has none. Otherwise DISCARD TEMP is a schema change.
     Temp,
 }
 
@@ -508,7 +510,8 @@ impl Prepared {
         Self { body, columns: Vec::new(), ..self }
     }
 
-    /// The password that it sets, if it does: whoever has it bound makes a verifier of one that was said.
+    /// The password that the statement sets, if any. The caller replaces a plain one with a
+    /// verifier after binding.
     pub fn password_mut(&mut self) -> Option<&mut Password> {
         match &mut self.body {
             Body::Schema(SchemaChange::Role(change)) => change.password_mut(),
@@ -516,7 +519,7 @@ impl Prepared {
         }
     }
 
-    /// The query that it is, or that its cursor is for.
+    /// The statement's query, or that of its cursor.
     pub fn query(&self) -> Option<&Arc<Planned>> {
         match &self.body {
             Body::Query(planned) => Some(planned),
@@ -525,14 +528,14 @@ impl Prepared {
         }
     }
 
-    /// Whether a client that was told of its result would take the other's for it. Names are part
-    /// of it: where `a, b` was promised, `b, a` would be read wrongly.
+    /// Whether `other` has the result columns that were described to the client. Names count too: a
+    /// client that expects `a, b` would misread `b, a`.
     pub fn has_result_of(&self, other: &Self) -> bool {
         let shape = |column: &ResultColumn| (column.name.clone(), column.ty, column.typmod);
         self.columns.iter().map(shape).eq(other.columns.iter().map(shape))
     }
 
-    /// Whether its result is rows, be they of no columns (`SELECT FROM t`).
+    /// Whether it returns rows, even ones without columns (`SELECT FROM t`).
     pub fn returns_rows(&self) -> bool {
         let is_select = match &self.body {
             Body::Query(planned) => {
@@ -553,8 +556,8 @@ impl Prepared {
         }
     }
 
-    /// Whether it does more than one thing, which only a transaction keeps together: it runs as several
-    /// statements, or takes an advisory lock beside what it reads and writes.
+    /// Whether it needs a transaction around its parts: it runs as several statements, or takes an
+    /// advisory lock besides its reads and writes.
     pub fn has_parts(&self) -> bool {
         match &self.body {
             Body::Schema(change) => change.adds_rules() || change.takes_first(),
@@ -566,12 +569,12 @@ impl Prepared {
         }
     }
 
-    /// Whether it finds out what is in a table.
+    /// Whether it is the ANALYZE of a table.
     pub fn is_analysis(&self) -> bool {
         self.query().is_some_and(|planned| matches!(planned.query.command, Command::Analyze(_)))
     }
 
-    /// Whether it wants to know who has locks.
+    /// Whether it reads `pg_locks` or calls `pg_blocking_pids`.
     pub fn asks_for_locks(&self) -> bool {
         let Some(planned) = self.query() else { return false };
         let mut found = planned.tables.iter().any(|table| table.oid == LOCKS);
@@ -584,7 +587,7 @@ impl Prepared {
         self.query().is_some_and(|planned| planned.takes_locks())
     }
 
-    /// What it is called where a transaction that only reads refuses it; `None` if that runs it.
+    /// Its name in the error of a read-only transaction; `None` if such a transaction may run it.
     pub fn name_of_write(&self) -> Option<String> {
         if let Some(call) = self.cluster_call.as_ref().filter(|call| call.function.is_action) {
             return Some(call.function.shown());
@@ -634,8 +637,8 @@ impl Prepared {
         }
     }
 
-    /// A write as a transaction runs it that checks foreign keys at other times than they say; `None` where that
-    /// makes no difference.
+    /// The write adapted to the transaction's overrides of foreign key timing; `None` if they make
+    /// no difference.
     pub fn switched(&self, constraints: &Constraints) -> Option<Self> {
         let Body::Query(planned) = &self.body else { return None };
         if !planned.query.is_write()
@@ -695,7 +698,7 @@ impl Utility {
 }
 
 impl TransactionVerb {
-    /// The command tag, where it is carried out as it is written.
+    /// The command tag, if the command has the effect that it names.
     fn tag(&self) -> &'static str {
         match self {
             Self::Begin { is_start: false, .. } => "BEGIN",
@@ -708,7 +711,7 @@ impl TransactionVerb {
     }
 }
 
-/// What DECLARE says of its cursor.
+/// The options and query of a DECLARE.
 pub(crate) struct Declared {
     pub name: String,
     pub is_binary: bool,

@@ -15,14 +15,15 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use crate::statement::{Body, Planned, Prepared};
 
-/// The OIDs of `current_setting(text)`, `current_setting(text, bool)` and `set_config(text, text, bool)`.
+/// The OIDs of `current_setting` and `set_config`, and of the other calls that read or change the
+/// session's state.
 const CALLS: [u32; 6] = [2077, 3294, SET_CONFIG, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
-/// What `pg_settings` shows of one.
+/// The OID of the call that returns a setting as `pg_settings` shows it.
 pub(crate) const RAW: u32 = 9063;
-/// What a session is asked about itself, by the OIDs of `pg_backend_pid()`, `pg_conf_load_time()`,
-/// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`; then about its node, by
-/// `pg_is_in_recovery()`, `pg_current_wal_lsn()` and their like.
+/// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,
+/// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`. Then those about
+/// its node, such as `pg_is_in_recovery()` and `pg_current_wal_lsn()`.
 const FACTS: [(u32, Fact); 12] = [
     (2026, Fact::Pid),
     (2034, Fact::Start),
@@ -39,46 +40,48 @@ const FACTS: [(u32, Fact); 12] = [
 ];
 const CURRVAL: u32 = 1575;
 const LASTVAL: u32 = 2559;
-/// What these become: a value that the statement has drawn itself comes before that of the session.
+/// The OID that `currval` and `lastval` are rewritten to. A value that the statement itself has
+/// drawn takes precedence over the session's.
 const DRAWN: u32 = 9062;
 
-/// Something that a session knows of itself, as a number.
+/// A numeric property of the session or its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fact {
     /// Its pid.
     Pid,
-    /// When its node has started, in microseconds since 2000-01-01 UTC.
+    /// The node's start time, in microseconds since 2000-01-01 UTC.
     Start,
     /// The number of its transaction.
     Transaction,
-    /// The newest commit that it has seen, for `phantom.session_token` of another.
+    /// The newest commit that the session has seen, for another session's `phantom.session_token`.
     Token,
     /// 1 unless its node is the primary.
     IsStandby,
-    /// Bytes of entries that its node has applied.
+    /// The node's applied log position, in bytes.
     Position,
-    /// When the last commit was that its node has applied, as `Start`; 0 if there was none.
+    /// The time of the last commit that the node has applied, in the unit of `Start`; 0 if there
+    /// was none.
     LastCommit,
 }
 
-/// What a statement wants of its session's settings; answered with the setting's value.
+/// A statement's request to its session, which returns a value as text.
 #[derive(Clone, Copy, Debug)]
 pub enum Wish<'a> {
-    /// The value that a setting has.
+    /// Read a setting.
     Show(&'a str),
-    /// The same in its own unit.
+    /// Read a setting in its base unit.
     ShowRaw(&'a str),
-    /// The last value that was drawn of a sequence, or of any; `55000` if there is none.
+    /// Read the last value drawn from a sequence, or from any; `55000` if there is none.
     Drawn(Option<u32>),
-    /// A fact.
+    /// Read a `Fact`.
     Know(Fact),
     /// An identifier by which other sessions can use the transaction's snapshot.
     ExportSnapshot,
     /// The snapshot of an identifier, for the session's transaction.
     ImportSnapshot(&'a str),
-    /// Another value for a setting, or its default.
+    /// Set a setting, or reset it to its default.
     Set {
-        /// Its name.
+        /// The setting's name.
         name: &'a str,
         /// Its new value.
         value: Option<&'a str>,
@@ -87,7 +90,7 @@ pub enum Wish<'a> {
     },
 }
 
-/// Whether an expression is such a call.
+/// Whether an expression is a call that depends on the session.
 pub(crate) fn is_asked(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return false };
     let is_looked_up = || !matches!(arguments.as_slice(), [Expr { kind: ExprKind::Const(_), .. }]);
@@ -101,7 +104,7 @@ fn fact(oid: u32) -> Option<Fact> {
     FACTS.iter().find(|(known, _)| *known == oid).map(|(_, fact)| *fact)
 }
 
-/// Whether the value of an expression is another one for each row.
+/// Whether an expression's value varies by row.
 fn reads_rows(expr: &Expr) -> bool {
     expr.any(&mut |expr| {
         matches!(
@@ -115,7 +118,7 @@ fn reads_rows(expr: &Expr) -> bool {
     })
 }
 
-/// What the calls in a statement come to.
+/// The state for replacing a statement's calls with their values.
 struct Asked<'a> {
     session: &'a mut dyn FnMut(Wish<'_>) -> Result<String>,
     values: Scope<'a>,
@@ -123,15 +126,15 @@ struct Asked<'a> {
 }
 
 impl Prepared {
-    /// Whether it asks for settings.
+    /// Whether the statement has calls that depend on the session.
     pub fn asks_settings(&self) -> bool {
         matches!(&self.body, Body::Query(planned) if planned.asks.session)
     }
 
-    /// The statement with the settings that it asks for, as its session grants the wishes.
+    /// The statement with those calls replaced by the values that `session` returns.
     ///
     /// # Errors
-    /// Those of the session; `42704` is a setting that there is not.
+    /// Any error from `session`; `42704` for an unknown setting.
     pub fn with_settings(
         &self,
         parameters: &[Datum],
@@ -190,7 +193,7 @@ impl Asked<'_> {
         Ok(Expr::constant(value, ty))
     }
 
-    /// A call about a sequence that is known now.
+    /// Rewrites a sequence call whose argument can now be evaluated.
     fn of_sequence(&mut self, oid: u32, arguments: &[Expr]) -> Result<Expr> {
         let [sequence] = self.given(arguments)?.try_into().unwrap_or([Datum::Null]);
         let of = match sequence {
@@ -210,7 +213,7 @@ impl Asked<'_> {
         Ok(Expr { kind: ExprKind::Call(oid, call), ty: TypeId::INT8, typmod: NO_TYPMOD })
     }
 
-    /// The arguments of a call.
+    /// Evaluates a call's arguments, which must not depend on rows.
     fn given(&self, arguments: &[Expr]) -> Result<Vec<Datum>> {
         if arguments.iter().any(reads_rows) {
             return Err(Error::unsupported("a setting or a sequence that rows name"));

@@ -68,7 +68,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             }
             Securable::Relation(oid) => match self.0.table_by_oid(oid) {
                 Some(table) => (self.0.access_of(table), rights_to(table)),
-                // Of an index nobody may do anything.
+                // An index has no privileges.
                 None => self.name(oid).map(|_| (Access::default(), 0))?,
             },
         };
@@ -158,8 +158,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 }
 
 impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> SystemCatalog<C> {
-    /// The catalog without the temporary tables of other sessions, which `information_schema` does not show;
-    /// `None` if that is no other.
+    /// The catalog without other sessions' temporary tables, which `information_schema` hides;
+    /// `None` if that changes nothing.
     fn without_others(&self, relation: u32, own: Option<&str>) -> Option<CatalogSnapshot> {
         system::relation(relation).filter(|it| it.table.schema == "information_schema")?;
         let is_others = |name: &str| is_temporary(name) && own != Some(name);
@@ -168,8 +168,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> SystemCatalog<C> {
         Some(self.0.with(self.0.version() + 1, others.map(|it| (it.oid, None::<Table>)).collect()))
     }
 
-    /// The catalog without what is known of tables that a role may not read, whose values `pg_stats` would show;
-    /// `None` if that is no other.
+    /// The catalog without the statistics of tables that a role may not read, whose values
+    /// `pg_stats` would show; `None` if that changes nothing.
     fn without_unread(&self, relation: u32, role: u32) -> Option<CatalogSnapshot> {
         if relation != STATS || self.0.is_superuser(role) {
             return None;

@@ -19,7 +19,7 @@ use super::extensions::{hnsw_class, hnsw_clause};
 use super::sequences;
 use super::types::{collation_of, facts, operator_class};
 
-/// Users' tables and the system's.
+/// Calls `with` for each user and system relation.
 pub(super) fn each_table(
     catalog: &CatalogSnapshot,
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
@@ -42,7 +42,7 @@ pub(super) fn each_table(
     })
 }
 
-/// What a relation with a descriptor is.
+/// The kind of a relation that has a descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Table,
@@ -55,24 +55,24 @@ pub(super) fn schema(catalog: &CatalogSnapshot, table: &Table) -> u32 {
     catalog.schema_oid(&table.schema).unwrap_or_default()
 }
 
-/// An index as it is shown: that of a primary key is one like others.
+/// An index as the catalogs show it. The primary key appears as an ordinary index.
 #[expect(clippy::struct_excessive_bools, reason = "each is a column of its own, and no state")]
 pub(super) struct ShownIndex<'t> {
     pub oid: u32,
     pub name: &'t str,
     pub storage_id: u32,
-    /// Its columns in key order; an expression is shown as one.
+    /// Its columns in key order. An expression appears as a column.
     pub keys: Vec<(IndexKey, Cow<'t, Column>)>,
     /// The columns of INCLUDE, with their numbers.
     included: Vec<(u16, &'t Column)>,
     expressions: &'t [KeyExpression],
     condition: Option<&'t Formula>,
     hnsw: Option<Hnsw>,
-    /// What precedes the name of an extension's operator class.
+    /// The schema prefix for an extension's operator class.
     pub qualifier: &'static str,
     pub is_primary: bool,
     pub is_unique: bool,
-    /// Whether it keeps a constraint, as that of a primary key does.
+    /// Whether it backs a constraint, as a primary key's index does.
     pub is_constraint: bool,
     pub nulls_are_equal: bool,
 }
@@ -124,7 +124,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
 }
 
 impl ShownIndex<'_> {
-    /// The OID of the constraint that it keeps.
+    /// The OID of the constraint that it backs.
     pub fn constraint(&self, table: &Table) -> Option<u32> {
         let of = if self.is_primary { table.oid } else { self.oid };
         self.is_constraint.then(|| constraint_of(of))
@@ -145,7 +145,7 @@ impl ShownIndex<'_> {
         if names.is_empty() { String::new() } else { format!(" INCLUDE ({})", names.join(", ")) }
     }
 
-    /// Its keys as its statement has them, without their order, and then the columns of INCLUDE.
+    /// Its keys as SQL, without sort options, followed by the columns of INCLUDE.
     pub fn shown_keys(&self, table: &Table, brief: bool) -> Vec<String> {
         let mut expressions = self.expressions.iter();
         let shown = |(key, column): &(IndexKey, Cow<'_, Column>)| match key.column {
@@ -156,7 +156,7 @@ impl ShownIndex<'_> {
         self.keys.iter().map(shown).chain(included).collect()
     }
 
-    /// The clause of its constraint, as `pg_get_constraintdef` tells it.
+    /// Its constraint's definition, as `pg_get_constraintdef` returns it.
     pub fn constraint_definition(&self) -> String {
         let kind = match (self.is_primary, self.nulls_are_equal) {
             (true, _) => "PRIMARY KEY",
@@ -167,9 +167,9 @@ impl ShownIndex<'_> {
         format!("{kind} ({}){}", names.join(", "), self.include_clause())
     }
 
-    /// The statement that would make it; a brief one leaves the schema out.
+    /// Its CREATE INDEX statement. With `brief`, the schema is omitted.
     pub fn definition(&self, table: &Table, brief: bool) -> String {
-        // What only one session sees it calls by the name that all have for it.
+        // A temporary schema is printed as `pg_temp`.
         let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
         let schema = if brief { String::new() } else { quoted(schema) + "." };
         let unique = if self.is_unique { "UNIQUE " } else { "" };
@@ -203,7 +203,7 @@ fn has_triggers(table: &Table) -> bool {
     !(table.foreign_keys.is_empty() && table.referenced_by.is_empty())
 }
 
-/// The index that keeps what a foreign key refers to unique.
+/// The unique index on the columns that a foreign key references.
 pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Option<ShownIndex<'t>> {
     let wanted: Set<u16> = key.parent_columns.iter().copied().collect();
     let is_meant = |index: &ShownIndex<'_>| {
@@ -214,7 +214,7 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
     indexes_of(parent).into_iter().find(is_meant)
 }
 
-/// The letter of what a foreign key does.
+/// The `pg_constraint` letter of a referential action.
 fn letter(of: Referential) -> &'static str {
     match of {
         Referential::NoAction => "a",
@@ -225,7 +225,7 @@ fn letter(of: Referential) -> &'static str {
     }
 }
 
-/// What a foreign key does, in words.
+/// The SQL words of a referential action.
 pub(super) fn rule(of: Referential) -> &'static str {
     match of {
         Referential::NoAction => "NO ACTION",
@@ -236,7 +236,7 @@ pub(super) fn rule(of: Referential) -> &'static str {
     }
 }
 
-/// The clause of a foreign key, as `pg_get_constraintdef` tells it.
+/// A foreign key's definition, as `pg_get_constraintdef` returns it.
 pub fn foreign_key_definition(
     table: &Table,
     key: &ForeignKey,
@@ -310,7 +310,8 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("relkind", letter.into()),
             ("relnatts", columns_of(table).len().into()),
             ("relchecks", table.checks.len().into()),
-            // PostgreSQL keeps foreign keys by triggers, and psql looks for them by these.
+            // PostgreSQL enforces foreign keys with triggers, and psql lists them only if this is
+            // set.
             ("relhastriggers", has_triggers(table).into()),
             ("relreplident", identity.into()),
         ])?;
@@ -326,7 +327,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("relam", if index.hnsw.is_some() { HNSW } else { BTREE }.into()),
                 ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
                 ("relfilenode", index.storage_id.into()),
-                // How many rows have a condition is not known.
+                // The row count of a partial index is unknown.
                 ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
                 ("relpersistence", persistence.into()),
                 ("relkind", "i".into()),
@@ -364,7 +365,7 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// The columns of a relation; PostgreSQL shows where a sequence is as a row.
+/// The columns of a relation. As in PostgreSQL, a sequence has columns for its state.
 fn columns_of(table: &Table) -> &[Column] {
     static OF_SEQUENCES: OnceLock<[Column; 3]> = OnceLock::new();
     if table.sequence.is_none() {
@@ -538,7 +539,7 @@ pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         if kind != Kind::View {
             return Ok(());
         }
-        // Those of the system are made by no query.
+        // System views have no defining query here.
         rows.add(&[
             ("schemaname", (&table.schema).into()),
             ("viewname", (&table.name).into()),
@@ -547,7 +548,7 @@ pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// What makes a view one: the rule that a SELECT from it is its query.
+/// The `_RETURN` rule of each view.
 pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     catalog.tables().filter(|table| table.view.is_some()).try_for_each(|table| {
         rows.add(&[
@@ -567,7 +568,7 @@ pub(super) fn view_definition(catalog: &CatalogSnapshot, table: &Table) -> Optio
     crate::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
 }
 
-/// Whether a type's texts have a collation.
+/// Whether a type is collatable.
 pub(super) fn is_text(ty: TypeId) -> bool {
     let ty = ty.element().unwrap_or(ty);
     ty.is_text() || ty == TypeId::BPCHAR

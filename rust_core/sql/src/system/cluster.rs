@@ -9,10 +9,10 @@ use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Membership, Role};
 use phantom_types::SCHEMAS;
 
-/// What PostgreSQL's own `initdb` says of the schema `public`.
+/// The comment that PostgreSQL's `initdb` puts on the schema `public`.
 const OF_PUBLIC: &str = "standard public schema";
 
-/// What is said of a schema.
+/// A schema's comment.
 pub fn comment_of_schema<'c>(catalog: &'c CatalogSnapshot, name: &str) -> Option<&'c str> {
     match catalog.namespace(name) {
         Some(said) => said.comment.as_deref(),
@@ -39,7 +39,7 @@ pub fn pg_description(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
     Ok(())
 }
 
-/// What `initdb` has granted.
+/// The privileges that `initdb` grants.
 pub fn pg_init_privs(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let schemas =
         SCHEMAS.iter().filter(|(_, name)| matches!(*name, "pg_catalog" | "information_schema"));
@@ -82,7 +82,7 @@ pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// What `pg_authid`, `pg_roles` and the relations of users say of roles, by the column of each.
+/// Each role attribute, with its column in `pg_authid` and `pg_roles`, and in the views of users.
 const ATTRIBUTES: [(Attribute, &str, &str); 7] = [
     (Attribute::Superuser, "rolsuper", "usesuper"),
     (Attribute::Inherit, "rolinherit", ""),
@@ -93,7 +93,7 @@ const ATTRIBUTES: [(Attribute, &str, &str); 7] = [
     (Attribute::BypassRls, "rolbypassrls", "usebypassrls"),
 ];
 
-/// What a role's sessions begin with, as lists show it.
+/// A role's default settings, as `name=value` strings.
 fn settings_of(role: &Role) -> Vec<String> {
     role.settings.iter().map(|(name, value)| format!("{name}={value}")).collect()
 }
@@ -112,7 +112,7 @@ fn add_role(role: &Role, rows: &mut Rows, others: [(&str, Cell<'_>); 1]) -> Resu
     rows.add(&values)
 }
 
-/// What is kept of passwords only superusers may read.
+/// Only superusers may read the stored passwords.
 pub fn pg_authid(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     catalog.roles().try_for_each(|role| {
         add_role(role, rows, [("rolpassword", role.password.as_deref().into())])
@@ -161,7 +161,7 @@ pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
     Ok(())
 }
 
-/// Roles that are groups of others, which PostgreSQL tells by that they do not log in.
+/// As in PostgreSQL, groups are the roles that cannot log in.
 pub fn pg_group(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for group in catalog.roles().filter(|role| !role.has(Attribute::Login)) {
         let is_member = |role: &&Arc<Role>| role.member_of.iter().any(|it| it.role == group.oid);
@@ -199,12 +199,12 @@ pub fn pg_user(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     users(catalog, rows, |_| None)
 }
 
-/// As `pg_authid`: for superusers.
+/// Like `pg_authid`, readable only by superusers.
 pub fn pg_shadow(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     users(catalog, rows, |role| role.password.as_deref())
 }
 
-/// Those that tables and their keys have here.
+/// The access methods of tables and indexes.
 pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let kinds = [(HEAP, "heap", 3, "t"), (BTREE, "btree", 330, "i"), (HNSW, "hnsw", 0, "i")];
     kinds.into_iter().try_for_each(|(oid, name, handler, kind)| {

@@ -11,7 +11,7 @@ use phantom_types::{SCHEMAS, TypeId, support_functions};
 
 /// `record`, the type of rows of several columns.
 const RECORD: u32 = 2249;
-/// `internal`, the type of what only the system passes.
+/// `internal`, the type of arguments that only the system passes.
 const INTERNAL: u32 = 2281;
 
 fn types(of: &[TypeId]) -> Cell<'static> {
@@ -27,7 +27,8 @@ fn letter(volatility: Volatility) -> Cell<'static> {
 }
 
 pub fn pg_proc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    // Those of ours are parts of statements that PostgreSQL has no functions for.
+    // Our own procedures implement syntax for which PostgreSQL has no functions, so they are
+    // omitted.
     for row in PROCEDURES.iter().filter(|row| row.oid < FIRST_OF_OURS) {
         rows.add(&[
             ("oid", row.oid.into()),

@@ -12,7 +12,7 @@ use super::classes::{
 };
 use super::sequences;
 
-/// What a typmod counts beside what it says.
+/// The offset that type modifiers add to lengths.
 const HEADER: i32 = 4;
 /// Bytes of the longest text, and of the longest character.
 const TEXT_BYTES_MAX: i32 = 1 << 30;
@@ -162,7 +162,7 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// What is said of a column that is GENERATED .. AS IDENTITY.
+/// The identity attributes of a column that is GENERATED .. AS IDENTITY.
 fn identity(catalog: &CatalogSnapshot, column: &Column) -> Vec<(&'static str, String)> {
     let Some(identity) = sequences::identity(column) else { return Vec::new() };
     let sequence = column.sequence().and_then(|oid| catalog.table_by_oid(oid));
@@ -179,7 +179,7 @@ fn identity(catalog: &CatalogSnapshot, column: &Column) -> Vec<(&'static str, St
     ]
 }
 
-/// Characters of `varchar(n)` and `character(n)`.
+/// The `n` of `varchar(n)` and `character(n)`.
 fn length(column: &Column) -> Option<i32> {
     let has_length = matches!(column.ty, TypeId::VARCHAR | TypeId::BPCHAR);
     (has_length && column.typmod >= HEADER).then(|| column.typmod - HEADER)
@@ -190,7 +190,7 @@ fn octets(column: &Column) -> Option<i32> {
     is_measured.then(|| length(column).map_or(TEXT_BYTES_MAX, |n| n * CHARACTER_BYTES_MAX))
 }
 
-/// Bits, or digits of a numeric that has as many.
+/// The numeric precision: bits, or the declared digits of a `numeric`.
 fn precision(column: &Column) -> Option<i32> {
     match column.ty {
         TypeId::INT2 => Some(16),
@@ -222,9 +222,9 @@ fn scale(column: &Column) -> Option<i32> {
     }
 }
 
-/// Digits of a second.
+/// The precision of fractional seconds.
 fn digits(column: &Column) -> Option<i32> {
-    /// Where an interval's modifier says nothing of digits.
+    /// The precision in an interval's modifier that means "unspecified".
     const ALL: i32 = 0xffff;
     match column.ty {
         TypeId::DATE => Some(0),
@@ -280,12 +280,12 @@ pub fn table_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<(
     Ok(())
 }
 
-/// The indexes that keep a table's PRIMARY KEY and UNIQUE constraints.
+/// The indexes that back a table's PRIMARY KEY and UNIQUE constraints.
 fn constraints(table: &Table) -> impl Iterator<Item = ShownIndex<'_>> {
     indexes_of(table).into_iter().filter(|index| index.is_constraint)
 }
 
-/// The names that the standard wants for NOT NULL, with the columns.
+/// The NOT NULL columns, each with the constraint name that the standard requires.
 fn not_null<'c>(
     catalog: &CatalogSnapshot,
     table: &'c Table,
@@ -295,7 +295,7 @@ fn not_null<'c>(
     columns.map(move |(attnum, column)| (format!("{schema}_{oid}_{attnum}_not_null"), column))
 }
 
-/// Who may do what with tables; also `role_table_grants`.
+/// The privileges on tables. Also serves `role_table_grants`.
 pub fn table_privileges(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let name = |role: u32| match catalog.role_by_oid(role) {
         Some(role) => role.name.as_str(),

@@ -111,7 +111,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("views", information::views),
 ];
 
-/// The rows of a relation, as a catalog has them.
+/// The rows of a system relation, from a catalog snapshot.
 ///
 /// # Errors
 /// `54000` for a row that is too long.
@@ -134,7 +134,7 @@ fn index(catalog: &CatalogSnapshot, oid: u32) -> Option<(&Arc<Table>, ShownIndex
     Some((table, index))
 }
 
-/// What COMMENT ON has said of something; `class` names the relation that lists it.
+/// An object's COMMENT ON text. `class` names the system catalog that lists the object.
 pub fn comment(
     catalog: &CatalogSnapshot,
     class: Option<&str>,
@@ -153,7 +153,7 @@ pub fn comment(
     if let Some((_, schema)) = schemas.find(|(known, _)| *known == oid) {
         return cluster::comment_of_schema(catalog, schema).map(str::to_owned);
     }
-    // Most are asked for by the table that has them.
+    // Most requests name the table that holds the comment, so search it first.
     let own = catalog.table_by_oid(oid).into_iter();
     let mut all = own.chain(catalog.tables()).flat_map(|table| &table.comments);
     let found = all.find(|comment| {
@@ -162,7 +162,7 @@ pub fn comment(
     found.map(|comment| comment.text.clone())
 }
 
-/// What makes something anew.
+/// An object's SQL definition.
 pub fn definition(catalog: &CatalogSnapshot, of: Definition, names: &Dictionary) -> Option<String> {
     match of {
         Definition::Constraint { oid, brief } => {
@@ -187,7 +187,7 @@ pub fn definition(catalog: &CatalogSnapshot, of: Definition, names: &Dictionary)
         Definition::IndexColumn { oid, column, brief } => {
             let (table, index) = index(catalog, oid)?;
             let at = usize::from(column).checked_sub(1)?;
-            // One that an index has not is said with nothing.
+            // A column number beyond the index's columns gives an empty text.
             let key = index.shown_keys(table, brief).into_iter().nth(at).unwrap_or_default();
             Some(names.named(&key))
         }

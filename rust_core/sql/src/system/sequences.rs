@@ -62,7 +62,7 @@ fn typed(text: &str, ty: TypeId) -> String {
     format!("{text}::{}", if ty == TypeId::BPCHAR { "bpchar" } else { ty.sql_name() })
 }
 
-/// How a column came to be one of GENERATED .. AS IDENTITY, if it is.
+/// The kind of identity, if this is an identity column.
 pub(super) fn identity(column: &Column) -> Option<Identity> {
     match column.default {
         Some(ColumnDefault::Sequence(_, identity)) if identity != Identity::Serial => {
@@ -78,7 +78,7 @@ pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let generated = column.generated.as_ref().map(|formula| formula.text(table, false));
             if let Some(mut text) = generated.or_else(|| default(catalog, column)) {
                 if let Some(sequence) = column.sequence() {
-                    // Its name is a matter of who asks.
+                    // The sequence's printed name depends on the session, so store its OID.
                     text = format!("nextval('{sequence}'::regclass)");
                 }
                 rows.add(&[
@@ -93,8 +93,8 @@ pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// What goes with what: sequences, defaults and constraints with columns; defaults hold on to sequences, and
-/// views to what they read. Programs that write a database down take their order from it.
+/// The dependencies of sequences, defaults and constraints on columns, of defaults on sequences,
+/// and of views on the relations that they read. Dump tools derive their order from these.
 pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let mut add = |of: (u32, u32), on: (u32, i64), kind: &str| {
         rows.add(&[
@@ -192,7 +192,7 @@ pub fn pg_sequences(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// Those of `information_schema`; a column's own is a part of the column there.
+/// `information_schema.sequences`, which omits the sequences of identity columns.
 pub fn sequences_of_schema(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (table, sequence) in sequences(catalog) {
         let owner = sequence.owner.and_then(|(table, attnum)| {

@@ -37,7 +37,7 @@ pub fn pg_stats(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// Values as the text of an array, which they may be themselves; none are NULL.
+/// The values as the text of an array, which may itself hold arrays; `None` if there are no values.
 fn list(values: Vec<&Valued>, format: &SessionFormat) -> Option<String> {
     let shown = values.into_iter().map(|valued| {
         let mut text = String::new();

@@ -21,7 +21,7 @@ const TEXT: &str = include_str!("types.txt");
 const FUNCTIONS: [&str; 7] =
     ["typinput", "typoutput", "typreceive", "typsend", "typmodin", "typmodout", "typsubscript"];
 
-/// What only PostgreSQL's own storage needs to know of a type.
+/// The properties of a type that matter only to PostgreSQL's own storage.
 pub(super) struct Facts {
     pub by_value: bool,
     pub alignment: &'static str,
@@ -32,7 +32,7 @@ pub(super) struct Facts {
 pub(super) fn facts(ty: TypeId) -> &'static Facts {
     static ALL: OnceLock<Map<u32, Facts>> = OnceLock::new();
     let all = ALL.get_or_init(|| TEXT.lines().map(read).collect());
-    // Two lines are those of all that users make.
+    // Two lines serve all enum types and their arrays.
     let like = ty.enumeration().map_or(ty.0, |of| FIRST_USER_OID + (ty.0 - of.0));
     all.get(&like).expect("a line for each type")
 }
@@ -68,7 +68,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             _ => "b",
         };
         let category = ty.category().letter().to_string();
-        // A name is a list of bytes, too.
+        // As in PostgreSQL, `name` has the element type `"char"`.
         let element = if ty == TypeId::NAME { Some(TypeId::CHAR) } else { ty.element() };
         let mut row = vec![
             ("oid", ty.into()),
@@ -129,7 +129,7 @@ pub fn pg_collation(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             Collation::UcsBasic => Some("C"),
             _ => Some(collation.name()),
         };
-        // The last two are of one encoding.
+        // The last two collations are specific to one encoding.
         let encoding = if oid > 10_000 { UTF8 } else { -1 };
         rows.add(&[
             ("oid", oid.into()),
@@ -143,10 +143,10 @@ pub fn pg_collation(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// The number of the one encoding.
+/// The encoding number of UTF8.
 const UTF8: i32 = 6;
 
-/// How values are ordered in an index: OID, name, family, type.
+/// The B-tree operator classes: OID, name, family, type.
 #[rustfmt::skip] // A line a row.
 const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (1978, "int4_ops", 1976, TypeId::INT4),
@@ -175,11 +175,11 @@ const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (9461, "vector_ops", 9461, TypeId::VECTOR),
 ];
 
-/// Names of the families that do not have that of their one class.
+/// The operator families that are not named after their only class.
 const FAMILIES: [(u32, &str); 3] =
     [(434, "datetime_ops"), (1970, "float_ops"), (1976, "integer_ops")];
 
-/// The class by which an index orders values of a type.
+/// The default operator class of a type.
 pub(super) fn operator_class(ty: TypeId) -> u32 {
     let ty = match ty {
         TypeId::VARCHAR => TypeId::TEXT,
@@ -204,7 +204,7 @@ pub fn pg_opclass(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     add_hnsw_classes(rows)
 }
 
-/// The operators of indexes, by what they say of an order.
+/// The operators of each operator class, by strategy number.
 pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     const STRATEGIES: [&str; 5] = ["<", "<=", "=", ">=", ">"];
     // PostgreSQL numbers them from here on, in an order of its own.
@@ -228,7 +228,7 @@ pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-/// The functions by which indexes compare two values.
+/// The comparison function of each operator class.
 pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (oid, (_, _, family, ty)) in (12_000..).zip(OPERATOR_CLASSES) {
         let compares = match *ty {
@@ -287,7 +287,7 @@ pub fn pg_cast(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     // PostgreSQL numbers its casts from here on, in an order of its own.
     for (oid, cast) in (10_000_u32..).zip(CASTS) {
         let function = match cast.how {
-            // What it has no function for it does by itself.
+            // PostgreSQL has no function for the casts that use our own procedures.
             CastHow::Function(oid) if oid < FIRST_OF_OURS => oid,
             _ => 0,
         };
@@ -297,7 +297,7 @@ pub fn pg_cast(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             CastContext::Explicit => "e",
         };
         let method = match (cast.source, cast.target) {
-            // One is printed, and the other read from that.
+            // These are I/O conversions.
             (TypeId::JSON, TypeId::JSONB) | (TypeId::JSONB, TypeId::JSON) => "i",
             _ if function == 0 => "b",
             _ => "f",

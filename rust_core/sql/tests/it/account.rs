@@ -8,11 +8,11 @@ use super::*;
 
 const ROWS: i32 = 64;
 const ROW_BYTES: usize = 100 << 10;
-/// Raw rows of a batch, and once more what was decoded of them.
+/// The size of a batch's raw rows, and again of its decoded values.
 const BATCH_BYTES: usize = 1 << 20;
 const ALL_BYTES: usize = ROWS as usize * ROW_BYTES;
 
-/// What keeps rows between two steps of one row each, and how many bytes at least.
+/// Statements that buffer rows between one-row steps, each with the least bytes that it holds.
 const STATEMENTS: [(&str, usize); 11] = [
     ("SELECT b FROM wide", 2 * BATCH_BYTES),
     ("SELECT k FROM wide WHERE b > ''", BATCH_BYTES),
@@ -50,8 +50,8 @@ impl Database {
     }
 }
 
-/// Steps one row at a time, at most so often; whether it has ended, and the most that was held
-/// between two steps.
+/// Runs at most `most` one-row steps. Returns whether the fragment ended, and the peak bytes held
+/// between steps.
 fn step(
     fragment: &mut Fragment,
     storage: &Database,

@@ -121,7 +121,7 @@ fn programs_and_people_are_told_of_times() {
     assert_eq!(told, wanted);
 }
 
-/// Finds out what is in a table, and has the catalog know it.
+/// Analyzes a table, and stores the statistics in the catalog.
 fn analyze(database: &mut Database, storage: Option<&dyn Storage>, name: &str) -> Arc<Statistics> {
     let table = database.catalog.table("public", name).unwrap().clone();
     database.rows.entry(place_of(&table).0.oid).or_default();
@@ -147,7 +147,7 @@ fn analyze(database: &mut Database, storage: Option<&dyn Storage>, name: &str) -
     found
 }
 
-/// Numbers `a` from 0, of which `b` has the last digit, and NULL in place of 0.
+/// A table where `a` counts from 0, and `b` is its last digit, with NULL for 0.
 fn numbers(count: i32) -> Database {
     let mut database = Database::default();
     database.create("numbers", &[("A", TypeId::INT4), ("b", TypeId::INT4)], &[1]);
@@ -158,7 +158,7 @@ fn numbers(count: i32) -> Database {
     database
 }
 
-/// How many rows EXPLAIN says that a query has.
+/// The row estimate that EXPLAIN gives for a query.
 fn expected(database: &Database, text: &str) -> Option<f64> {
     let told = shown(&database.rows(&format!("EXPLAIN {text}")));
     let (_, rest) = told.split_once("(rows=")?;
@@ -202,7 +202,7 @@ fn rows_are_estimated_where_statistics_say_how_many_there_are() {
     assert_eq!(expected(&database, "SELECT b, count(*) FROM numbers GROUP BY b"), Some(10.0));
 }
 
-/// Rows that are said to take 16 KiB each.
+/// Storage that reports 16 KiB per row.
 struct Wide<'d>(&'d Database);
 
 impl Wide<'_> {
@@ -269,7 +269,7 @@ fn of_a_large_table_a_few_places_say_what_is_in_all() {
     assert!((0.05..0.15).contains(&b.nulls), "{}", b.nulls);
 }
 
-/// People, and many orders of theirs and of others.
+/// The shop with many more orders, some of unknown people.
 fn busy_shop() -> Database {
     let mut database = crate::shop();
     for n in 10..400_i32 {

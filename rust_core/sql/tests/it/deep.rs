@@ -9,12 +9,12 @@ use phantom_sql::parse;
 
 use super::*;
 
-/// A quarter of the stack that a process has as a rule: the thread of a node is the process's first.
+/// A quarter of a process's usual stack, since a node runs on the process's main thread.
 const QUARTER_BYTES: usize = 2 << 20;
 
 const LEVELS: [usize; 4] = [300, 3_000, 4_900, 9_900];
 
-/// A form around another: what comes before it, once a level, and what after.
+/// A nestable form: the prefix that repeats per level, the core, and the repeated suffix.
 type Form = (&'static str, &'static str, &'static str);
 
 /// Forms over a number.
@@ -81,7 +81,7 @@ const TEXTS: &[Form] = &[
     ("replace(", "name", ", 'a', 'b')"),
 ];
 
-/// Where an expression can stand: a number is `N`, a condition `C`.
+/// Statements with a slot for an expression: `N` for a number, `C` for a condition.
 const PLACES: &[&str] = &[
     "select N from people where id = 2",
     "select sum(N) from people",
@@ -101,7 +101,7 @@ fn nested((before, inside, after): Form, levels: usize) -> String {
     format!("{}{inside}{}", before.repeat(levels), after.repeat(levels))
 }
 
-/// Binds where texts are bound.
+/// Binds on a thread with the parse pool's stack size.
 fn bind(database: &Database, text: &str) -> Result<Arc<Planned>> {
     scope(|scope| {
         let parse = Builder::new().stack_size(parse::STACK_BYTES);
@@ -110,7 +110,8 @@ fn bind(database: &Database, text: &str) -> Result<Arc<Planned>> {
     })
 }
 
-/// All that is done with a bound statement elsewhere, on a small stack: its rows, by both evaluators.
+/// Runs everything that traverses a bound statement outside the parse pool, on a small stack.
+/// Returns its rows, from both evaluators.
 fn walk(database: &Database, planned: &Planned) -> Result<Vec<Vec<Datum>>> {
     scope(|scope| {
         let small = Builder::new().stack_size(QUARTER_BYTES);
@@ -146,7 +147,7 @@ fn walk(database: &Database, planned: &Planned) -> Result<Vec<Vec<Datum>>> {
     })
 }
 
-/// What a statement is answered, or the code with which it is refused before it runs.
+/// A statement's result as text, or the SQLSTATE with which binding refuses it.
 fn answered(database: &Database, text: &str) -> std::result::Result<String, SqlState> {
     let planned = bind(database, text).map_err(|error| error.sqlstate)?;
     Ok(walk(database, &planned).map_or_else(|error| error.message.clone(), |rows| shown(&rows)))
@@ -269,7 +270,7 @@ fn operands_that_are_repeated_in_what_is_repeated_do_not_grow_without_end() {
 
 #[test]
 fn hundreds_of_tables_are_joined_in_whatever_order_they_are_written() {
-    // Each step finds the one table that is connected to those before it, the last.
+    // At each step, only the last remaining table is connected to the joined ones.
     let mut text = "select count(*) from people a0".to_owned();
     text.extend((1..499).map(|at| format!(", people a{at}")));
     text += " where a0.id = a498.id";

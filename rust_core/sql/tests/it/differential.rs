@@ -5,7 +5,7 @@ use phantom_types::{Datum, Numeric, TypeId};
 
 use crate::{Database, PLENTY, reference, shown};
 
-/// Each table's numbers, then its texts.
+/// Each table's numeric columns, then its text columns.
 const TABLES: [(&str, &[&str], &[&str]); 3] =
     [("a", &["k", "x", "n"], &["t"]), ("b", &["k", "j", "x"], &["t"]), ("c", &["x"], &["t"])];
 

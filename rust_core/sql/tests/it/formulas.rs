@@ -14,7 +14,7 @@ use phantom_types::{Datum, TypeId};
 use crate::{Database, shown};
 
 impl Database {
-    /// CREATE INDEX, with the entries of the rows that are there.
+    /// Runs CREATE INDEX, and builds the entries of the existing rows.
     pub(super) fn create_index(&mut self, text: &str) -> Result<()> {
         let (settings, eval) = (Settings::new("ada"), crate::eval());
         let context =
@@ -46,13 +46,14 @@ impl Database {
         self.fill(table, change.index_formulas(oid).into_iter().collect())
     }
 
-    /// Whether a query reads an index beside that of the primary key.
+    /// Whether a query reads a secondary index.
     fn reads_index(&self, text: &str) -> bool {
         shown(&self.rows(&format!("EXPLAIN {text}"))).contains("using r_")
     }
 }
 
-/// `r`: numbers, a text and a truth value, NULL among them. All that there can be, or some.
+/// The rows of `r`: all combinations of numbers, a text and a boolean, including NULLs, or a random
+/// subset.
 pub(super) fn rows(random: Option<&mut SeededRandom>) -> Vec<Vec<Datum>> {
     let number = |at: i32| if at == 0 { Datum::Null } else { Datum::Int4(at - 1) };
     let mut rows = Vec::new();
@@ -112,7 +113,7 @@ pub(super) fn condition(random: &mut SeededRandom, depth: usize) -> String {
     }
 }
 
-/// What WHERE comes to, as it is compared.
+/// A bound WHERE condition, in the form in which conditions are compared.
 fn filter(database: &Database, condition: &str) -> Expr {
     let planned = database.bind(&format!("SELECT FROM r WHERE {condition}")).unwrap();
     let always = Expr::condition(ExprKind::Const(Datum::Bool(true)));

@@ -10,7 +10,7 @@ use phantom_types::TypeId;
 use crate::{Database, PLENTY, run, shop, shown};
 
 impl Database {
-    /// Gives a table an index, with the entries of the rows that are there.
+    /// Adds an index to a table, with entries for the existing rows.
     pub(super) fn index(&mut self, table: &str, columns: &[u16], is_unique: bool) {
         let mut table = (**self.catalog.table("public", table).unwrap()).clone();
         let oid = 30_000 + self.rows.len() as u32;
@@ -27,7 +27,7 @@ impl Database {
         self.fill(table, Vec::new()).unwrap();
     }
 
-    /// Shows a table with a last index that it has got, and writes the entries of that.
+    /// Publishes a table whose last index is new, and builds that index's entries.
     pub(super) fn fill(&mut self, table: Table, formulas: Vec<IndexFormulas>) -> Result<()> {
         let oid = table.indexes.last().unwrap().oid;
         self.rows.insert(oid, phantom_base::Map::new());
@@ -54,7 +54,7 @@ impl Database {
         Ok(run(Fragment::new(input).unwrap(), self, rows)?.finished.writes)
     }
 
-    /// Whether the entries of all indexes are those that the rows would get anew.
+    /// Checks that every index has the entries that a rebuild would give.
     pub(super) fn check_entries(&self) {
         for table in self.catalog.tables() {
             let rows =
@@ -78,7 +78,7 @@ impl Database {
         }
     }
 
-    /// Runs writes, each in steps of another size, and checks the entries after each.
+    /// Runs a write in steps of `rows` rows, applies it, and checks the index entries.
     pub(super) fn write(&mut self, text: &str, rows: u32) -> String {
         let ran = self.run_with(text, &[], rows, PLENTY).unwrap_or_else(|e| panic!("{text}: {e}"));
         let version = self.catalog.version() + 10;
@@ -109,7 +109,7 @@ fn entries_follow_their_rows() {
             "INSERT INTO people SELECT id + 10, name || 'x', age FROM people",
             "UPDATE people SET age = 5 WHERE id < 3",
             "UPDATE people SET name = 'Eve', age = NULL WHERE id = 4",
-            // Each takes what another one leaves.
+            // Each row takes a key that another one gives up.
             "UPDATE people SET name = CASE id WHEN 1 THEN 'Ben' ELSE 'Ada' END WHERE id IN (1, 2)",
             "UPDATE people SET id = 100 - id",
             "UPDATE people SET id = 99 - id + 98 WHERE id > 96",
@@ -151,7 +151,7 @@ fn what_an_index_names_is_what_a_scan_would_find() {
     ] {
         assert_eq!(shown(&database.rows(text)), shown(&plain.rows(text)), "{text}");
     }
-    // More than are worth looking up: all of the table is read.
+    // Too many matches for index look-ups, so the whole table is scanned.
     database.create("many", &[("ID", TypeId::INT4), ("a", TypeId::INT4)], &[1]);
     database.index("many", &[2], false);
     database.write("INSERT INTO many SELECT n, n % 2 FROM generate_series(1, 20000) n", 8_192);

@@ -26,7 +26,7 @@ use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Planned};
 use phantom_types::{Datum, EvalContext, QueryMemory, SessionFormat, TypeId};
 
-/// Memory that no test needs.
+/// More memory than any test needs.
 const PLENTY: usize = 256 << 20;
 
 /// Some tables and their rows.
@@ -48,7 +48,7 @@ fn eval() -> EvalContext {
     }
 }
 
-/// It is always the same time.
+/// A clock that stands still.
 struct Still;
 
 impl Clock for Still {
@@ -60,7 +60,7 @@ impl Clock for Still {
     }
 }
 
-/// What a statement came to.
+/// The outcome of running a statement.
 #[derive(Debug)]
 struct Ran {
     rows: Vec<Vec<Datum>>,
@@ -179,7 +179,7 @@ impl Database {
         self.run_with(text, &[], 8_192, PLENTY).expect_err(text)
     }
 
-    /// Applies what a statement wrote, after checking what it saw.
+    /// Applies a statement's writes, after checking the row versions that it read.
     fn apply(&mut self, writes: Vec<RowWrite>, version: u64) {
         for write in writes {
             let rows = self.rows.get_mut(&write.table.oid).unwrap();

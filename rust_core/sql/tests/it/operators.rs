@@ -5,7 +5,7 @@ use phantom_types::{BATCH_ROWS, Datum, TypeId};
 
 use crate::{Database, PLENTY, shop, shown};
 
-/// What a query returns, the same for every size of a step.
+/// A query's rows, checked to be the same for every step size.
 fn select(database: &Database, text: &str) -> String {
     let all = shown(&database.rows(text));
     for rows in [1, 2, 3, 1_000] {
@@ -243,7 +243,7 @@ fn memory_beyond_the_limit_is_refused_by_name() {
         assert!(error.detail.contains(operator), "{text}: {}", error.detail);
         database.run(text);
     }
-    // The first rows alone are kept.
+    // Only the first rows are kept.
     let first = database.run_with("SELECT i FROM n ORDER BY -i LIMIT 2", &[], 8_192, 60_000);
     assert_eq!(shown(&first.unwrap().rows), "19999; 19998");
 }

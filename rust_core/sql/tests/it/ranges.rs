@@ -6,7 +6,7 @@ use phantom_types::TypeId;
 use crate::formulas::{condition, database, rows};
 use crate::{Database, PLENTY, shown};
 
-/// What rows are sorted by, and how.
+/// Random sort keys, each with its direction.
 fn order(random: &mut SeededRandom) -> Vec<(&'static str, &'static str)> {
     let how = ["", "", " DESC", " DESC", " NULLS FIRST", " DESC NULLS LAST"];
     let how = how[random.below(how.len() as u64) as usize];
@@ -47,7 +47,7 @@ fn the_first_rows_are_those_of_a_full_sort() {
                 }
             };
             let mut keys = order(&mut random);
-            // What is equal in all keys may come in any order: then these alone are looked at.
+            // Ties may come in any order, so compare only the sort keys unless `id` is among them.
             let shows_rows = random.one_in(2);
             if shows_rows {
                 keys.push(("id", ""));
@@ -109,10 +109,10 @@ fn a_few_rows_take_a_few_steps() {
 fn an_index_that_names_too_many_rows_is_left_and_no_row_comes_twice() {
     let database = many();
     for (text, wanted) in [
-        // Two of them come by the index, before it is left.
+        // Two of the rows come through the index, before the scan abandons it.
         ("SELECT id FROM many WHERE id IN (19990, 19980) OR id < 4 ORDER BY a LIMIT 4", 4),
         ("SELECT id FROM many WHERE a > 0 AND (b = 9 OR id IN (3, 19999, 19998)) LIMIT 9", 3),
-        // These lie close together, and those do not.
+        // The first query's rows lie close together, and the others' do not.
         ("SELECT id FROM many WHERE a BETWEEN 13001 AND 19000 AND b < 6", 5_091),
         ("SELECT id FROM many WHERE a IS NULL", 200),
         ("SELECT id FROM many WHERE a > 0 AND b = 3", 2_829),

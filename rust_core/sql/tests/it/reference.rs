@@ -78,7 +78,7 @@ fn keep(scope: Scope<'_>, condition: &Expr, rows: Vec<Joined>) -> Result<Vec<Joi
     Ok(kept)
 }
 
-/// Each of `rows` with the rows of a tree.
+/// Joins each of `rows` with the rows of a join tree.
 fn join(
     database: &Database,
     planned: &Planned,

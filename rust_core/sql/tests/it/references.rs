@@ -13,7 +13,7 @@ impl Database {
         let parent_oid = self.catalog.table("public", parent.0).unwrap().oid;
         let mut table = (**self.catalog.table("public", child.0).unwrap()).clone();
         if how.contains(&Referential::SetDefault) {
-            // It may be there or not, and go itself.
+            // The default's parent row may be missing, or be deleted itself.
             let default = Some(ColumnDefault::Expression("3".to_owned()));
             table.columns[usize::from(child.1) - 1].default = default;
         }

@@ -5,7 +5,7 @@ use phantom_query::equality::membership;
 
 use crate::shop;
 
-/// Else the query runs once for each value.
+/// Otherwise the subquery runs once per value.
 #[test]
 fn what_no_row_changes_is_a_set() {
     let database = shop();

@@ -66,7 +66,7 @@ fn an_insert_by_key_evaluates_its_rows_once() {
     let (point, eval) = (planned.point.as_ref().expect("it is by key"), eval());
     let parameters = [Datum::Int4(8), Datum::text("y")];
     let touched = point.run(&parameters, &eval).touches(&[], false).unwrap();
-    // Whoever evaluated them again would miss the parameters.
+    // Evaluating them again would fail for lack of the parameters.
     let effect = point.run(&[], &eval).effect(&touched, &[None]).unwrap();
     assert_eq!((effect.count, effect.writes.len()), (1, 1));
     let mut shop = shop();

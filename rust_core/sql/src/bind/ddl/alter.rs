@@ -22,11 +22,10 @@ use crate::schema::{
 };
 use crate::statement::{Body, Utility};
 
-/// A column that comes to a table, what older rows have in it, what is said of it beside, and the sequence that
-/// it draws from.
+/// An added column, its value in older rows, its constraints, and its own sequence.
 type Added = (Column, Option<Vec<u8>>, Constraints, Option<(Identity, Sequence)>);
 
-/// What ALTER names in the words of tables, if that is known.
+/// The relation kind for ALTER's object type, if it is a supported one.
 pub(super) fn altered_kind(said: ObjectType) -> Option<Kind> {
     match said {
         ObjectType::ObjectTable => Some(Kind::Table),
@@ -103,7 +102,7 @@ impl Binder<'_> {
         }
         let bound = self.context.catalog.table(&name.0, &name.1).cloned();
         let if_exists = alter.missing_ok;
-        // As in PostgreSQL, constraints are dropped first, wherever the statement says so.
+        // As in PostgreSQL, constraints are dropped first, wherever they appear in the statement.
         actions.sort_by_key(|action| !matches!(action, Action::DropConstraint { .. }));
         steps.extend(self.rewriting(&name, &mut actions)?);
         steps.extend(self.filling(&name, &actions));
@@ -167,10 +166,11 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 
-    /// ALTER TABLE is for views and sequences too, ALTER VIEW is for views only.
+    /// Checks the relation's kind: ALTER TABLE also accepts views and sequences, ALTER VIEW only
+    /// views.
     ///
     /// # Errors
-    /// `42809` for something else.
+    /// `42809` for the wrong kind of relation.
     pub(super) fn check_kind(&self, (schema, name): &TableName, said: Kind) -> Result<()> {
         match self.context.catalog.table(schema, name) {
             Some(table) if said != Kind::Table && table.kind() != said.name() => {
@@ -181,7 +181,7 @@ impl Binder<'_> {
         }
     }
 
-    /// The first of some tables, if it is there.
+    /// The table with the first of these names, if it exists.
     fn bound_to(&self, names: &[TableName]) -> Option<Arc<Table>> {
         let (schema, name) = names.first()?;
         self.context.catalog.table(schema, name).cloned()
@@ -200,14 +200,15 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades })))
     }
 
-    /// The schema and the name of a table that is to be changed; it need not be there.
+    /// The schema and name of a table to change, which need not exist.
     pub(super) fn changed_name(&self, range: &protobuf::RangeVar) -> Result<TableName> {
         let absent = names::refuse_system_catalog(&range.schemaname, &range.relname);
         self.at(range.location, absent)?;
         Ok(self.whole_name(&range.schemaname, &range.relname))
     }
 
-    /// What a command does at once, behind those `before` it; CHECK constraints come when all columns are known.
+    /// The actions of one command, given the actions `before` it. CHECK constraints are collected
+    /// in `checks`, and bound once all columns are known.
     fn actions(
         &mut self,
         command: &protobuf::AlterTableCmd,
@@ -221,7 +222,7 @@ impl Binder<'_> {
                 let table = self.context.catalog.table(&of.0, &of.1);
                 let is_there = table.is_some_and(|table| table.attnum(&column.name).is_some());
                 let if_not_exists = command.missing_ok;
-                // One that is passed over brings no constraints.
+                // A column that is skipped because it exists adds no constraints.
                 checks.extend(found.checks.into_iter().filter(|_| !is_there));
                 let drawn = sequence.map(|(identity, sequence)| {
                     let column = column.name.clone();
@@ -315,7 +316,7 @@ impl Binder<'_> {
                     (Some(value), Some(column)) => {
                         self.default_text(value, &column).map_err(|error| error.with_position(0))?
                     }
-                    // Whoever carries it out says that there is no such column.
+                    // The catalog reports the missing column when the change runs.
                     _ => None,
                 };
                 Action::SetDefault(name(), default)
@@ -344,7 +345,7 @@ impl Binder<'_> {
         })
     }
 
-    /// A column that comes to a table that may have rows, and what those have in it.
+    /// Binds ADD COLUMN, and computes the column's value in existing rows.
     fn added_column(
         &mut self,
         definition: &protobuf::ColumnDef,
@@ -367,7 +368,7 @@ impl Binder<'_> {
         };
         let value = self.default_of_text(text, &column)?;
         if value.draws() {
-            // Each row gets its own, when it is written anew.
+            // Each row gets its own value when the table is rewritten.
             return Ok((column, None, found, sequence));
         }
         let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns)?;
@@ -387,7 +388,7 @@ impl Binder<'_> {
     }
 }
 
-/// The columns of a table, and those that some actions add.
+/// The columns of a table, followed by those that `actions` add.
 fn columns_after(table: &Table, actions: &[Action]) -> Vec<Column> {
     let added = actions.iter().filter_map(|action| match action {
         Action::AddColumn { column, .. } => Some(column),
@@ -396,7 +397,7 @@ fn columns_after(table: &Table, actions: &[Action]) -> Vec<Column> {
     table.columns.iter().chain(added).cloned().collect()
 }
 
-/// `SetNotNull` as it is said: `SET NOT NULL`.
+/// Converts a name such as `SetNotNull` to its SQL words, `SET NOT NULL`.
 fn spaced(name: &str) -> String {
     let mut spaced = String::new();
     for (at, letter) in name.chars().enumerate() {

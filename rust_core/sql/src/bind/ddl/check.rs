@@ -20,10 +20,10 @@ use crate::schema::{Action, Step, TableName, object_name};
 pub(in crate::bind) const WHERE: &str = "check constraints";
 
 impl Binder<'_> {
-    /// The constraints that are defined for a table, which has all its columns; they have no numbers yet.
+    /// Binds new CHECK constraints of a table whose columns are all known. They have no OIDs yet.
     ///
     /// # Errors
-    /// `42710` for a name that is taken, `0A000` for what cannot be known of a row by itself.
+    /// `42710` for a duplicate name, `0A000` for a condition that depends on more than the row.
     pub(super) fn new_checks(
         &mut self,
         table: &Table,
@@ -64,7 +64,7 @@ impl Binder<'_> {
         Ok(checks)
     }
 
-    /// The two texts of a condition over the columns of a table.
+    /// The two stored forms of a condition over a table's columns.
     fn kept_condition(&mut self, table: &Table, node: &Node) -> Result<(String, String)> {
         let table = Arc::new(table.clone());
         let asked = std::mem::take(&mut self.asks_session);
@@ -101,7 +101,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Binds something over the columns of a table, which is relation 0 there, and of nothing else.
+    /// Runs `bind` with only the table's columns in scope, as relation 0.
     pub(in crate::bind) fn over_table<T>(
         &mut self,
         table: &Arc<Table>,
@@ -110,7 +110,7 @@ impl Binder<'_> {
         self.over_range(Range::of_table(&table.name, Arc::clone(table)), bind)
     }
 
-    /// The same for a table under the name that a statement gives it.
+    /// Like `over_table`, for a table under a statement's alias.
     pub(in crate::bind) fn over_range<T>(
         &mut self,
         range: Range,
@@ -128,14 +128,14 @@ impl Binder<'_> {
         bound
     }
 
-    /// The condition of a constraint that a table has.
+    /// Binds the stored condition of a table's constraint.
     fn bound_check(&mut self, table: &Arc<Table>, check: &Check) -> Result<Expr> {
         let value = parsed(&check.text(table, false))?;
-        // Places in it are none of this statement.
+        // Positions in the stored text mean nothing in this statement.
         self.check_condition(table, &value).map_err(|error| error.with_position(0))
     }
 
-    /// What is not false of any row of a table, in the order in which PostgreSQL looks at it.
+    /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
     pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
         let mut checks: Vec<&Check> = table.checks.iter().collect();
         checks.sort_by(|one, other| one.name.cmp(&other.name));
@@ -169,8 +169,8 @@ impl Binder<'_> {
         Err(self.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
     }
 
-    /// Adds CHECK constraints to what ALTER TABLE does: they are over the table as all else leaves it.
-    /// Returns what looks for rows that they do not let in.
+    /// Appends CHECK constraints to the actions of ALTER TABLE, bound against the table as the
+    /// other actions leave it. Returns the steps that look for violating rows.
     pub(super) fn add_checks(
         &mut self,
         (schema, name): &TableName,
@@ -186,7 +186,7 @@ impl Binder<'_> {
             return if if_exists { Ok(Vec::new()) } else { Err(missing) };
         };
         let table = table_after(table, actions);
-        // PostgreSQL has no places for these.
+        // PostgreSQL reports these errors without a position.
         let checks = self.new_checks(&table, constraints).map_err(|it| it.with_position(0))?;
         let proven = checks.iter().filter(|check| !check.is_unproven);
         let steps = proven.map(|check| probe(&table, check)).collect();
@@ -195,7 +195,7 @@ impl Binder<'_> {
     }
 }
 
-/// A table with the columns and CHECK constraints that some actions leave it.
+/// The table with the columns and CHECK constraints that it has after `actions`.
 pub(super) fn table_after(table: &Table, actions: &[Action]) -> Table {
     let mut table = table.clone();
     for action in actions {
@@ -224,7 +224,7 @@ pub(super) fn table_after(table: &Table, actions: &[Action]) -> Table {
     table
 }
 
-/// What looks for rows that are against CHECK constraints which ALTER TABLE validates.
+/// The steps that look for rows violating the CHECK constraints that ALTER TABLE validates.
 pub(super) fn validating(table: Option<&Arc<Table>>, actions: &[Action]) -> Vec<Step> {
     let Some(table) = table else { return Vec::new() };
     let is_validated = |check: &&Check| {
@@ -236,10 +236,10 @@ pub(super) fn validating(table: Option<&Arc<Table>>, actions: &[Action]) -> Vec<
     table.checks.iter().filter(is_validated).map(|check| probe(table, check)).collect()
 }
 
-/// An expression that was kept as a text.
+/// Parses a stored expression.
 ///
 /// # Errors
-/// `XX000` for anything else.
+/// `XX000` if the text is not an expression.
 pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
     let parsed = parse::parse(&format!("SELECT {text}"))?;
     let value = match parsed.first().map(|statement| &statement.node) {
@@ -252,7 +252,7 @@ pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
     value.cloned().ok_or_else(|| Error::internal(format!("{text} is no expression")))
 }
 
-/// What finds a row of a table that a new constraint does not let in.
+/// The step that looks for a row violating a new constraint.
 fn probe(table: &Table, check: &Check) -> Step {
     let (schema, name) = (quoted(&table.schema), quoted(&table.name));
     let condition = check.text(table, false);
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!((&*check.shown, check.columns()), ("$2 > $1", vec![2, 1]));
     }
 
-    /// What is printed is read again, or it would have been refused.
+    /// Each stored condition must parse again, or its definition would have been refused.
     #[test]
     fn conditions_of_all_forms_can_be_kept() {
         let wrong: Vec<String> = [

@@ -17,7 +17,7 @@ use crate::statement::{Body, ResultColumn, is_asked};
 const FUNCTIONS: [&str; 3] =
     ["citus_shard_sizes", "citus_get_active_worker_nodes", "citus_check_cluster_node_health"];
 
-/// Where the arguments of a call stand, for errors.
+/// The clause name in errors about a call's arguments.
 const ARGUMENTS: &str = "arguments of distribution functions";
 
 /// The name of the built-in function that a call may mean.
@@ -85,7 +85,7 @@ pub(in crate::bind) fn arguments_by_position<'c>(
     given.iter().take(required).all(Option::is_some).then_some(given)
 }
 
-/// Refuses a function of Citus in a place where it cannot stand.
+/// Refuses a Citus function in an unsupported position.
 ///
 /// # Errors
 /// `0A000`, with a hint at the form that works.
@@ -165,7 +165,8 @@ impl Binder<'_> {
         ))
     }
 
-    /// Binds `FROM citus_shard_sizes()` and its like, which read the system relation of the same name.
+    /// Binds `FROM citus_shard_sizes()` and similar functions, which read the system relation of
+    /// the same name.
     pub(in crate::bind) fn range_citus(
         &mut self,
         range: &protobuf::RangeFunction,

@@ -1,4 +1,4 @@
-//! Columns of CREATE TABLE: types, constraints, and the sequences that go with them.
+//! Columns of CREATE TABLE: types, constraints, and the sequences that they own.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
@@ -17,9 +17,9 @@ use crate::schema::foreign_keys::NewForeignKey;
 #[derive(Default)]
 pub(in crate::bind) struct Key {
     pub columns: Vec<String>,
-    /// Its name, if it was said.
+    /// The constraint's name; empty if none was given.
     pub name: String,
-    /// Where it stands.
+    /// The constraint's position in the statement's text.
     pub location: i32,
     pub is_primary: bool,
     /// NULLS NOT DISTINCT.
@@ -28,18 +28,18 @@ pub(in crate::bind) struct Key {
     pub included: Vec<String>,
 }
 
-/// The constraints of a table, as they are met.
+/// The constraints of a table, collected in the order of the statement.
 #[derive(Default)]
 pub(in crate::bind) struct Constraints {
     pub keys: Vec<Key>,
     pub foreign_keys: Vec<NewForeignKey>,
-    /// CHECK, which is over the whole row.
+    /// The CHECK constraints, which can read the whole row.
     pub checks: Vec<protobuf::Constraint>,
 }
 
 impl Key {
     /// # Errors
-    /// `0A000` for options that are absent.
+    /// `0A000` for unsupported options.
     pub fn of(constraint: &protobuf::Constraint, columns: Vec<String>) -> Result<Self> {
         refuse_key_options(constraint)?;
         Ok(Self {
@@ -56,11 +56,11 @@ impl Key {
 /// A column that CREATE TABLE defines.
 pub(in crate::bind) struct Defined {
     pub column: Column,
-    /// The sequence that is made with it.
+    /// The sequence that is created for the column.
     pub sequence: Option<(Identity, Sequence)>,
     /// The expression of a generated column, which is bound once all columns are known.
     pub generation: Option<Node>,
-    /// Whether it was said that it takes NULL.
+    /// Whether NULL was specified explicitly.
     takes_null: bool,
 }
 
@@ -156,7 +156,7 @@ impl Binder<'_> {
                     "conflicting NULL/NOT NULL declarations for column \"{}\" of table \"{table}\"",
                     column.name
                 );
-                // That of a serial is written nowhere.
+                // The implicit constraints of a serial column have no position in the text.
                 let is_serial = matches!(defined.sequence, Some((Identity::Serial, _)));
                 let location = if is_serial { -1 } else { location };
                 return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
@@ -233,7 +233,7 @@ impl Binder<'_> {
     }
 }
 
-/// What stands behind a constraint of when it is checked.
+/// The DEFERRABLE and INITIALLY clauses of a constraint.
 #[derive(Default)]
 struct Timing {
     is_deferrable: Option<bool>,
@@ -241,7 +241,7 @@ struct Timing {
 }
 
 impl Timing {
-    /// Takes one more word of it; returns what all of them come to, or why they make no sense.
+    /// Adds one clause. Returns the resulting deferral mode, or the message for a conflict.
     fn say(&mut self, word: ConstrType) -> std::result::Result<Deferral, &'static str> {
         let (said, value) = match word {
             ConstrType::ConstrAttrDeferrable => (&mut self.is_deferrable, true),
@@ -268,7 +268,7 @@ impl Timing {
     }
 }
 
-/// The type of a column that is called `serial`, or one of its like.
+/// The integer type behind `serial`, `smallserial` or `bigserial`.
 fn serial_type(name: &protobuf::TypeName) -> Option<TypeId> {
     let is_plain = name.array_bounds.is_empty() && name.typmods.is_empty() && !name.setof;
     match strings_of(&name.names).as_slice() {

@@ -84,7 +84,7 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 
-    /// A schema, if one is named, and what is found by a name in it.
+    /// Looks a possibly qualified name up with `find`, along the search path if it has no schema.
     fn found<T>(&self, names: &[&str], find: impl Fn(&str, &str) -> Option<T>) -> Result<T> {
         let found = match *names {
             [name] => self.along_path(name, |schema| find(schema, name)),

@@ -8,7 +8,7 @@ use crate::bind::{Binder, Node, inner, strings_of, words};
 use crate::schema::{DatabaseAction, DatabaseChange, SchemaChange};
 use crate::statement::Body;
 
-/// Databases that PostgreSQL makes others from: all of ours are alike and empty at first.
+/// PostgreSQL's template databases. Here every new database starts empty.
 const TEMPLATES: [&str; 2] = ["template0", "template1"];
 
 fn change(name: &str, action: DatabaseAction) -> Body {
@@ -93,13 +93,13 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::OBJECT_IN_USE, message));
         }
         refuse_first(name)?;
-        // The only option that there is.
+        // FORCE is the only option.
         let (if_exists, is_forced) = (drop.missing_ok, !drop.options.is_empty());
         Ok(change(name, DatabaseAction::Drop { if_exists, is_forced }))
     }
 }
 
-/// The value of an option, whatever it was written as; empty for DEFAULT.
+/// An option's value as text, whatever its syntax; empty for DEFAULT.
 fn word_of(option: &DefElem) -> String {
     match inner(option.arg.as_deref()) {
         Some(Node::String(text)) => text.sval.clone(),
@@ -111,7 +111,7 @@ fn word_of(option: &DefElem) -> String {
     }
 }
 
-/// The database that every cluster has stays as it is.
+/// Refuses changes to the initial database.
 fn refuse_first(name: &str) -> Result<()> {
     if name == phantom_query::catalog::Database::first().name {
         return Err(Error::unsupported(format!("a change of the database {name}")));

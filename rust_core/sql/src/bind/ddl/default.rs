@@ -16,11 +16,11 @@ use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner};
 use crate::parse;
 
-/// What stands before an expression to make a statement of it.
+/// The prefix that turns an expression into a statement.
 const SELECT: &str = "SELECT ";
 
 impl Binder<'_> {
-    /// The value that a column of a table gets where none is given.
+    /// The value of a column when a statement supplies none.
     pub(in crate::bind) fn column_default(&mut self, table: &Table, attnum: u16) -> Result<Expr> {
         let column = table.column(attnum).expect("the caller looked it up");
         match &column.default {
@@ -35,7 +35,7 @@ impl Binder<'_> {
         }
     }
 
-    /// The value of a DEFAULT that was kept as a text.
+    /// Binds a stored DEFAULT.
     pub(super) fn default_of_text(&mut self, text: &str, column: &Column) -> Result<Expr> {
         let parsed = parse::parse(&format!("{SELECT}{text}"))?;
         let Some(Node::SelectStmt(select)) = parsed.first().map(|statement| &statement.node) else {
@@ -45,14 +45,15 @@ impl Binder<'_> {
             return Err(Error::internal("a default is no expression"));
         };
         let value = inner(target.val.as_deref()).expect("a target has a value");
-        // Places in it are none of this statement.
+        // Positions in the stored text mean nothing in this statement.
         self.default_value(value, column).map_err(|error| error.with_position(0))
     }
 
-    /// The text of a DEFAULT that a column can have; none for NULL.
+    /// Checks a column's DEFAULT, and returns its stored text; `None` for NULL.
     ///
     /// # Errors
-    /// `0A000` for what cannot be known when a row is made, `42804` for a value of another type.
+    /// `0A000` for an expression that is unsupported in a default, `42804` for a value of the wrong
+    /// type.
     pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
         let bound = self.default_value(value, column)?;
         if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
@@ -65,7 +66,7 @@ impl Binder<'_> {
             return Ok(Some(shown(constant, false, &|_| String::new())));
         }
         if bound.any(&mut |expr| expr.ty.enumeration().is_some()) {
-            // Types and labels may get other names.
+            // Types and labels can be renamed, so store them by number.
             let text = shown(&bound, false, &|_| String::new());
             if self.default_of_text(&text, column).is_err() {
                 let what = "a DEFAULT with an enumerated type that cannot be read again";
@@ -121,7 +122,7 @@ impl Binder<'_> {
         self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
     }
 
-    /// The error for a default or a generation expression of a type that its column does not take.
+    /// The error for a default or generation expression whose type does not fit its column.
     pub(super) fn wrong_default_type(&self, column: &Column, ty: TypeId) -> Error {
         let message = format!(
             "column \"{}\" is of type {} but default expression is of type {}",
@@ -134,10 +135,10 @@ impl Binder<'_> {
     }
 }
 
-/// The text of an expression.
+/// Deparses an expression.
 ///
 /// # Errors
-/// `XX000` for one that cannot be written.
+/// `XX000` if deparsing fails.
 pub(in crate::bind) fn text_of(expression: &Node) -> Result<String> {
     let node = |node| protobuf::Node { node: Some(node) };
     let target = protobuf::ResTarget {
@@ -170,7 +171,7 @@ fn literal_length(text: &str) -> Option<usize> {
     Some(text.len() - rest.len())
 }
 
-/// The constant below the casts that a column's type brings.
+/// The constant beneath the casts to a column's type.
 fn cast_constant(expr: &Expr) -> Option<&Expr> {
     match &expr.kind {
         ExprKind::Const(_) => Some(expr),

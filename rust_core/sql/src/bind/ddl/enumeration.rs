@@ -21,11 +21,11 @@ use crate::bind::{Binder, foreign, inner, strings_of};
 use crate::schema::{EnumerationAction, EnumerationChange, SchemaChange, TableName};
 use crate::statement::Body;
 
-/// PostgreSQL's bound of a label, in bytes.
+/// PostgreSQL's limit on the length of a label, in bytes.
 const LABEL_BYTES_MAX: usize = 63;
 
 impl Binder<'_> {
-    /// The enumerated type of a name, or that of its arrays; `None` if there is none.
+    /// Resolves the name of an enum type, or of its array type; `None` if there is no such type.
     pub(in crate::bind) fn type_of_user(
         &mut self,
         schema: Option<&str>,
@@ -71,7 +71,8 @@ impl Binder<'_> {
         None
     }
 
-    /// Notes that the statement means something else once a type has changed.
+    /// Records that the statement depends on an enum type, so that changing the type invalidates
+    /// it.
     fn rest_on(&mut self, ty: TypeId) {
         let found = ty.enumeration().and_then(|of| self.context.catalog.enumeration_by_oid(of.0));
         if let Some(found) = found.filter(|found| !self.types.contains(found)) {
@@ -79,12 +80,12 @@ impl Binder<'_> {
         }
     }
 
-    /// What a type is called in messages.
+    /// A type's name in messages.
     pub(in crate::bind) fn called(&self, ty: TypeId) -> String {
         self.called_with(ty, NO_TYPMOD)
     }
 
-    /// The same with a modifier.
+    /// A type's name in messages, with its modifier.
     pub(in crate::bind) fn called_with(&self, ty: TypeId, typmod: i32) -> String {
         let found = ty.enumeration().and_then(|of| self.context.catalog.enumeration_by_oid(of.0));
         let Some(of) = found else {
@@ -97,7 +98,7 @@ impl Binder<'_> {
         format!("{schema}{}{array}", quoted(&of.name))
     }
 
-    /// The labels of an enumerated type, as the text that is bound means them.
+    /// An enum type's labels. Inside a view, these are the labels as of its creation.
     fn labels(&mut self, ty: TypeId) -> Arc<[Label]> {
         let view = self.views.last().and_then(|table| table.view.as_ref());
         if let Some(seen) = view.and_then(|view| view.types.iter().find(|it| it.oid == ty.0)) {
@@ -113,11 +114,11 @@ impl Binder<'_> {
         found.map(|it| Arc::clone(&it.labels)).unwrap_or_default()
     }
 
-    /// A literal of an enumerated type, or of an array of one. Where tables keep an expression, labels stand in
-    /// it by their positions.
+    /// Binds a literal of an enum type or an enum array. With `is_kept`, it comes from a stored
+    /// expression, where labels are written as positions.
     ///
     /// # Errors
-    /// `22P02` for what is no label.
+    /// `22P02` for an unknown label.
     pub(in crate::bind) fn label(&mut self, ty: TypeId, text: &str, is_kept: bool) -> Result<Expr> {
         let of = ty.enumeration().expect("the caller looked");
         let labels = self.labels(of);
@@ -150,7 +151,7 @@ impl Binder<'_> {
         Ok(Expr::constant(Datum::Array(array.into()), ty))
     }
 
-    /// The types of which a view names something, as they are now.
+    /// The current state of the enum types that a new view uses.
     pub(super) fn seen_types(&self) -> Vec<ViewType> {
         let seen = |of: &Arc<Enumeration>| ViewType {
             schema: of.schema.clone(),
@@ -162,7 +163,7 @@ impl Binder<'_> {
     }
 }
 
-/// Whether a type is named by its number, as in what tables keep of expressions.
+/// Whether a type is named by its OID, as in stored expressions.
 pub(in crate::bind) fn is_kept(name: &protobuf::TypeName) -> bool {
     matches!(strings_of(&name.names).as_slice(), [KEPT_SCHEMA, _])
 }
@@ -211,7 +212,8 @@ impl Binder<'_> {
         Ok(change(vec![name], action))
     }
 
-    /// ALTER TYPE and COMMENT ON TYPE, of a type that is named by a list of words or by a type's name.
+    /// Binds ALTER TYPE and COMMENT ON TYPE. The grammar gives the name as a list or as a type
+    /// name.
     pub(super) fn change_type(
         &self,
         object: Option<&protobuf::Node>,
@@ -271,10 +273,11 @@ impl Binder<'_> {
         Ok(change(names, EnumerationAction::Drop { if_exists, cascades }))
     }
 
-    /// The type that ALTER or COMMENT names; it need not be there.
+    /// The type that ALTER or COMMENT names, which need not exist.
     ///
     /// # Errors
-    /// `42809` for other types; `of_table` says so of that of a table's rows.
+    /// `42809` for a type that is not an enum. `of_table` builds the message for a built-in type or
+    /// a table's row type.
     fn changed_type(
         &self,
         words: &[&str],
@@ -330,15 +333,15 @@ impl Binder<'_> {
     }
 }
 
-/// What a name in ALTER or DROP TYPE is of.
+/// The kind of object that a name in ALTER or DROP TYPE resolves to.
 enum Found {
-    /// An enumerated type, or nothing yet: its whole name, and what it was called.
+    /// An enum type, or an unknown name: the qualified name, and the name as written.
     Named((TableName, String)),
-    /// A type of the system.
+    /// A built-in type.
     Systems(TypeId),
-    /// The rows of a table.
+    /// A table's row type.
     Table(String),
-    /// The arrays of an enumerated type.
+    /// The array type of an enum.
     Array(String),
 }
 
@@ -349,7 +352,7 @@ fn change(names: Vec<(TableName, String)>, action: EnumerationAction) -> Body {
 }
 
 /// # Errors
-/// `42602` for one that is too long.
+/// `42602` for a label that is too long.
 fn check_label(label: &str) -> Result<()> {
     if label.len() <= LABEL_BYTES_MAX {
         return Ok(());

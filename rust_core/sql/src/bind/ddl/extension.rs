@@ -23,7 +23,7 @@ fn change(change: NamespaceChange) -> Body {
 
 /// Whether `public.name(..)` is a function of an extension.
 pub(in crate::bind) fn has_function(name: &str) -> bool {
-    // pgcrypto has this one beside PostgreSQL's own.
+    // pgcrypto has its own copy of this built-in function.
     name == "gen_random_uuid"
         || catalog::procedures_named(name).any(|row| is_of_extension(row.oid))
         || phantom_agg::aggregates_named(name).any(|row| is_of_extension(row.oid))
@@ -41,7 +41,7 @@ pub(in crate::bind) fn has_operator(name: &str) -> bool {
     catalog::operators_named(name).any(|row| is_of_extension(row.oid))
 }
 
-/// Refuses the types of pgvector that are absent.
+/// Refuses the unsupported types of pgvector.
 ///
 /// # Errors
 /// `0A000`.

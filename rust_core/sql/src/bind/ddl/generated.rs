@@ -16,7 +16,7 @@ use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::schema::NewType;
 
-/// What PostgreSQL calls the expressions in its errors.
+/// The clause name that PostgreSQL uses for these expressions in errors.
 pub(in crate::bind) const CLAUSE: &str = "column generation expressions";
 
 const INVALID_COLUMN_DEFINITION: SqlState = SqlState(*b"42611");
@@ -139,7 +139,7 @@ impl Binder<'_> {
         Ok(values)
     }
 
-    /// Checks that a column can get another type, if it is generated.
+    /// Checks that a generated column can change its type. Other columns always pass.
     pub(super) fn check_generated_type(&mut self, table: &Arc<Table>, new: &NewType) -> Result<()> {
         let column = table.attnum(&new.column).and_then(|attnum| table.column(attnum));
         let Some(column @ Column { generated: Some(formula), .. }) = column else { return Ok(()) };

@@ -84,7 +84,7 @@ impl Binder<'_> {
     }
 }
 
-/// The sum of the rights that are named; 0 is all.
+/// The bitmask of the named privileges; 0 means ALL.
 fn granted_rights(named: &[protobuf::Node], to: Granted) -> Result<u16> {
     let mut rights = 0;
     for right in named {

@@ -22,7 +22,7 @@ use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
 
-/// What PostgreSQL calls the two in its errors.
+/// The clause names that PostgreSQL uses in errors, for index expressions and predicates.
 pub(in crate::bind) const EXPRESSIONS: &str = "index expressions";
 pub(in crate::bind) const PREDICATES: &str = "index predicates";
 
@@ -45,13 +45,13 @@ impl Key {
     }
 }
 
-/// What an index is to be over.
+/// A bound index expression or predicate.
 struct Over {
-    /// It as it is evaluated.
+    /// The form that is evaluated.
     expr: Expr,
     collation: Collation,
     is_call: bool,
-    /// It as it is kept.
+    /// The stored form.
     formula: Formula,
 }
 
@@ -82,7 +82,7 @@ impl Binder<'_> {
         let mut formulas = IndexFormulas::default();
         if let Some(condition) = inner(create.where_clause.as_deref()) {
             let over = self.index_formula(known(table.as_ref(), &name)?, condition, PREDICATES)?;
-            // One that is true of all rows is none.
+            // A predicate that is always true is dropped.
             if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
                 (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
             }
@@ -129,7 +129,7 @@ impl Binder<'_> {
             };
             of = Some((over.expr.ty, over.collation));
             if let Some(own) = own {
-                // One in brackets is one all the same.
+                // A column in parentheses is still a plain column.
                 column.clone_from(&own.name);
                 check_collation(own.collation, over.collation)?;
             } else {
@@ -169,10 +169,10 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Binds what an index is to be over.
+    /// Binds an index expression or predicate.
     ///
     /// # Errors
-    /// `42P17` for what may have another value later.
+    /// `42P17` if it is not immutable.
     fn index_formula(
         &mut self,
         table: &Arc<Table>,
@@ -200,7 +200,7 @@ impl Binder<'_> {
         };
         let formula =
             Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
-        // What is read again is what later rows have.
+        // Bind the stored text again, since later writes will evaluate that.
         let Ok(expr) = self.bound_formula(table, &formula, clause) else {
             let what = format!("what cannot be read again in an {one}");
             return Err(self.unsupported(location_of(node), what));
@@ -208,7 +208,7 @@ impl Binder<'_> {
         Ok(Over { expr, collation, is_call: is_call(&bound), formula })
     }
 
-    /// Binds a part of an index over the columns in scope, and of nothing else.
+    /// Binds an index expression or predicate, with only the current columns in scope.
     pub(in crate::bind) fn over_row(&mut self, node: &Node, clause: &'static str) -> Result<Expr> {
         if clause == PREDICATES {
             return self.condition(node, "WHERE", clause);
@@ -219,7 +219,8 @@ impl Binder<'_> {
         bound
     }
 
-    /// An expression over relation 0 as it can be compared with others, and the collation of its value.
+    /// Normalizes an expression over relation 0 for comparison with others, and returns it with its
+    /// collation.
     pub(in crate::bind) fn settled(&mut self, mut expr: Expr) -> Result<(Expr, Collation)> {
         let collation = self.settle_collations(&mut expr)?;
         fold::fold(&mut expr, self.context.eval)?;
@@ -238,11 +239,11 @@ impl Binder<'_> {
             let bound = binder.over_row(&value, clause)?;
             binder.settled(bound)
         });
-        // Places in it are none of this statement.
+        // Positions in the stored text mean nothing in this statement.
         bound.map(|(expr, _)| expr).map_err(|error| error.with_position(0))
     }
 
-    /// What an index that a table has is over, if that is no column.
+    /// Binds the stored expressions and predicate of an index.
     pub(in crate::bind) fn formulas_of(
         &mut self,
         table: &Arc<Table>,
@@ -257,7 +258,7 @@ impl Binder<'_> {
         Ok(IndexFormulas { index: index.oid, expressions, condition: condition.transpose()? })
     }
 
-    /// The same of all indexes of some tables.
+    /// Binds the expressions and predicates of all indexes of these relations.
     pub(in crate::bind) fn index_formulas(
         &mut self,
         relations: &[Relation],
@@ -310,7 +311,8 @@ fn check_collation(own: Collation, wanted: Collation) -> Result<()> {
     Err(Error::unsupported("an index with a COLLATE of its own"))
 }
 
-/// A type whose texts, which an expression reads, depend on settings though PostgreSQL calls them immutable.
+/// Finds a cast to text whose output depends on settings, although PostgreSQL treats it as
+/// immutable. Returns its source type.
 fn shown_by_settings(expr: &Expr) -> Option<TypeId> {
     let mut found = None;
     expr.any(&mut |expr| {

@@ -104,8 +104,8 @@ impl Binder<'_> {
         })))
     }
 
-    /// The query of the statement that was bound. It is run when the table is there, which may have the name of
-    /// one that it reads.
+    /// The text of the bound query, with qualified table names. It runs after the new table exists,
+    /// which could otherwise hide a table that the query reads.
     fn query_text(&mut self) -> Result<String> {
         let query = match self.with_schemas()? {
             Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),

@@ -12,7 +12,7 @@ use phantom_types::{Datum, TEMPORARY, is_temporary};
 use crate::bind::{Binder, strings_of};
 use crate::schema::{Action, TableName, object_name};
 
-/// The primary key that a table gets; without a name it has one made of the table's.
+/// The action that adds a primary key. Without a name, one is derived from the table's.
 pub(super) fn key_of_rows(table: &str, name: &str, columns: Vec<String>) -> Action {
     let name = match name {
         "" => object_name(table, "", "pkey"),
@@ -72,7 +72,7 @@ impl Binder<'_> {
         Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
     }
 
-    /// The sequence that a DEFAULT draws from, if it goes with that column.
+    /// The sequence that a DEFAULT calls `nextval` on, if the column owns it.
     pub(super) fn own_sequence(
         &mut self,
         value: &Node,
@@ -99,7 +99,7 @@ impl Binder<'_> {
         Ok((owner.is_some() && owner == place).then_some(*oid))
     }
 
-    /// Refuses a role that there is not.
+    /// Refuses a role that does not exist.
     ///
     /// # Errors
     /// `42704`

@@ -53,7 +53,8 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::Distribution(Box::new(change))))
     }
 
-    /// The argument `colocate_with` that puts a table into the colocation of this number, or begins that one.
+    /// The `colocate_with` argument that adds a table to the colocation group with this number, or
+    /// starts that group.
     fn colocate_with(&self, table: &Table, column: &str, (count, number): (u16, usize)) -> String {
         let Some(own) = table.attnum(column).and_then(|attnum| table.column(attnum)) else {
             return "default".to_owned();

@@ -85,7 +85,7 @@ impl Like {
         self.source.column(attnum).map_or_else(String::new, |column| column.name.clone())
     }
 
-    /// The number in the new table of a column of the source.
+    /// The number that a source column has in the new table.
     fn number(&self, attnum: u16) -> u16 {
         let up_to = self.source.columns.iter().take(attnum.into());
         let number = self.offset + up_to.filter(|column| !column.is_dropped).count();

@@ -13,7 +13,7 @@ use crate::bind::{Binder, inner, string_of, words};
 use crate::schema::{Action, AlterTable, EnumerationAction, NamespaceChange, SchemaChange};
 use crate::statement::Body;
 
-/// Schemas that the system needs.
+/// The system schemas.
 const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
 
 impl Binder<'_> {
@@ -117,7 +117,7 @@ fn change(change: NamespaceChange) -> Body {
 }
 
 /// # Errors
-/// `42939` for a name that the system keeps for itself.
+/// `42939` for a reserved schema name.
 fn check_name(name: &str) -> Result<()> {
     if name.contains(PLACE_MARK) {
         return Err(Error::new(sqlstate::INVALID_NAME, "a schema name with a control character"));

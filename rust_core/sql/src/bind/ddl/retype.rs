@@ -22,7 +22,7 @@ impl Binder<'_> {
     /// SET DATA TYPE.
     ///
     /// # Errors
-    /// `42804` if values of the column do not become such by themselves.
+    /// `42804` if the column's values cannot be cast automatically.
     pub(super) fn new_type(
         &mut self,
         definition: &protobuf::ColumnDef,
@@ -30,7 +30,7 @@ impl Binder<'_> {
         (schema, table): &TableName,
     ) -> Result<NewType> {
         let said = definition.type_name.as_ref().expect("SET DATA TYPE names one");
-        // PostgreSQL has a place for what is wrong in USING alone.
+        // PostgreSQL reports a position only for errors in USING.
         let (ty, typmod) = self.type_name(said).map_err(|error| error.with_position(0))?;
         let collation = match &definition.coll_clause {
             None => Collation::Default,
@@ -62,7 +62,7 @@ impl Binder<'_> {
         Ok(NewType { keeps_rows, ..new })
     }
 
-    /// Whether USING makes one value of the new type of each row.
+    /// Checks that USING yields one value of the new type per row.
     fn check_using(&mut self, using: &Node, new: &NewType, table: &Arc<Table>) -> Result<()> {
         const WHERE: &str = "transform expressions";
         let around = self.no_aggregates_in.replace(WHERE);
@@ -88,7 +88,7 @@ impl Binder<'_> {
     /// Checks the defaults of columns that get other types. Returns the steps that give identity sequences those types.
     ///
     /// # Errors
-    /// `42804` for a DEFAULT that is none of the new type.
+    /// `42804` for a DEFAULT that cannot be cast to the new type.
     pub(super) fn retyping(&mut self, table: &Arc<Table>, actions: &[Action]) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         for action in actions {
@@ -106,7 +106,7 @@ impl Binder<'_> {
         Ok(steps)
     }
 
-    /// Whether a column's DEFAULT can stay: it is of the type that the column has had.
+    /// Checks that a column's DEFAULT, which has the old type, can be cast to the new one.
     fn check_default(&mut self, table: &Table, new: &NewType, actions: &[Action]) -> Result<()> {
         let column = table.attnum(&new.column).and_then(|attnum| table.column(attnum));
         let is_other =
@@ -123,7 +123,7 @@ impl Binder<'_> {
         self.default_of_text(text, &column).map(drop)
     }
 
-    /// What looks for NULL where there shall be none any more.
+    /// The steps that look for NULL in columns that become NOT NULL.
     pub(super) fn filling(&self, (schema, name): &TableName, actions: &[Action]) -> Vec<Step> {
         let Some(table) = self.context.catalog.table(schema, name) else { return Vec::new() };
         let step = |action: &Action| {
@@ -148,7 +148,7 @@ impl Binder<'_> {
     }
 }
 
-/// Whether all values of a column are such of another type as they lie.
+/// Whether every stored value of a column is valid in the new type without conversion.
 fn is_wider(old: &Column, new: &NewType) -> bool {
     const TEXTS: [TypeId; 2] = [TypeId::TEXT, TypeId::VARCHAR];
     let is_same = old.ty == new.ty || TEXTS.contains(&old.ty) && TEXTS.contains(&new.ty);

@@ -1,5 +1,5 @@
-//! The ALTER TABLE commands that write all rows anew: a primary key comes or goes, values get another type, or a
-//! new column has its own value in each row.
+//! The ALTER TABLE commands that rewrite all rows: adding or dropping a primary key, changing a
+//! column's type, or adding a column whose value differs per row.
 //!
 //! The table gets empty storage, and its old rows form a hidden table until a step has copied them. One copy
 //! serves all commands of a statement.
@@ -12,7 +12,7 @@ use phantom_types::quoted;
 use crate::bind::{Binder, grouping_keys};
 use crate::schema::{Action, NewType, Step, TableName, object_name};
 
-/// The name of the table that holds the old rows of `table`. Nobody would choose it.
+/// The name of the hidden table that holds the old rows. It is unlikely to collide with a user's.
 pub(super) fn name_of_rows(table: &str) -> String {
     object_name(table, "", "........pg.rows........")
 }
@@ -46,7 +46,8 @@ impl Binder<'_> {
         Ok(steps)
     }
 
-    /// Whether the actions drop the primary key. If so, its comments go too, and the views that rely on it are named.
+    /// Whether the actions drop the primary key. If so, adds actions that drop its comments and
+    /// list the views that rely on it.
     fn note_dropped_key(&self, table: &Table, actions: &mut Vec<Action>) -> bool {
         let drops = |action: &Action| match action {
             Action::DropConstraint { name, .. } => *name == table.primary_key_name,
@@ -72,7 +73,7 @@ impl Binder<'_> {
         true
     }
 
-    /// Whether a column comes in which each row has a value of its own.
+    /// Whether the actions add a column whose value must be computed for each row.
     fn draws_for_rows(&mut self, table: &Table, actions: &[Action]) -> Result<bool> {
         for action in actions {
             match action {
@@ -118,7 +119,7 @@ fn new_value(column: &Column, actions: &[Action]) -> String {
     using.map_or_else(|| quoted(&column.name), |using| format!("({using})"))
 }
 
-/// The steps that look for NULL in the columns that no longer take it.
+/// The steps that look for NULL in the columns that become NOT NULL.
 fn null_probes(table: &Table, rows: &str, actions: &[Action]) -> Vec<Step> {
     let requires = |column: &&Column| {
         actions.iter().any(|action| match action {

@@ -11,14 +11,14 @@ use crate::bind::{Binder, Node, inner};
 use crate::schema::{Password, RoleAction, RoleChange, RoleOptions, SchemaChange};
 use crate::statement::Body;
 
-/// What CREATE ROLE and its like say beside options.
+/// The options and membership clauses of CREATE ROLE and ALTER ROLE.
 #[derive(Default)]
 struct Said {
     options: RoleOptions,
     member_of: Vec<String>,
     members: Vec<String>,
     admins: Vec<String>,
-    /// The options that were there.
+    /// The names of the options seen so far.
     seen: Vec<String>,
 }
 
@@ -42,10 +42,10 @@ impl Binder<'_> {
         Body::Schema(SchemaChange::Role(Box::new(RoleChange { by, action })))
     }
 
-    /// The name that stands for a role.
+    /// Resolves a role specification, such as `CURRENT_USER`, to a name.
     ///
     /// # Errors
-    /// `42704` for PUBLIC, which is none.
+    /// `42704` for PUBLIC, which is not a role.
     pub(super) fn role_name(&self, role: &RoleSpec) -> Result<String> {
         Ok(match role.roletype() {
             RoleSpecType::RolespecCurrentRole | RoleSpecType::RolespecCurrentUser => {
@@ -118,7 +118,7 @@ impl Binder<'_> {
             VariableSetKind::VarSetValue => Some(setting_words(set, &setting)?.join(", ")),
             _ => return Err(Error::unsupported("ALTER ROLE .. SET .. FROM CURRENT")),
         };
-        // What is no setting, or no value of it, is told now and not at the next login.
+        // Report an unknown setting or an invalid value now, not at the next login.
         self.context.settings.check_for_role(&setting, value.as_deref())?;
         Ok(self.role_change(RoleAction::Set(name, Some((setting, value)))))
     }
@@ -146,7 +146,7 @@ impl Binder<'_> {
     }
 
     fn grant_roles(&self, grant: &protobuf::GrantRoleStmt) -> Result<Body> {
-        // The grantor of a membership is not recorded, but `pg_dumpall` names one.
+        // GRANTED BY is only checked, since `pg_dumpall` writes it. The caller is the grantor.
         self.known_role(grant.grantor.as_ref())?;
         let mut is_admin = false;
         for option in &grant.opt {
@@ -155,7 +155,7 @@ impl Binder<'_> {
                 let what = format!("{} of a membership", option.defname.to_uppercase());
                 return Err(Error::unsupported(what));
             }
-            // REVOKE ADMIN OPTION FOR says that there is none then.
+            // In REVOKE ADMIN OPTION FOR, the option's value is false.
             is_admin = !grant.is_grant || flag(option);
         }
         let mut roles = Vec::with_capacity(grant.granted_roles.len());
@@ -216,11 +216,12 @@ impl Binder<'_> {
                 return Ok(());
             }
             "password" => {
-                // It is kept nowhere, nor is the text that it stands in.
+                // The statement contains a password, so neither its plan nor its text may be
+                // cached.
                 self.of_the_moment = true;
                 said.options.password = Some(match text_of(option) {
                     None => Password::None,
-                    // There is none then either, and whoever says that is told so.
+                    // An empty password also clears it, with a notice.
                     Some("") => Password::Kept(String::new()),
                     Some(text) if is_md5(text) => {
                         return Err(Error::unsupported("a password that was hashed with MD5")
@@ -249,7 +250,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// What a text means as an instant, in microseconds since 2000-01-01 UTC.
+    /// Parses a `timestamptz` into microseconds since 2000-01-01 UTC.
     fn instant(&self, text: &str) -> Result<i64> {
         match format::read_text(TypeId::TIMESTAMPTZ, NO_TYPMOD, text, self.context.eval)? {
             Datum::TimestampTz(instant) => Ok(instant),
@@ -259,7 +260,7 @@ impl Binder<'_> {
 }
 
 /// # Errors
-/// `42939` for a role that belongs to the system.
+/// `42939` for a reserved role.
 fn check_systems(name: &str) -> Result<()> {
     if !name.starts_with("pg_") {
         return Ok(());
@@ -284,7 +285,7 @@ fn flag(option: &DefElem) -> bool {
     }
 }
 
-/// Whether a text looks like what older versions of PostgreSQL kept of a password.
+/// Whether a text looks like an MD5 password hash from older PostgreSQL versions.
 fn is_md5(text: &str) -> bool {
     let digits = text.strip_prefix("md5").filter(|digits| digits.len() == 32);
     digits.is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))

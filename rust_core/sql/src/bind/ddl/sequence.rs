@@ -22,13 +22,13 @@ fn invalid(message: String) -> Error {
 /// MINVALUE or MAXVALUE.
 #[derive(Clone, Copy)]
 enum Limit {
-    /// With NO before it.
+    /// NO MINVALUE or NO MAXVALUE.
     OfType,
     At(i64),
 }
 
 impl Limit {
-    /// What is said, else what it was.
+    /// The specified limit, or else the old one, or else `default`.
     fn or(said: Option<Self>, old: Option<i64>, default: i64) -> i64 {
         match said {
             Some(Self::At(limit)) => limit,
@@ -41,15 +41,15 @@ impl Limit {
 /// RESTART.
 #[derive(Clone, Copy)]
 enum Restart {
-    /// With the first value.
+    /// RESTART without a value, which returns to the start value.
     Start,
     With(i64),
 }
 
-/// The table and the column that a sequence goes with.
+/// The table and column that own a sequence.
 type SequenceOwner = Option<(u32, u16)>;
 
-/// What the options of a sequence say.
+/// The parsed options of a sequence.
 #[derive(Default)]
 struct Options {
     ty: Option<TypeId>,
@@ -59,18 +59,18 @@ struct Options {
     max: Option<Limit>,
     cache: Option<i64>,
     cycles: Option<bool>,
-    /// RESTART, and WITH what.
+    /// RESTART, with its optional value.
     restart: Option<Restart>,
     owner: Option<SequenceOwner>,
-    /// SEQUENCE NAME: its schema, if that is said, and its name.
+    /// SEQUENCE NAME, optionally qualified.
     name: Option<Vec<String>>,
 }
 
 impl Options {
-    /// The sequence that they describe, or that they make of an old one.
+    /// Applies the options to `old`, or to the defaults of a new sequence.
     ///
     /// # Errors
-    /// `22023` for numbers that cannot be meant.
+    /// `22023` for invalid or inconsistent values.
     fn sequence(&self, old: Option<&Sequence>) -> Result<Sequence> {
         let ty = self.ty.or(old.map(|old| old.ty)).unwrap_or(TypeId::INT8);
         if !Sequence::TYPES.contains(&ty) {
@@ -83,7 +83,7 @@ impl Options {
         }
         let (lowest, highest) = Sequence::range_of(ty);
         let (default_min, default_max) = if increment > 0 { (1, highest) } else { (lowest, -1) };
-        // A bound that was that of its type is that of the new one.
+        // A bound that was the old type's limit becomes the new type's limit.
         let (old_min, old_max) = old.map_or((None, None), |old| {
             let (low, high) = Sequence::range_of(old.ty);
             let kept = |bound, of_type, new| Some(if bound == of_type { new } else { bound });
@@ -132,7 +132,7 @@ impl Options {
 }
 
 impl Binder<'_> {
-    /// A sequence in FROM: a row that says where it is.
+    /// Binds a sequence in FROM, as one row with its current state.
     pub(in crate::bind) fn range_sequence(
         &mut self,
         range: &protobuf::RangeVar,
@@ -145,7 +145,7 @@ impl Binder<'_> {
         let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
         let values = [
             ("last_value", of(last_value, TypeId::INT8)),
-            // Values are set aside by leaders, and none of them is in a log of the sequence.
+            // Leaders reserve values, and a sequence has no log to count them in.
             ("log_cnt", Expr::constant(Datum::Int8(0), TypeId::INT8)),
             ("is_called", of(is_called, TypeId::BOOL)),
         ];
@@ -169,8 +169,9 @@ impl Binder<'_> {
         self.range_of(rows, columns, Some(&alias)).map(Some)
     }
 
-    /// Gives `pg_sequences.last_value` its value, if `scope` is that relation's. The catalog has no positions of
-    /// sequences, so a statement that uses the column asks for each one that its role may see.
+    /// Supplies `pg_sequences.last_value`, if `scope` is that view's. The catalog does not store
+    /// sequence positions, so a statement that uses the column fetches each one that its role may
+    /// see.
     pub(in crate::bind) fn show_last_values(&mut self, scope: &mut Scope) -> Result<()> {
         let is_it = |table: &Table| table.schema == "pg_catalog" && table.name == "pg_sequences";
         let Some(item) =
@@ -228,7 +229,7 @@ impl Binder<'_> {
         Ok(Body::Schema(SchemaChange::CreateSequence(create)))
     }
 
-    /// ALTER SEQUENCE: what it is like then.
+    /// Binds ALTER SEQUENCE, and computes the sequence's new options.
     pub(in crate::bind) fn alter_sequence(
         &mut self,
         alter: &protobuf::AlterSeqStmt,
@@ -243,7 +244,7 @@ impl Binder<'_> {
                 let message = format!("relation \"{}\" does not exist", name.1);
                 return Err(Error::new(sqlstate::UNDEFINED_TABLE, message));
             }
-            // Whoever carries it out says that it is none.
+            // The catalog reports a relation that is not a sequence when the change runs.
             Some(table) => table.sequence.unwrap_or(Sequence::of(TypeId::INT8)),
         };
         let of_identity = old.owner.and_then(|(table, attnum)| {
@@ -269,7 +270,7 @@ impl Binder<'_> {
     /// The sequence that options describe; `ty` is that of its column, if it has one.
     ///
     /// # Errors
-    /// `22023` for numbers that cannot be meant.
+    /// `22023` for invalid or inconsistent values.
     pub(super) fn sequence_options(
         &mut self,
         options: &[protobuf::Node],
@@ -278,7 +279,7 @@ impl Binder<'_> {
         self.said_options(options, ty)?.sequence(None)
     }
 
-    /// The same for an identity column, and the name that the sequence is to have.
+    /// Like `sequence_options` for an identity column. Also returns any SEQUENCE NAME.
     pub(super) fn identity_options(
         &mut self,
         options: &[protobuf::Node],
@@ -323,7 +324,7 @@ impl Binder<'_> {
         Ok(Some((found.oid, attnum)))
     }
 
-    /// Takes an option; whether it was not said before.
+    /// Records an option. Returns false if it is a duplicate.
     fn sequence_option(&mut self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
         let value = inner(option.arg.as_deref());
         let number = || number_of(value).ok_or_else(|| Error::internal("a number of a sequence"));

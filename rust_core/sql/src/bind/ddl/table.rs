@@ -1,4 +1,4 @@
-//! CREATE TABLE and DROP TABLE: checked here, carried out by the catalog.
+//! CREATE TABLE and DROP TABLE: checked here, and applied by the catalog.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
@@ -18,9 +18,9 @@ use crate::schema::{
 };
 use crate::statement::Body;
 
-/// PostgreSQL's bound of a table.
+/// PostgreSQL's limit on the columns of a table.
 const COLUMNS_MAX: usize = 1_600;
-/// PostgreSQL's bound of an index.
+/// PostgreSQL's limit on the columns of an index.
 const KEY_COLUMNS_MAX: usize = 32;
 
 impl Binder<'_> {
@@ -178,11 +178,11 @@ impl Binder<'_> {
         })
     }
 
-    /// The places of a key's columns.
+    /// The indexes of a key's columns in `columns`.
     ///
     /// # Errors
-    /// `42703` for one that is not there, `42701` for one that is named twice; `54011`; `42704` for one
-    /// whose values have no order.
+    /// `42703` for a missing column, `42701` for a duplicate, `54011` for too many, `42704` for a
+    /// type without an ordering.
     pub(super) fn key_columns(&self, columns: &[Column], key: &Key) -> Result<Vec<usize>> {
         check_width(key.columns.len() + key.included.len())?;
         let mut places: Vec<usize> = Vec::with_capacity(key.columns.len());
@@ -203,7 +203,7 @@ impl Binder<'_> {
         Ok(places)
     }
 
-    /// UNIQUE constraints, but for those that say the same as another key.
+    /// Adds the UNIQUE constraints, except those that duplicate another key.
     fn unique_keys(&self, table: &mut CreateTable, keys: Vec<Key>) -> Result<()> {
         for key in keys {
             let places = self.key_columns(&table.columns, &key)?;
@@ -282,10 +282,10 @@ impl Binder<'_> {
     }
 }
 
-/// Appends a column to a new table, with the sequence that it draws from.
+/// Appends a column to a new table, with its own sequence if it has one.
 ///
 /// # Errors
-/// `42701` for a name that is taken, `54011` for one column too many.
+/// `42701` for a duplicate name, `54011` for too many columns.
 pub(super) fn add_column(
     table: &mut CreateTable,
     column: Column,
@@ -308,7 +308,7 @@ pub(super) fn add_column(
 }
 
 /// # Errors
-/// `54011` for more columns than an index has.
+/// `54011` for more columns than an index can have.
 pub(in crate::bind) fn check_width(columns: usize) -> Result<()> {
     if columns <= KEY_COLUMNS_MAX {
         return Ok(());
@@ -318,7 +318,7 @@ pub(in crate::bind) fn check_width(columns: usize) -> Result<()> {
 }
 
 /// # Errors
-/// `42704` for a type whose values have no order.
+/// `42704` for a type without an ordering.
 pub(super) fn check_order(ty: TypeId) -> Result<()> {
     if ![TypeId::JSON, TypeId::UNKNOWN].contains(&ty.element().unwrap_or(ty)) {
         return Ok(());
@@ -355,7 +355,7 @@ pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()>
     Err(Error::unsupported(absent))
 }
 
-/// Whether an option says how PostgreSQL lays out and cleans the blocks of a table: there are none here.
+/// Whether an option tunes PostgreSQL's heap pages or autovacuum, which do not exist here.
 pub(super) fn is_of_storage(option: &protobuf::Node) -> bool {
     matches!(inner(Some(option)), Some(Node::DefElem(option))
         if option.defname == "fillfactor" || option.defname.starts_with("autovacuum_"))

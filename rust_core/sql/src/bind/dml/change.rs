@@ -31,7 +31,7 @@ impl Binder<'_> {
         let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&update.from_clause)?);
         self.scope = scope.beside(std::mem::take(&mut self.scope))?;
-        // PostgreSQL binds SET last, and all of its values before it brings one to its column.
+        // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
         let filter = self.write_filter(update.where_clause.as_deref())?;
         let targets = self.returning(update.returning_clause.as_ref())?;
         let assignments = self.set_clause(&update.target_list, &table)?;
@@ -90,7 +90,7 @@ impl Binder<'_> {
         Ok(assignments)
     }
 
-    /// The value that one of several columns gets of a row.
+    /// The expression that one column gets in `SET (a, b) = (..)`.
     fn part_of_row<'n>(
         &self,
         part: &'n protobuf::MultiAssignRef,
@@ -153,8 +153,8 @@ impl Binder<'_> {
         Ok(targets)
     }
 
-    /// Adds the tables that foreign keys connect with those that a statement writes: their parents, and if
-    /// others refer to what it changes, all that may change with them.
+    /// Adds the tables that foreign keys connect with the written ones: their parents and, if
+    /// referenced rows change, every table that the change can cascade to.
     pub(in crate::bind) fn connect(&mut self, query: &Query) {
         let catalog = self.context.catalog;
         let target = |write: &Query| {
@@ -181,7 +181,7 @@ impl Binder<'_> {
         }
     }
 
-    /// What is to be known of the tables whose rows get other values with those that a write is about.
+    /// Binds the metadata of the tables whose rows a write can update through referential actions.
     pub(in crate::bind) fn dependents(&mut self, query: &Query) -> Result<Vec<Dependent>> {
         let catalog = self.context.catalog;
         let table = |relation: &Relation| catalog.table_by_oid(relation.table).cloned();
@@ -191,7 +191,7 @@ impl Binder<'_> {
         }
         let sets = |how| matches!(how, Referential::SetNull | Referential::SetDefault);
         let keys = || tables.iter().flat_map(|table| &table.foreign_keys);
-        // Rows that only go change nothing but what is set then.
+        // Deletes update other rows only through SET NULL and SET DEFAULT.
         let updates = query.writes().any(|write| write.command != Command::Delete)
             || keys().any(|key| sets(key.on_delete));
         let mut dependents = Vec::new();

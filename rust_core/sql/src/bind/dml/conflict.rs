@@ -12,19 +12,19 @@ use crate::bind::ddl::index::{EXPRESSIONS, PREDICATES};
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, strings_of};
 
-/// What ON CONFLICT says.
+/// A bound ON CONFLICT clause.
 #[derive(Default)]
 pub(in crate::bind) struct Conflicts {
-    /// Whether rows whose key is taken are passed over.
+    /// DO NOTHING: conflicting rows are skipped.
     pub is_skipped: bool,
-    /// The unique indexes that it is about, 0 for the primary key; empty is all.
+    /// The arbiter indexes, with 0 for the primary key; empty means all.
     pub arbiters: Vec<u32>,
-    /// How the others are changed.
+    /// The DO UPDATE action.
     pub update: Option<Upsert>,
 }
 
 impl Binder<'_> {
-    /// What becomes of rows whose key is taken. The scope is that of the table.
+    /// Binds ON CONFLICT, with the target table in scope.
     pub(super) fn on_conflict(
         &mut self,
         clause: &protobuf::OnConflictClause,
@@ -63,7 +63,7 @@ impl Binder<'_> {
         Ok(Conflicts { is_skipped: false, arbiters, update })
     }
 
-    /// The unique indexes that are named.
+    /// Resolves the conflict target to unique indexes.
     fn arbiters(
         &mut self,
         clause: &protobuf::OnConflictClause,
@@ -111,7 +111,7 @@ impl Binder<'_> {
         Ok(arbiters_of(table, arbiters))
     }
 
-    /// A column or an expression that ON CONFLICT names.
+    /// Adds a column or expression of the conflict target to `wanted`.
     fn add_wanted(
         &mut self,
         element: &protobuf::IndexElem,
@@ -155,19 +155,19 @@ impl Binder<'_> {
     }
 }
 
-/// The index that ON CONFLICT is about.
+/// The conflict target, from which arbiter indexes are inferred.
 #[derive(Default)]
 struct Wanted {
     columns: Set<u16>,
     expressions: Vec<Expr>,
-    /// What is true of the rows that it is about.
+    /// The target's WHERE condition.
     condition: Option<Expr>,
-    /// Whether there may be one.
+    /// False if no index can match.
     fits: bool,
 }
 
 impl Wanted {
-    /// Whether an index over its columns is meant, given what else that is over.
+    /// Whether an index on the target's columns also matches in its expressions and predicate.
     fn is_met_by(&self, formulas: &IndexFormulas) -> bool {
         let constant = |value: &Expr| match &value.kind {
             ExprKind::Const(value) => Some(value.clone()),
@@ -181,7 +181,7 @@ impl Wanted {
     }
 }
 
-/// Without other indexes there is nothing to tell apart.
+/// The arbiters to record. A table with only a primary key needs none.
 fn arbiters_of(table: &Table, named: Vec<u32>) -> Vec<u32> {
     if table.indexes.is_empty() { Vec::new() } else { named }
 }

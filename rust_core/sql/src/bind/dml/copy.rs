@@ -21,7 +21,7 @@ fn invalid(message: &str) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-/// What options say.
+/// The parsed options of COPY.
 #[derive(Default)]
 struct Options {
     format: Option<CopyFormat>,
@@ -90,7 +90,7 @@ impl Binder<'_> {
         let with = match (&copy.relation, inner(copy.query.as_deref())) {
             (Some(range), _) => {
                 let table = self.look_up(range)?;
-                // A table that is made anew, or changed, has other columns under the same text.
+                // Recreating or altering the table changes the columns that the same text means.
                 self.rests_on.push(table.clone());
                 let mut columns = Vec::with_capacity(table.columns.len());
                 for name in &copy.attlist {
@@ -225,7 +225,7 @@ impl Binder<'_> {
         Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
     }
 
-    /// Takes an option; whether it was not said before.
+    /// Records an option. Returns false if it is a duplicate.
     fn copy_option(&self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
         if let Some(forced) = said.forced.option_mut(&option.defname) {
             let names = match inner(option.arg.as_deref()) {
@@ -278,7 +278,7 @@ impl Binder<'_> {
                 };
                 said.header.replace(header).is_none()
             }
-            // Rows are not frozen here, and nobody can tell.
+            // FREEZE is accepted and ignored, since it has no visible effect here.
             "freeze" => true,
             "encoding" => {
                 let encoding = Encoding::named(&given).ok_or_else(|| {

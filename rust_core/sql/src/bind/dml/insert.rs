@@ -19,7 +19,7 @@ use crate::bind::query::set;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, words};
 
-/// What INSERT writes, and the rows that it is over, if they are not written out.
+/// The rows that INSERT writes, and the FROM items that they read if they come from a query.
 type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
 
 impl Binder<'_> {
@@ -84,7 +84,7 @@ impl Binder<'_> {
         })
     }
 
-    /// What columns get that are given no values; NULL stands where the others come.
+    /// A row of defaults, with NULL placeholders for the `given` columns.
     fn default_row(&mut self, table: &Table, given: &[u16]) -> Result<Vec<Expr>> {
         let mut row = Vec::with_capacity(table.columns.len());
         for (attnum, column) in (1..).zip(&table.columns) {
@@ -98,7 +98,8 @@ impl Binder<'_> {
         Ok(row)
     }
 
-    /// A value that a statement gives a column of a new row, which may have one of its own.
+    /// Binds the value that INSERT supplies for a column, which may be a generated or identity
+    /// column.
     fn inserted(
         &mut self,
         value: Option<(Expr, i32)>,
@@ -133,7 +134,7 @@ impl Binder<'_> {
         }
     }
 
-    /// INSERT of the rows of a query: a value for each column of the table, over them.
+    /// Binds INSERT .. SELECT: one expression per table column, over the query's rows.
     fn insert_found(
         &mut self,
         node: &Node,
@@ -174,7 +175,8 @@ impl Binder<'_> {
         Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
     }
 
-    /// Rows that are written out; where queries are in them, each becomes a query of its own.
+    /// Returns VALUES rows unchanged, unless they contain subqueries. Then each row becomes a
+    /// query.
     fn without_queries(&mut self, rows: Vec<Vec<Expr>>, table: &Table) -> Inserted {
         if !rows.iter().flatten().any(Expr::has_subquery) {
             return (rows, Vec::new());
@@ -213,7 +215,7 @@ impl Binder<'_> {
                 return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
             }
             self.check_width(&set::places(&list.items), wanted.len(), insert)?;
-            // All of a row are bound before one of them is brought to its column.
+            // All values of a row are bound before any is coerced to its column.
             let mut bound = Vec::with_capacity(list.items.len());
             for value in &list.items {
                 bound.push(self.assigned(inner(Some(value)), "VALUES")?);
@@ -231,7 +233,8 @@ impl Binder<'_> {
         Ok(rows)
     }
 
-    /// Whether there is a value for each column, given where the values stand.
+    /// Checks that the number of values matches the columns. `values` has their positions in the
+    /// text.
     fn check_width(
         &self,
         values: &[i32],
@@ -253,7 +256,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Binds a value for a column and says where it stands; DEFAULT is none.
+    /// Binds a value for a column, with its position in the text; `None` for DEFAULT.
     pub(super) fn assigned(
         &mut self,
         node: Option<&Node>,
@@ -269,7 +272,7 @@ impl Binder<'_> {
         Ok(Some((bound?, location_of(node))))
     }
 
-    /// Brings a value to the type of its column.
+    /// Coerces a value to its column's type, or uses the default if there is none.
     pub(super) fn assignment(
         &mut self,
         value: Option<(Expr, i32)>,
@@ -296,7 +299,7 @@ impl Binder<'_> {
     }
 }
 
-/// Whether the rows of an INSERT are written out, in VALUES without any other clause.
+/// Whether the source of an INSERT is a plain VALUES list, without other clauses.
 fn is_written(select: &protobuf::SelectStmt) -> bool {
     !select.values_lists.is_empty()
         && select.with_clause.is_none()
@@ -306,7 +309,7 @@ fn is_written(select: &protobuf::SelectStmt) -> bool {
         && select.limit_offset.is_none()
 }
 
-/// Each row as a query without FROM, all of them one after the other.
+/// The rows as a UNION ALL of queries without FROM.
 pub(in crate::bind) fn queries_of(rows: Vec<Vec<Expr>>) -> Rows {
     let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
     let query = |row: Vec<Expr>| Query::select(Vec::new(), row.into_iter().map(target).collect());

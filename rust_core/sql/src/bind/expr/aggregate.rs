@@ -16,11 +16,11 @@ use crate::bind::query::select::{order_of, too_many_targets};
 use crate::bind::scope::Scope;
 use crate::bind::{Binder, foreign, inner, words};
 
-/// The most arguments and sort keys of an aggregate together, as in a select list.
+/// The maximum number of arguments and sort keys of an aggregate, as for a select list.
 const OPERANDS_MAX: usize = 1_664;
 
 impl Binder<'_> {
-    /// Binds `name(..)` where the name is an aggregate's; `shown` is it as it is written.
+    /// Binds a call of an aggregate. `shown` is its name as written.
     pub(super) fn aggregate_call(
         &mut self,
         name: &str,
@@ -30,7 +30,7 @@ impl Binder<'_> {
         if self.outer.is_empty() || self.inside_aggregate {
             self.check_aggregate_place(call.location)?;
         }
-        // In a subquery, only the operands tell which query it belongs to.
+        // In a subquery, the operands determine which query level the aggregate belongs to.
         let clause = self.no_aggregates_in.take();
         let aggregate = self.aggregate_of(name, shown, call);
         self.no_aggregates_in = clause;
@@ -77,7 +77,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Refuses an aggregate where none may stand.
+    /// Refuses an aggregate in a clause that does not allow one.
     pub(super) fn check_aggregate_place(&self, location: i32) -> Result<()> {
         if let Some(clause) = self.no_aggregates_in {
             let message = format!("aggregate functions are not allowed in {clause}");
@@ -95,7 +95,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Brings arguments to the types that a signature wants; the type of the value.
+    /// Coerces arguments to a signature's types, and returns them with the result type.
     pub(super) fn fitted(
         &mut self,
         signature: (&[TypeId], TypeId),
@@ -135,7 +135,7 @@ impl Binder<'_> {
         Ok(Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD })
     }
 
-    /// The aggregate of a name that takes arguments of these types.
+    /// Resolves an aggregate by name and argument types.
     pub(super) fn aggregate_row(
         &self,
         name: &str,
@@ -163,7 +163,7 @@ impl Binder<'_> {
         Ok(row)
     }
 
-    /// Binds a part of an aggregate, in which no other may stand.
+    /// Binds an operand of an aggregate, in which other aggregates are not allowed.
     pub(super) fn in_aggregate<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
@@ -192,8 +192,8 @@ impl Binder<'_> {
         Ok((arguments, filter))
     }
 
-    /// ORDER BY in an aggregate, and what it sorts by that is no argument as it is `written`. Names and
-    /// numbers mean no columns of a result there.
+    /// Binds an aggregate's ORDER BY. Returns the sort keys, and the sort expressions that are not
+    /// among the `written` arguments. Names and numbers do not refer to output columns here.
     fn aggregate_order(
         &mut self,
         call: &protobuf::FuncCall,
@@ -247,7 +247,8 @@ impl Binder<'_> {
         self.outer.iter().rposition(|level| reads(&level.scope)).filter(|_| !reads(&self.scope))
     }
 
-    /// Hands an aggregate to an outer query. Until the binder is back there, a column of no relation stands for it.
+    /// Moves an aggregate to an outer query. A placeholder column stands for it until binding
+    /// returns to that level.
     fn outer_aggregate(
         &mut self,
         aggregate: Aggregate,
@@ -276,7 +277,7 @@ impl Binder<'_> {
         Ok(inside)
     }
 
-    /// Lets a subquery of the current query receive the aggregates that it has handed out.
+    /// Replaces the placeholders of aggregates that a subquery moved to the current query.
     pub(super) fn pass_aggregates(&self, expr: &mut Expr) {
         if self.outer_aggregates.is_empty() {
             return;

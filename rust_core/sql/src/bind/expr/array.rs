@@ -11,7 +11,7 @@ use super::polymorphic::no_array_type;
 use super::{location_of, not};
 use crate::bind::{Binder, inner, words};
 
-/// Procedures that the grammar has signs for and PostgreSQL no name.
+/// The OIDs of unnamed procedures that implement array syntax.
 pub(super) const OF_ELEMENTS: u32 = 9020;
 const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
@@ -20,8 +20,8 @@ const SLICE: u32 = 9023;
 const DIMENSIONS_MAX: usize = 6;
 
 impl Binder<'_> {
-    /// `ARRAY[a, b]`. Where a cast stands behind it, its type and modifier are `wanted`, and each
-    /// element is cast.
+    /// Binds `ARRAY[a, b]`. If a cast follows, `wanted` has its type and modifier, and each element
+    /// is cast.
     pub(in crate::bind) fn array(
         &mut self,
         array: &protobuf::AArrayExpr,
@@ -135,8 +135,8 @@ impl Binder<'_> {
         Ok(element)
     }
 
-    /// The arguments that say which part of an array is meant: the subscripts of an element; or, for a slice, a bit
-    /// for each end that is given, and then all ends.
+    /// The arguments that select part of an array: an element's subscripts or, for a slice, a
+    /// bitmask of the given bounds followed by all bounds.
     pub(super) fn array_subscripts(
         &mut self,
         indices: &[&protobuf::AIndices],
@@ -146,7 +146,7 @@ impl Binder<'_> {
         }
         let mut ends = Vec::with_capacity(indices.len() * 2);
         for index in indices {
-            // Beside slices a subscript alone is the end of one.
+            // Next to slices, a single subscript is the upper bound of a slice from 1.
             let first = if index.is_slice {
                 self.end_of_slice(index.lidx.as_deref())?
             } else {
@@ -162,7 +162,7 @@ impl Binder<'_> {
         Ok(of)
     }
 
-    /// `name[i]`: a letter of it, counted from 0.
+    /// `name[i]`: one character, counted from 0.
     fn letter(&mut self, name: Expr, index: Option<&protobuf::Node>) -> Result<Expr> {
         let one = Expr::constant(Datum::Int4(1), TypeId::INT4);
         let index = self.subscript(index)?;
@@ -210,7 +210,8 @@ impl Binder<'_> {
         let mut needle = needle;
         let mut negated = false;
         if all && name == "<>" {
-            // None is equal: equality finds keys. An error names what was asked for.
+            // Rewrite as a negated equality, which can use keys. Errors must still name the written
+            // operator.
             self.resolve_binary(name, needle.clone(), stand_in.clone(), expr.location)?;
             needle = self.again(&needle)?;
             negated = true;
@@ -223,7 +224,7 @@ impl Binder<'_> {
         }
         let wanted = bound.right.ty;
         let wanted = self.at(expr.location, wanted.array().ok_or_else(|| no_array_type(wanted)))?;
-        // The operator takes the elements of such a list as they are.
+        // The operator takes the elements of `int2vector` and `oidvector` without a cast.
         let is_taken = array.ty.is_vector() && array.ty.element() == wanted.element();
         let array = if is_taken {
             array

@@ -3,7 +3,8 @@
 use phantom_types::catalog::Procedure;
 use phantom_types::{Datum, TypeId};
 
-/// The types that a procedure takes for so many arguments; of a variadic one the last repeats.
+/// A procedure's argument types for a call with this many arguments. A variadic one repeats its
+/// last type.
 pub(super) fn signature(procedure: &Procedure, arguments: usize) -> Vec<TypeId> {
     let mut types = procedure.args.to_vec();
     if let Some(repeated) = procedure.variadic
@@ -17,7 +18,7 @@ pub(super) fn signature(procedure: &Procedure, arguments: usize) -> Vec<TypeId> 
     types
 }
 
-/// The arguments of a function that may be left out or named, with what they are then.
+/// The optional or nameable parameters of a function, with their defaults.
 pub(in crate::bind) fn defaults(name: &str) -> &'static [(&'static str, Datum)] {
     const NONE: Datum = Datum::Int4(0);
     match name {

@@ -17,7 +17,7 @@ use crate::bind::names::qualified;
 use crate::bind::{Binder, foreign, inner, strings_of};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
 
-/// What casts each element of an array, and what applies a modifier to each.
+/// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
 const ARRAY_CAST: u32 = 9024;
 const ARRAY_LIMIT: u32 = 9025;
 
@@ -25,30 +25,30 @@ const ARRAY_LIMIT: u32 = 9025;
 enum Method {
     /// By a function.
     Call(u32),
-    /// By another name for the same bytes.
+    /// By relabelling the same bytes.
     Relabel,
-    /// By printing and reading.
+    /// By I/O conversion through text.
     ByText,
 }
 
-/// Whether a value of one type becomes one of another in a context.
+/// Whether `from` can be coerced to `to` in this context.
 pub(in crate::bind) fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
     if let Some(takes) = foreign::takes(to, from) {
         return takes;
     }
     from == to
         || from == TypeId::UNKNOWN
-        // Whether such types fit each other is looked at for all arguments at once.
+        // Polymorphic types are checked for all arguments together.
         || to.is_pseudo()
         || method(from, to, context).is_some()
 }
 
-/// Whether an explicit cast changes the name of the type alone, or goes by text.
+/// Whether PostgreSQL performs an explicit cast without a function: by relabelling or through text.
 pub(super) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
     from == to
         || match method(from, to, Context::Explicit) {
             Some(Method::Relabel | Method::ByText) => true,
-            // What PostgreSQL has no function for may need one here.
+            // Some casts need a procedure here, although they have none in PostgreSQL.
             Some(Method::Call(oid)) => oid >= catalog::FIRST_OF_OURS,
             None => false,
         }
@@ -88,7 +88,8 @@ fn limited(value: Expr, ty: TypeId, typmod: i32, explicit: bool) -> Expr {
     Expr { kind: ExprKind::Call(oid, arguments), ty, typmod }
 }
 
-/// The one type that several come to; else two of them that do not, and where the second stands.
+/// The common type of several types. On failure, returns two conflicting types and the second one's
+/// position.
 pub(super) fn common_of(
     types: impl Iterator<Item = (TypeId, i32)>,
 ) -> std::result::Result<TypeId, (TypeId, TypeId, i32)> {
@@ -112,10 +113,10 @@ pub(super) fn common_of(
 }
 
 impl Binder<'_> {
-    /// Brings a value to a type and modifier.
+    /// Coerces a value to a type and modifier.
     ///
     /// # Errors
-    /// `42846` if no cast does in this context; the input function's error for a bad literal, at
+    /// `42846` if no cast applies in this context; the input function's error for a bad literal, at
     /// `location`.
     pub(in crate::bind) fn coerce(
         &mut self,
@@ -126,7 +127,7 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<Expr> {
         if let ExprKind::Collate(collate, of) = value.kind {
-            // What is cast is its operand, which may have had no type yet.
+            // Cast the operand of COLLATE, which may still be untyped.
             let of = self.coerce(*of, ty, typmod, context, location)?;
             if !is_collatable(of.ty) {
                 return Ok(of);
@@ -137,7 +138,7 @@ impl Binder<'_> {
         let typed = match (&value.kind, value.ty) {
             (_, from) if from == ty || ty == TypeId::ANY => value,
             (ExprKind::Const(_), TypeId::UNKNOWN) => {
-                // The fields that a length of time has tell what a bare number counts.
+                // An interval's field mask determines the unit of a bare number.
                 let typmod = if ty == TypeId::INTERVAL { typmod } else { NO_TYPMOD };
                 self.literal(value, (ty, typmod), location)?
             }
@@ -162,7 +163,7 @@ impl Binder<'_> {
             return Ok(typed);
         }
         if typmod == NO_TYPMOD {
-            // A cast to the type alone forgets the modifier.
+            // A cast to the bare type drops the modifier.
             return Ok(Expr { kind: ExprKind::Relabel(Box::new(typed)), ty, typmod });
         }
         Ok(limited(typed, ty, typmod, context == Context::Explicit))
@@ -212,7 +213,7 @@ impl Binder<'_> {
         Ok(Expr::constant(datum, ty))
     }
 
-    /// Gives a parameter that had no type when it was met, at `location`, this one.
+    /// Infers the type of a parameter that was untyped at `location`.
     fn typed_parameter(&mut self, index: u16, ty: TypeId, location: i32) -> Result<Expr> {
         let slot =
             self.parameters.get_mut(usize::from(index)).expect("binding a parameter made its slot");
@@ -237,7 +238,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Brings a condition to boolean, naming the clause that wants it.
+    /// Coerces a condition to boolean. Errors name `clause`.
     pub(super) fn boolean(&mut self, value: Expr, clause: &str, location: i32) -> Result<Expr> {
         if !can_coerce(value.ty, TypeId::BOOL, Context::Implicit) {
             let message = format!(
@@ -249,7 +250,7 @@ impl Binder<'_> {
         self.coerce(value, TypeId::BOOL, NO_TYPMOD, Context::Implicit, location)
     }
 
-    /// Brings LIMIT and OFFSET to int8.
+    /// Coerces LIMIT and OFFSET to int8.
     pub(in crate::bind) fn row_count(
         &mut self,
         value: Expr,
@@ -266,10 +267,10 @@ impl Binder<'_> {
         self.coerce(value, TypeId::INT8, NO_TYPMOD, Context::Assignment, location)
     }
 
-    /// The one type that values of several types come to (CASE, COALESCE, IN, ..).
+    /// The common type of several values, as for CASE, COALESCE and IN.
     ///
     /// # Errors
-    /// `42804` at the place of the first value that does not fit those before it.
+    /// `42804` at the position of the first value that does not match the earlier ones.
     pub(in crate::bind) fn common_type(
         &self,
         values: &[(&Expr, i32)],
@@ -286,7 +287,7 @@ impl Binder<'_> {
         })
     }
 
-    /// The type and modifier that a type's name means.
+    /// Resolves a type name to a type and modifier.
     pub(in crate::bind) fn type_name(
         &mut self,
         name: &protobuf::TypeName,
@@ -309,7 +310,7 @@ impl Binder<'_> {
         }
         let is_foreign = in_catalog && foreign::is_foreign_type(word)
             || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word)
-// The type of a table's rows.
+// A table's row type.
 || found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
         if is_array
@@ -339,7 +340,7 @@ impl Binder<'_> {
         }
     }
 
-    /// What stands in brackets behind a type's name: numbers, or texts and names, which are read as
+    /// Packs the modifiers after a type name. Strings and identifiers among them are parsed as
     /// numbers.
     fn type_modifier(&mut self, ty: TypeId, name: &protobuf::TypeName) -> Result<i32> {
         let mut modifiers = Vec::with_capacity(name.typmods.len());
@@ -364,7 +365,7 @@ impl Binder<'_> {
             };
             modifiers.push(text);
         }
-        // A type without modifiers refuses them before it looks at them.
+        // A type without modifiers rejects them before they are parsed.
         let are_read = ty.has_modifiers();
         let mut numbers = Vec::with_capacity(modifiers.len());
         for text in modifiers {

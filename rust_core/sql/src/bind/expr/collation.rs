@@ -19,21 +19,22 @@ use phantom_types::{TypeId, catalog};
 use super::builtin;
 use crate::bind::{Binder, strings_of};
 
-/// How an expression comes to its collation.
+/// How an expression's collation is derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Derivation {
-    /// It is no text and has none.
+    /// The type is not collatable.
     None,
-    /// Its type has it, or a column, which stands at this place of the text.
+    /// From its type, or from a column at this position in the text.
     Implicit(Collation, i32),
-    /// Implicit ones that differ have met, the second at this place: it has none that is known.
+    /// Two different implicit collations met, the second at this position. The result is
+    /// indeterminate.
     Conflict(Collation, Collation, i32),
-    /// By COLLATE, which stands at this place of the text.
+    /// From a COLLATE at this position in the text.
     Explicit(Collation, i32),
 }
 
 impl Derivation {
-    /// The one that is known.
+    /// The derived collation, or the default if there is none.
     fn collation(self) -> Collation {
         match self {
             Self::Implicit(collation, _) | Self::Explicit(collation, _) => collation,
@@ -42,7 +43,7 @@ impl Derivation {
     }
 }
 
-/// The collation that values of a type have of themselves.
+/// The default collation of a type; `None` if it is not collatable.
 fn of_type(ty: TypeId) -> Option<Collation> {
     match ty {
         TypeId::NAME => Some(Collation::C),
@@ -57,7 +58,7 @@ pub(in crate::bind) fn is_collatable(ty: TypeId) -> bool {
 }
 
 impl Binder<'_> {
-    /// `operand COLLATE name`. The operand may have no type yet: it gets one under the COLLATE.
+    /// Binds `operand COLLATE name`. An untyped operand is coerced later, beneath the COLLATE.
     pub(in crate::bind) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<Expr> {
         let of = self.child(clause.arg.as_deref())?;
         if !is_collatable(of.ty) {
@@ -79,15 +80,15 @@ impl Binder<'_> {
         self.at(clause.location, found)
     }
 
-    /// The subject of a CASE, whose collation is implicit for what it is compared with.
+    /// Binds the subject of a CASE, whose collation counts as implicit in the comparisons.
     ///
     /// # Errors
-    /// `42P21` if it has none itself.
+    /// `42P21` if the subject has conflicting explicit collations.
     pub(super) fn case_subject(&mut self, mut subject: Expr) -> Result<Expr> {
         let collation = match self.assign(&mut subject)? {
             Derivation::None | Derivation::Implicit(..) => return Ok(subject),
             Derivation::Explicit(collation, _) => collation,
-            // What it is compared with decides, as PostgreSQL has it.
+            // As in PostgreSQL, the compared value then decides.
             Derivation::Conflict(..) => Collation::Default,
         };
         let (ty, typmod) = (subject.ty, subject.typmod);
@@ -95,10 +96,10 @@ impl Binder<'_> {
         Ok(Expr { kind: ExprKind::Collate(collate, Box::new(subject)), ty, typmod })
     }
 
-    /// Gives each of some expressions its collations; they are not compared with each other.
+    /// Assigns collations to each expression independently.
     ///
     /// # Errors
-    /// `42P21` for explicit ones that differ.
+    /// `42P21` for conflicting explicit collations.
     pub(in crate::bind) fn assign_each<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
@@ -106,7 +107,8 @@ impl Binder<'_> {
         exprs.into_iter().try_for_each(|expr| self.assign(expr).map(|_| ()))
     }
 
-    /// Gives an expression its collations for good, and returns that of its value.
+    /// Assigns an expression's final collations, removes COLLATE, and returns the result's
+    /// collation.
     ///
     /// # Errors
     /// As `assign_each`.
@@ -116,10 +118,10 @@ impl Binder<'_> {
         Ok(derived.collation())
     }
 
-    /// Gives targets and keys of GROUP BY their collations, and returns those of the targets.
+    /// Assigns collations to targets and GROUP BY keys, and returns those of the targets.
     ///
     /// # Errors
-    /// `42P21` also for what is sorted or grouped by and whose implicit ones differ.
+    /// `42P21`, also for a sort or group key with conflicting implicit collations.
     pub(in crate::bind) fn assign_targets(
         &mut self,
         targets: &mut [Target],
@@ -155,7 +157,7 @@ impl Binder<'_> {
         Err(self.error(sqlstate::COLLATION_MISMATCH, place, message).with_hint(hint))
     }
 
-    /// Gives the conditions of joins their collations.
+    /// Assigns collations to join conditions.
     ///
     /// # Errors
     /// As `assign_each`.
@@ -189,7 +191,7 @@ impl Binder<'_> {
                 return Ok(if is_collatable(expr.ty) { derived } else { Derivation::None });
             }
             ExprKind::AggregateRef(at) => self.assign_aggregate(usize::from(*at))?,
-            // What is handed in to a query meets nothing there.
+            // The outer values of a subquery are not compared with each other.
             ExprKind::Subquery(subquery) => {
                 let outer = subquery.nested.outer.iter_mut().map(|outer| &mut outer.value);
                 self.assign_each(outer)?;
@@ -220,7 +222,7 @@ impl Binder<'_> {
         })
     }
 
-    /// What the operands of an expression come to.
+    /// The combined derivation of an expression's operands.
     fn assign_operands(&mut self, expr: &mut Expr) -> Result<Derivation> {
         let mut inputs = Ok(Derivation::None);
         expr.for_each_operand_mut(&mut |operand| {
@@ -231,7 +233,8 @@ impl Binder<'_> {
         inputs
     }
 
-    /// What the arguments of an aggregate come to; its FILTER and what else it sorts by are apart.
+    /// The combined derivation of an aggregate's arguments. Its FILTER and extra sort keys are
+    /// independent.
     fn assign_aggregate(&mut self, at: usize) -> Result<Derivation> {
         let known = self.aggregates.get(at).expect("a reference is to one that was met");
         let mut aggregate = known.clone();
@@ -264,7 +267,7 @@ impl Binder<'_> {
         Ok(inputs)
     }
 
-    /// What two operands come to.
+    /// Combines the derivations of two operands.
     fn met(&self, before: Derivation, derived: Derivation) -> Result<Derivation> {
         use Derivation::{Conflict, Explicit, Implicit, None};
         Ok(match (before, derived) {
@@ -291,8 +294,8 @@ impl Binder<'_> {
     }
 }
 
-/// What an expression does with its operands that needs a collation, if anything. That of LIKE,
-/// `||` and most functions is the same under all.
+/// The name of the operation for errors, if the expression needs a collation. LIKE, `||` and most
+/// functions do not.
 fn compares(expr: &Expr) -> Option<&'static str> {
     match &expr.kind {
         ExprKind::Call(870, _) => Some("lower() function"),
@@ -316,7 +319,7 @@ fn compares(expr: &Expr) -> Option<&'static str> {
     }
 }
 
-/// Whether a function looks for a text in another.
+/// Whether a function searches for a substring.
 fn searches(procedure: u32) -> bool {
     let name = catalog::procedure(procedure).map_or("", |row| row.name);
     matches!(name, "strpos" | "position" | "replace" | "split_part")
@@ -333,7 +336,7 @@ fn indeterminate(what: &str) -> Error {
         .with_hint("Use the COLLATE clause to set the collation explicitly.")
 }
 
-/// Takes COLLATE out of a query: what it says is in the functions that are called.
+/// Removes COLLATE from a query, once the function variants have been chosen.
 pub(in crate::bind) fn strip(query: &mut Query) {
     query.for_each_expr_mut(&mut strip_from);
     query.for_each_query_mut(&mut strip);

@@ -18,7 +18,7 @@ impl Binder<'_> {
         let negated = expr.kind() == AExprKind::AexprNotDistinct;
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()];
         let is_null = |side| matches!(inner(side), Some(Node::AConst(constant)) if constant.isnull);
-        // Beside a NULL that is written there it is IS NOT NULL, and no type is asked for.
+        // Against a literal NULL this is IS NOT NULL, so the other side needs no type.
         let other = match sides {
             [other, null] | [null, other] if is_null(null) => other,
             _ => {
@@ -36,7 +36,7 @@ impl Binder<'_> {
         Ok(if negated { is_null } else { not(is_null) })
     }
 
-    /// The equality function of two operands, and the operands as it takes them.
+    /// The equality procedure for two operands, and the operands coerced to its types.
     pub(super) fn equality(&mut self, expr: &protobuf::AExpr) -> Result<(u32, Expr, Expr)> {
         let left = self.child(expr.lexpr.as_deref())?;
         let right = self.child(expr.rexpr.as_deref())?;
@@ -65,7 +65,8 @@ impl Binder<'_> {
         for item in &list.items {
             bound.push(self.child(Some(item))?);
         }
-        // Several values without columns are one set; all else is compared one by one.
+        // Several values without column references form one set. The others are compared one by
+        // one.
         let is_value = |expr: &Expr| !self.reads_columns(expr);
         let mut conditions = Vec::with_capacity(bound.len());
         let mut needle = needle;
@@ -87,7 +88,7 @@ impl Binder<'_> {
         })
     }
 
-    /// The type of a set of several values that a needle is looked for in, if they come to one.
+    /// The common type of the needle and a list of at least two values, if there is one.
     fn type_of_set<'e>(
         &self,
         needle: &'e Expr,
@@ -132,7 +133,7 @@ impl Binder<'_> {
         let stand_in = list.first().cloned().expect("values are not empty");
         let mut needle = needle.clone();
         if negated {
-            // What compares is the opposite of equality, but an error names what was asked for.
+            // The test is a negated equality, but errors must name the written operator.
             self.resolve_binary("<>", needle.clone(), stand_in.clone(), location)?;
             needle = self.again(&needle)?;
         }
@@ -170,7 +171,7 @@ impl Binder<'_> {
         let low_again = symmetric.then(|| low.clone());
         let first = self.copy(&value)?;
         let above = self.binary_operator(from, first, low, expr.location)?;
-        // As if it were bound here, before the other end is.
+        // Bind the second use of the value here, before the upper bound.
         let second = self.again(&value)?;
         let high = self.child(Some(high))?;
         let high_again = symmetric.then(|| high.clone());
@@ -185,7 +186,7 @@ impl Binder<'_> {
         Ok(Expr::condition(if negated { ExprKind::And(both) } else { ExprKind::Or(both) }))
     }
 
-    /// A comparison of operands that stand in others too.
+    /// Compares operands that other comparisons also use.
     fn compared_again(
         &mut self,
         name: &str,

@@ -15,7 +15,8 @@ use crate::bind::names::column_name;
 use crate::bind::query::rows::set_named;
 use crate::bind::{Binder, inner, string_of};
 
-/// Between the name of a row and that of its field: Unicode keeps it for what never leaves a program.
+/// Separates a row's name from a field's name. It is a Unicode noncharacter, reserved for internal
+/// use.
 const SEPARATOR: char = '\u{FDD0}';
 
 /// The name of the row that a column is a field of, if it is one.
@@ -23,8 +24,8 @@ pub(in crate::bind) fn row_of(column: &str) -> Option<&str> {
     column.split_once(SEPARATOR).map(|(row, _)| row)
 }
 
-/// The query of a subquery of FROM, with fields in the place of rows. Where columns may be meant by their
-/// places it stays as it is, and its rows are refused.
+/// A FROM subquery with its row-valued targets expanded into fields. If columns may be referenced
+/// by position, the query is unchanged, and its row values are refused later.
 pub(in crate::bind) fn with_fields(range: &protobuf::RangeSubselect) -> Cow<'_, Node> {
     let node = inner(range.subquery.as_deref()).expect("the grammar gives a query");
     let Node::SelectStmt(select) = node else { return Cow::Borrowed(node) };
@@ -56,7 +57,7 @@ fn apart(target: &protobuf::Node) -> Option<Vec<protobuf::Node>> {
     Some(fields.into_iter().map(of_field).collect())
 }
 
-/// The names of the columns of a function that returns rows of several.
+/// The column names of a set-returning function with several columns.
 fn fields_of(call: &protobuf::FuncCall) -> Option<Vec<&'static str>> {
     let columns = set_named(call)?.columns;
     (columns.len() > 1).then(|| columns.iter().map(|(name, _)| *name).collect())
@@ -74,7 +75,7 @@ impl Binder<'_> {
     /// Binds `(row).field`; `None` for anything else.
     ///
     /// # Errors
-    /// `42703` for a field that a function has not.
+    /// `42703` for a field that the function does not return.
     pub(in crate::bind) fn field(&mut self, of: &protobuf::AIndirection) -> Result<Option<Expr>> {
         let [field] = of.indirection.as_slice() else { return Ok(None) };
         let Some(field) = string_of(field) else { return Ok(None) };
@@ -96,14 +97,14 @@ impl Binder<'_> {
                 let last = column.fields.pop();
                 let Some(row) = last.as_ref().and_then(string_of) else { return Ok(None) };
                 column.fields.push(word(&format!("{row}{SEPARATOR}{field}")));
-                // What is wrong with it is said of the name that was written.
+                // Ignore the error here, so that the reported one uses the name as written.
                 Ok(self.column_reference(&column).ok())
             }
             _ => Ok(None),
         }
     }
 
-    /// Why no column of a name was found: as `error` says, unless it is a row.
+    /// The error for an unresolved column: `error`, or "unsupported" if the name is a row value.
     pub(in crate::bind) fn unless_row(&self, name: Option<&str>, error: Error) -> Error {
         let mut columns = self.scopes().flat_map(|scope| &scope.visible);
         let is_row = name.is_some() && columns.any(|column| row_of(&column.name) == name);

@@ -18,10 +18,10 @@ use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{self, Volatility};
 use phantom_types::{Category, Datum, EvalContext, TypeId};
 
-/// Folds all of a query, which stays valid where that fails.
+/// Folds all expressions of a query. The query stays valid if folding fails.
 ///
 /// # Errors
-/// That of the first call on constants that fails.
+/// The error of the first call on constants that fails.
 pub(in crate::bind) fn fold_query(query: &mut Query, eval: &EvalContext) -> Result<()> {
     Folder { eval }.query(query)
 }
@@ -70,7 +70,7 @@ impl Folder<'_> {
         query.from.iter_mut().try_for_each(|tree| self.join(tree))?;
         self.condition(&mut query.filter)?;
         if let Some(Expr { kind: ExprKind::And(of), .. }) = &mut query.filter {
-            // A row by key is put to its conditions as they stand here; a scan orders its own.
+            // A point lookup evaluates the conditions in this order. A scan orders its own.
             of.sort_by_cached_key(Expr::rank);
         }
         if let Some(grouping) = &mut query.grouping {
@@ -116,7 +116,7 @@ impl Folder<'_> {
         self.query(&mut nested.query)
     }
 
-    /// A condition of rows: one that is always true is none.
+    /// Folds a filter condition, and removes it if it is always true.
     fn condition(&self, condition: &mut Option<Expr>) -> Result<()> {
         let Some(expr) = condition else { return Ok(()) };
         self.fold(expr)?;
@@ -134,7 +134,7 @@ impl Folder<'_> {
             | ExprKind::Column { .. }
             | ExprKind::GroupKey(_)
             | ExprKind::AggregateRef(_)
-            // Chains are cut into steps when constants in them are folded.
+            // Chains are split into steps only after their constants are folded.
             | ExprKind::Steps(_)
             | ExprKind::Previous => Ok(()),
             ExprKind::Subquery(subquery) => self.nested(&mut subquery.nested),
@@ -182,7 +182,7 @@ impl Folder<'_> {
                 self.fold_all(of)?;
                 if of.iter().all(is_constant) { self.evaluate(expr) } else { Ok(()) }
             }
-            // Which operator it is decides whether it means the same at another time.
+            // The operator's volatility decides whether this can be folded.
             ExprKind::AnyOf { procedure, needle, array, .. } => {
                 self.fold(needle)?;
                 self.fold(array)?;
@@ -214,7 +214,7 @@ impl Folder<'_> {
         Ok(())
     }
 
-    /// Makes a constant of what reads none but constants, unless the meter does not allow it.
+    /// Evaluates an expression whose inputs are all constant, unless that exceeds the meter.
     fn evaluate(&self, expr: &mut Expr) -> Result<()> {
         let meter = &self.eval.meter;
         let held = meter.held();
@@ -233,8 +233,8 @@ impl Folder<'_> {
         Ok(())
     }
 
-    /// AND (`decides` false) and OR (`decides` true). Operands behind a constant that decides are
-    /// not looked at.
+    /// Folds AND (`decides` false) or OR (`decides` true). Operands after a deciding constant are
+    /// not folded.
     fn connective(&self, expr: &mut Expr, decides: bool) -> Result<()> {
         let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
             unreachable!("the caller matched it");
@@ -278,7 +278,7 @@ impl Folder<'_> {
         Ok(())
     }
 
-    /// WHENs that are never true go, and so does what stands behind one that always is.
+    /// Folds CASE: drops WHENs that are never true, and everything after one that always is.
     fn case(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Case { whens, otherwise } = &mut expr.kind else {
             unreachable!("the caller matched it");
@@ -310,7 +310,7 @@ impl Folder<'_> {
         Ok(())
     }
 
-    /// NULLs go, and so does what stands behind a constant.
+    /// Folds COALESCE: drops NULLs, and everything after a constant.
     fn coalesce(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Coalesce(of) = &mut expr.kind else {
             unreachable!("the caller matched it");
@@ -336,7 +336,7 @@ impl Folder<'_> {
     }
 }
 
-/// Where NULL leaves a row out as false does, it is false, and may decide.
+/// Treats NULL as false in a filter condition, which may then decide an AND or OR.
 fn without_unknown(expr: &mut Expr) {
     let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
         return;
@@ -373,7 +373,7 @@ fn become_value(expr: &mut Expr, value: Datum) {
     expr.kind = ExprKind::Const(value);
 }
 
-/// Makes an expression its only operand, or its first one.
+/// Replaces an expression with its only or first operand.
 fn become_operand(expr: &mut Expr) {
     let kind = std::mem::replace(&mut expr.kind, ExprKind::Const(Datum::Null));
     let operand = match kind {
@@ -382,7 +382,7 @@ fn become_operand(expr: &mut Expr) {
         ExprKind::Case { otherwise, .. } => otherwise.map(|otherwise| *otherwise),
         other => unreachable!("{other:?} stands for none of its operands"),
     };
-    // Without ELSE a CASE is NULL in the end.
+    // A CASE without ELSE becomes NULL.
     if let Some(operand) = operand {
         expr.kind = operand.kind;
     }

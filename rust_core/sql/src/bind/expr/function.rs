@@ -80,7 +80,8 @@ impl Binder<'_> {
             arguments = self.pack_keys(&name, arguments, call.location)?;
         }
         if is_aggregating {
-            // Whether there is such a function comes first; an aggregate may be absent here.
+            // A missing function is reported first: it may be an aggregate that is unsupported
+            // here.
             self.call_by_name(&words, arguments, call.location)?;
             let clause = if call.agg_star {
                 format!("{name}(*) specified, but {name} is not an aggregate function")
@@ -138,7 +139,8 @@ impl Binder<'_> {
         Ok(arguments)
     }
 
-    /// Users' functions would be in `public`; there are none. `information_schema` has a few.
+    /// The error for a function in another schema. There are no user-defined functions, and those
+    /// of `information_schema` are unsupported.
     fn no_function_in(
         &mut self,
         schema: &str,
@@ -156,8 +158,7 @@ impl Binder<'_> {
         Ok(self.no_function(name, &shown, (&types, Unresolved::Nothing), call.location))
     }
 
-    /// Chooses among the functions of a name, the last of `words`, and brings the arguments to its
-    /// types.
+    /// Resolves an overloaded function, named by the last of `words`, and coerces the arguments.
     pub(in crate::bind) fn call_by_name(
         &mut self,
         words: &[&str],
@@ -194,7 +195,7 @@ impl Binder<'_> {
         Ok(Expr { kind, ty, typmod: NO_TYPMOD })
     }
 
-    /// An argument of any type. A literal is text there; a parameter gets no type by this.
+    /// Binds an argument of type `"any"`. A literal becomes text, and a parameter stays untyped.
     pub(in crate::bind) fn any(&mut self, argument: Expr, location: i32) -> Result<Expr> {
         match argument.kind {
             ExprKind::Param(_) => Ok(argument),

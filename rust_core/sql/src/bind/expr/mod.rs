@@ -34,12 +34,12 @@ use super::expr::coerce::Context;
 use super::{Binder, inner, names, strings_of, words};
 
 impl Binder<'_> {
-    /// Binds an expression; literals and parameters without a type yet have type `unknown`. Such a
-    /// one has no modifier, and its place in the text instead: where it is wrong is known only once
-    /// it gets a type.
+    /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
+    /// position in the text in place of a modifier, because their errors arise only when they are
+    /// typed.
     ///
-    /// Parameters take their types from what is bound first, so the order in which operands and
-    /// clauses are bound is PostgreSQL's, everywhere.
+    /// Parameter types are inferred from their first use, so operands and clauses must everywhere
+    /// be bound in PostgreSQL's order.
     pub(super) fn expr(&mut self, node: &Node) -> Result<Expr> {
         match node {
             Node::AConst(constant) => self.constant(constant),
@@ -91,7 +91,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Whether what is bound is kept with a table, and is about one row of it alone.
+    /// Whether the expression being bound is stored with a table and may read only one of its rows.
     fn is_kept(&self) -> bool {
         let clause = self.no_aggregates_in;
         clause.is_some_and(|it| {
@@ -100,7 +100,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Binds a child that the grammar always gives.
+    /// Binds an operand that the grammar always supplies.
     pub(super) fn child(&mut self, node: Option<&protobuf::Node>) -> Result<Expr> {
         let node = inner(node).expect("the grammar gives this operand");
         self.expr(node)
@@ -131,7 +131,7 @@ impl Binder<'_> {
             return Ok(Expr::constant(Datum::Null, TypeId::UNKNOWN));
         }
         Ok(match &constant.val {
-            // The grammar leaves 0 out of the message, for it is the default.
+            // The parser's protobuf message omits 0, which is the default value.
             None => Expr::constant(Datum::Int4(0), TypeId::INT4),
             Some(Val::Ival(value)) => Expr::constant(Datum::Int4(value.ival), TypeId::INT4),
             Some(Val::Fval(value)) => self.at(constant.location, number(&value.fval))?,
@@ -162,7 +162,8 @@ impl Binder<'_> {
         Ok(Expr { kind: ExprKind::Param(index), ty, typmod })
     }
 
-    /// An operand once more, as if it were bound now: a parameter may have got its type since.
+    /// Copies a bound operand as if it were bound now, since a parameter may have been typed
+    /// meanwhile.
     ///
     /// # Errors
     /// As `copy`.
@@ -325,7 +326,7 @@ impl Binder<'_> {
             None => Expr::constant(Datum::Null, TypeId::UNKNOWN),
             Some(node) => self.expr(node)?,
         };
-        // PostgreSQL asks ELSE for its type first.
+        // PostgreSQL considers the type of ELSE first.
         let mut shapes: Vec<(&Expr, i32)> = vec![(&otherwise, case.location)];
         shapes.extend(values.iter().map(|(value, location)| (value, *location)));
         let ty = self.common_type(&shapes, "CASE")?;
@@ -341,7 +342,7 @@ impl Binder<'_> {
         Ok(Expr { kind, ty, typmod })
     }
 
-    /// Binds expressions of one common type.
+    /// Binds expressions and coerces them to their common type.
     fn alike(
         &mut self,
         nodes: &[protobuf::Node],
@@ -405,7 +406,7 @@ impl Binder<'_> {
         })
     }
 
-    /// The schemas in which names are looked up, in their order.
+    /// `current_schemas()`: the effective search path.
     pub(super) fn current_schemas(&mut self, with_system: bool) -> Expr {
         self.asks_session = true;
         let mut names = self.path();
@@ -422,7 +423,7 @@ impl Binder<'_> {
         Expr::constant(Datum::Array(Array::list(ty, names).into()), ty)
     }
 
-    /// The schema in which tables are made; NULL if the path names none that exists.
+    /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
         self.asks_session = true;
         let first = self.path().first().map_or(Datum::Null, |name| Datum::text(name));
@@ -443,10 +444,10 @@ pub(super) fn is_null_test(mut value: Expr) -> Expr {
     Expr::condition(ExprKind::Is(Test::Null, Box::new(value)))
 }
 
-/// A literal that is too large for int4, or not whole.
+/// A numeric literal that is too large for int4, or not an integer.
 fn number(text: &str) -> Result<Expr> {
     if let Ok(value) = text.parse::<i32>() {
-        // A minus sign joined a number that fits only with it.
+        // The smallest int4 fits only once the minus sign is attached.
         return Ok(Expr::constant(Datum::Int4(value), TypeId::INT4));
     }
     if let Ok(value) = text.parse::<i64>() {
@@ -455,14 +456,14 @@ fn number(text: &str) -> Result<Expr> {
     Ok(Expr::constant(Datum::Numeric(Numeric::parse(text)?), TypeId::NUMERIC))
 }
 
-/// The type and modifier of a choice among values of one type.
+/// The type of equally typed branches, and their modifier if they all share it.
 fn common_shape(of: &[Expr]) -> (TypeId, i32) {
     let first = of.first().expect("the grammar wants at least one");
     let same = of.iter().all(|other| other.typmod == first.typmod);
     (first.ty, if same { first.typmod } else { NO_TYPMOD })
 }
 
-/// Where an expression starts, in bytes of the text; -1 where the grammar does not say.
+/// The byte offset at which an expression starts; -1 if the parser gives none.
 pub(super) fn location_of(node: &Node) -> i32 {
     let leftmost = |operand: Option<&protobuf::Node>, own: i32| {
         let operand = inner(operand).map_or(-1, location_of);
@@ -475,7 +476,7 @@ pub(super) fn location_of(node: &Node) -> i32 {
         Node::AExpr(node) => leftmost(node.lexpr.as_deref(), node.location),
         Node::BoolExpr(node) => leftmost(node.args.first(), node.location),
         Node::TypeCast(node) => match inner(node.arg.as_deref()) {
-            // Such a literal becomes a constant of the type, at its own place.
+            // Such a literal becomes a constant of the type, at the literal's own position.
             Some(Node::AConst(literal))
                 if literal.isnull || matches!(literal.val, Some(Val::Sval(_))) =>
             {

@@ -9,11 +9,11 @@ use super::coerce::{Context, can_coerce};
 use super::polymorphic::{fits, resolve};
 use crate::bind::{Binder, foreign};
 
-/// A binary operator that was chosen, and its operands as it takes them.
+/// A resolved binary operator with its coerced operands.
 pub(in crate::bind) struct Resolved {
-    /// The function behind it.
+    /// The operator's procedure.
     pub procedure: u32,
-    /// What it returns.
+    /// The result type.
     pub ty: TypeId,
     /// The left operand.
     pub left: Expr,
@@ -39,7 +39,7 @@ impl Binder<'_> {
         Ok(Expr { kind, ty: bound.ty, typmod: NO_TYPMOD })
     }
 
-    /// The operands of `||`: beside a text, a value of any other type is printed.
+    /// Prepares the operands of `||`: if one is text, the other is cast to text.
     fn printed(&mut self, left: Expr, right: Expr, location: i32) -> Result<(Expr, Expr)> {
         let is_text = |ty| matches!(ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::UNKNOWN);
         let (prints_left, prints_right) = (!is_text(left.ty), !is_text(right.ty));
@@ -73,7 +73,7 @@ impl Binder<'_> {
         Ok(Expr { kind, ty: row.ret, typmod: NO_TYPMOD })
     }
 
-    /// Chooses the operator for two operands and brings them to its types.
+    /// Resolves a binary operator, and coerces the operands to its types.
     pub(super) fn resolve_binary(
         &mut self,
         name: &str,
@@ -91,10 +91,10 @@ impl Binder<'_> {
             candidates.iter().map(|row| vec![row.left.unwrap_or(row.right), row.right]).collect();
         if chosen.is_none() {
             signatures = foreign::beside(signatures, foreign::infix(name));
-            // varchar has no operators of its own; PostgreSQL sees text in it first. Those of name
-            // compare as those of text do under name's collation.
+            // varchar has no operators of its own, so PostgreSQL tries those of text first. The
+            // operators of name behave like those of text under name's collation.
             let is_text = |ty| [TypeId::VARCHAR, TypeId::NAME].contains(&ty);
-            // Beside a character(n) varchar is one too.
+            // Next to a character(n), varchar is treated as character(n).
             let is_padded = types.contains(&TypeId::BPCHAR);
             let stays = |ty| is_padded && ty == TypeId::VARCHAR;
             types = types.map(|ty| if is_text(ty) && !stays(ty) { TypeId::TEXT } else { ty });
@@ -115,7 +115,7 @@ impl Binder<'_> {
         Ok(Resolved { procedure: row.procedure, ty, left, right })
     }
 
-    /// Operators are in `pg_catalog` alone.
+    /// The error for an operator in a schema other than `pg_catalog`.
     pub(super) fn no_operator_in(&mut self, shown: &str, expr: &protobuf::AExpr) -> Result<Error> {
         let mut types = Vec::with_capacity(2);
         for operand in [expr.lexpr.as_deref(), expr.rexpr.as_deref()] {
@@ -158,19 +158,19 @@ impl Binder<'_> {
     }
 }
 
-/// Why none of our candidates was chosen.
+/// The reason why overload resolution failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::bind) enum Unresolved<'a> {
-    /// None fits.
+    /// No candidate matches.
     Nothing,
-    /// Several fit equally.
+    /// Several candidates match equally well.
     Ambiguous,
-    /// PostgreSQL's choice is one that we lack: that of these types.
+    /// PostgreSQL would choose an unsupported overload, with these argument types.
     Foreign(&'a [TypeId]),
 }
 
 impl<'a> Unresolved<'a> {
-    /// The reason, given what was chosen among ours and foreign ones.
+    /// Derives the reason from the choice among supported and unsupported signatures.
     pub fn of(chosen: Option<usize>, given: &[TypeId], signatures: &'a [Vec<TypeId>]) -> Self {
         match chosen.and_then(|at| signatures.get(at)) {
             Some(types) => Self::Foreign(types),
@@ -180,8 +180,8 @@ impl<'a> Unresolved<'a> {
     }
 }
 
-/// Whether `||` of these types is chosen as any operator is: there is one of exactly these, one is an
-/// array, or one is `"char"`, which becomes text by itself.
+/// Whether `||` is resolved like any other operator: if an exact match exists, or an operand is an
+/// array or a `"char"`, which casts to text implicitly.
 fn has_own(types: [TypeId; 2]) -> bool {
     let [left, right] = exact_types(types);
     types.contains(&TypeId::CHAR)
@@ -189,7 +189,7 @@ fn has_own(types: [TypeId; 2]) -> bool {
         || catalog::operators_named("||").any(|row| (row.left, row.right) == (Some(left), right))
 }
 
-/// An unknown operand is first taken to have the other's type.
+/// The types for an exact match, in which an unknown operand takes the other's type.
 fn exact_types(types: [TypeId; 2]) -> [TypeId; 2] {
     match types {
         [TypeId::UNKNOWN, known] | [known, TypeId::UNKNOWN] => [known, known],
@@ -249,8 +249,9 @@ fn keep_best(candidates: &mut Vec<usize>, score: impl Fn(&usize) -> usize) {
 /// The category of text.
 const STRING: char = 'S';
 
-/// Unknown operands: a position takes the category string if any candidate does, else the one that
-/// all share; then candidates of that category stay, the preferred type of it before others.
+/// Narrows the candidates by their categories at unknown operands. A position takes the string
+/// category if any candidate does, or else the category that all share. Candidates of that category
+/// are kept, and its preferred type wins.
 fn by_unknown_categories(
     given: &[TypeId],
     candidates: Vec<usize>,

@@ -9,14 +9,13 @@ use phantom_types::catalog::{Meaning, is_polymorphic};
 
 use super::coerce::{Context, can_coerce, common_of};
 
-/// The lists of numbers that catalogs have are arrays of them here.
+/// Treats `int2vector` and `oidvector` as ordinary arrays.
 fn plain(ty: TypeId) -> TypeId {
     let array = ty.element().and_then(TypeId::array);
     if ty.is_vector() { array.unwrap_or(ty) } else { ty }
 }
 
-/// What the polymorphic types of a signature stand for; `None` if arguments of the given types do
-/// not fit each other.
+/// Resolves the polymorphic types of a signature; `None` if the argument types conflict.
 fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<Meaning> {
     let is_compatible =
         |ty: &TypeId| matches!(*ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
@@ -40,15 +39,15 @@ fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<Meaning> {
     elements.iter().all(fits).then(|| meaning.compatible(common))
 }
 
-/// Whether arguments of the given types fit each other as a signature wants it.
+/// Whether the argument types are consistent with a signature's polymorphic types.
 pub(in crate::bind) fn fits(wanted: &[TypeId], given: &[TypeId]) -> bool {
     !wanted.iter().any(|ty| is_polymorphic(*ty)) || meaning(wanted, given).is_some()
 }
 
-/// The types that arguments are brought to, and the one that is returned.
+/// The concrete argument types and result type of a call.
 ///
 /// # Errors
-/// `42804` where nothing tells them.
+/// `42804` if no argument determines a polymorphic type.
 pub(in crate::bind) fn resolve(
     (wanted, returns): (&[TypeId], TypeId),
     given: &[TypeId],
@@ -63,7 +62,7 @@ pub(in crate::bind) fn resolve(
     let meaning = meaning(wanted, given).ok_or_else(unknown)?;
     let concrete = |ty: &TypeId| {
         meaning.type_of(*ty).ok_or_else(|| match meaning.type_of(TypeId::ANYELEMENT) {
-            // An element of a type that has no arrays here.
+            // The element type has no array type here.
             Some(element) => no_array_type(element),
             None => unknown(),
         })
@@ -71,7 +70,7 @@ pub(in crate::bind) fn resolve(
     Ok((wanted.iter().map(concrete).collect::<Result<_>>()?, concrete(&returns)?))
 }
 
-/// There are no arrays of a type.
+/// The error for a type that has no array type.
 pub(super) fn no_array_type(element: TypeId) -> Error {
     let message = format!("could not find array type for data type {}", element.sql_name());
     Error::new(sqlstate::UNDEFINED_OBJECT, message)

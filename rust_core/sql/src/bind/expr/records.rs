@@ -16,7 +16,7 @@ use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, strings_of};
 
-/// What a function makes of a row that it is given, if that is JSON.
+/// The JSON type to which a function converts row arguments, if it does.
 fn made_of_rows(function: &str) -> Option<TypeId> {
     match function.split_once('_')? {
         ("to", "json") | ("json", "agg" | "object_agg" | "build_object" | "build_array") => {
@@ -60,7 +60,7 @@ impl Binder<'_> {
         self.child(Some(node))
     }
 
-    /// Binds a row as `json`, if one stands there: `t`, `t.*`, `ROW(..)`.
+    /// Binds `t`, `t.*` or `ROW(..)` as a `json` object; `None` for other expressions.
     pub(super) fn row_as_json(&mut self, node: &protobuf::Node) -> Result<Option<Expr>> {
         let node = inner(Some(node));
         let (location, mut fields) = (node.map_or(-1, location_of), Vec::new());
@@ -77,7 +77,7 @@ impl Binder<'_> {
         self.at(location, item.unless_lacking(object_of(fields), "the whole row")).map(Some)
     }
 
-    /// The rows of a function in FROM whose columns are defined behind it.
+    /// Binds a function in FROM that has a column definition list.
     pub(in crate::bind) fn defined_rows(
         &mut self,
         function: &Node,

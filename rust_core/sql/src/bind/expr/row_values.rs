@@ -9,7 +9,7 @@ use phantom_query::bound::{Expr, ExprKind};
 use super::{is_null_test, not};
 use crate::bind::{Binder, inner, words};
 
-/// The fields of a row that is written somewhere.
+/// The fields of a row constructor.
 fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
     match node {
         Some(Node::RowExpr(row)) => Some(&row.args),
@@ -18,7 +18,7 @@ fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
 }
 
 impl Binder<'_> {
-    /// Binds the fields of a row, if one stands there.
+    /// Binds the fields of a row constructor; `None` for other expressions.
     pub(super) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
         let Some(fields) = fields_of(node) else { return Ok(None) };
         let mut values = Vec::with_capacity(fields.len());
@@ -34,7 +34,7 @@ impl Binder<'_> {
         Ok(Some(values))
     }
 
-    /// A comparison of two rows; `None` where there are none.
+    /// Binds a comparison of two rows; `None` if the operands are not rows.
     pub(super) fn row_comparison(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
         let sides = [expr.lexpr.as_deref(), expr.rexpr.as_deref()].map(inner);
         if sides.iter().any(|side| fields_of(*side).is_none()) {
@@ -69,10 +69,11 @@ impl Binder<'_> {
         Ok(Expr::condition(all))
     }
 
-    /// Compares rows, both bound, by an operator's name.
+    /// Compares two bound rows with the named operator.
     ///
     /// # Errors
-    /// `42601` for rows of different lengths; what the operator answers for two fields.
+    /// `42601` for rows of different lengths, and any error from resolving the operator for two
+    /// fields.
     pub(super) fn compare_rows(
         &mut self,
         name: &str,
@@ -91,7 +92,7 @@ impl Binder<'_> {
             let all = if name == "=" { ExprKind::And(compared) } else { ExprKind::Or(compared) };
             return Ok(Expr::condition(all));
         }
-        // The last pair decides where all before it are equal.
+        // The last pair decides if all earlier ones are equal.
         let Some((a, b)) = pairs.next_back() else {
             return Err(self.unsupported(location, "a comparison of rows without fields"));
         };
@@ -106,7 +107,8 @@ impl Binder<'_> {
             let further = Expr::condition(ExprKind::And(vec![equal, condition]));
             condition = Expr::condition(ExprKind::Or(vec![differs, further]));
         }
-        // It follows from the rest, and is a range of a key that begins with the first field.
+        // This condition is redundant, but gives a range for a key that starts with the first
+        // field.
         if let Some((a, b)) = first {
             let bound = self.binary_operator(&format!("{strictly}="), a, b, location)?;
             condition = Expr::condition(ExprKind::And(vec![bound, condition]));

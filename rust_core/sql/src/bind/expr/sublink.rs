@@ -45,8 +45,8 @@ impl Binder<'_> {
         }
     }
 
-    /// `ARRAY(query)`: what the rows of its one column have, in their order. It is an aggregate over them,
-    /// but where there is no row the array is empty and not NULL.
+    /// Binds `ARRAY(query)`: the values of its single column, in order. It becomes `array_agg`,
+    /// except that no rows give an empty array instead of NULL.
     fn array_of(&mut self, link: &protobuf::SubLink) -> Result<Expr> {
         const LISTED: &str =
             "SELECT pg_catalog.array_agg(array_element) FROM (SELECT) AS listed (array_element)";
@@ -136,7 +136,8 @@ impl Binder<'_> {
         Ok(self.subquery(kind, nested, (TypeId::BOOL, NO_TYPMOD)))
     }
 
-    /// A value as a query inside sees it, and what stands for it there if it is not known there itself.
+    /// Passes a value into a subquery. Returns the expression to use inside and, if that is a
+    /// placeholder column, its relation and value.
     fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
         if matches!(value.kind, ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. }) {
             return (value, None);
@@ -157,7 +158,7 @@ impl Binder<'_> {
     }
 }
 
-/// Whether a query has rows does not depend on what they show.
+/// Drops the select list of an EXISTS query where it cannot affect the result.
 fn forget_values(query: &mut Query) {
     if query.distinct || query.grouping.is_some() || !query.windows.is_empty() {
         return;

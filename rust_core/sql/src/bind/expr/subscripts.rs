@@ -124,7 +124,8 @@ impl Binder<'_> {
         Ok(Expr { kind: ExprKind::Call(procedure, [vec![old, value], place].concat()), ty, typmod })
     }
 
-    /// Packs the keys of `jsonb_extract_path(doc, 'a', 'b')` and its like into the array that the function takes.
+    /// Packs the keys of `jsonb_extract_path(doc, 'a', 'b')` and similar calls into the array that
+    /// the function takes.
     pub(super) fn pack_keys(
         &mut self,
         name: &str,

@@ -13,7 +13,7 @@ use super::{location_of, not};
 use crate::bind::scope::{Item, Visible};
 use crate::bind::{Binder, inner, strings_of};
 
-/// What the name of a dropped column begins with. `excluded` still lists such columns.
+/// The name prefix of dropped columns. `excluded` still lists such columns.
 const DROPPED: &str = "........pg.dropped.";
 
 /// A row in a comparison.
@@ -28,7 +28,7 @@ fn truth() -> Expr {
 }
 
 impl Binder<'_> {
-    /// What in FROM a reference means as a whole. A column of that name comes first.
+    /// The FROM item that a whole-row reference names. A column of that name takes precedence.
     pub(super) fn whole_row(&self, node: Option<&Node>) -> Option<&Item> {
         let Node::ColumnRef(reference) = node? else { return None };
         let words = strings_of(&reference.fields);
@@ -61,14 +61,14 @@ impl Binder<'_> {
         Ok(columns)
     }
 
-    /// The values of a whole row, if a reference to one stands there.
+    /// The column values of a whole-row reference; `None` for other expressions.
     pub(super) fn values_of_row(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
         let Some(item) = self.whole_row(node).cloned() else { return Ok(None) };
         let columns = self.columns_of_row(&item, node.map_or(-1, location_of))?;
         Ok(Some(columns.into_iter().map(|column| column.value).collect()))
     }
 
-    /// A value that is NULL exactly where a whole row is, if a reference to one stands there.
+    /// For a whole-row reference, a value that is NULL exactly when the row is.
     pub(super) fn presence_of_row(&self, node: Option<&Node>) -> Result<Option<Expr>> {
         let presence =
             self.whole_row(node).map(|item| item.unless_lacking(truth(), "the whole row"));
@@ -111,7 +111,7 @@ impl Binder<'_> {
         Ok(Some(sides))
     }
 
-    /// Whether two lists of values differ in some place, where NULL equals NULL.
+    /// The condition that two lists of values differ at some position, where NULL equals NULL.
     fn differ(&mut self, left: Vec<Expr>, right: Vec<Expr>, location: i32) -> Result<Expr> {
         let mut differences = vec![Expr::constant(Datum::Bool(false), TypeId::BOOL)];
         for (left, right) in left.into_iter().zip(right) {
@@ -132,7 +132,8 @@ impl Binder<'_> {
         self.differ(left, right, expr.location).map(Some)
     }
 
-    /// `=` and `<>` of rows of which one is a whole row, and so compares NULL as a value; `None` for other operands.
+    /// `=` and `<>` where one side is a whole row, so that NULLs compare equal; `None` for other
+    /// operands.
     pub(super) fn compare_whole_rows(&mut self, name: &str, expr: &AExpr) -> Result<Option<Expr>> {
         if !matches!(name, "=" | "<>") {
             return Ok(None);

@@ -17,7 +17,7 @@ use crate::bind::query::select::{self, order_of};
 use crate::bind::scope::{Range, RangeColumn};
 use crate::bind::{Binder, inner, words};
 
-/// While arguments of a window function are bound.
+/// The marker in `no_windows_in` while the arguments of a window function are bound.
 const ANOTHER: &str = "another";
 
 /// The bits of PostgreSQL's frame options.
@@ -36,7 +36,7 @@ mod option {
 }
 
 impl Binder<'_> {
-    /// Binds `name(..) OVER ..`; `names` is what is written before the bracket.
+    /// Binds `name(..) OVER ..`. `names` is the possibly qualified function name.
     pub(super) fn window_call(
         &mut self,
         names: &[&str],
@@ -73,7 +73,7 @@ impl Binder<'_> {
         Err(self.error(sqlstate::WINDOWING_ERROR, location, message))
     }
 
-    /// The function that is called, its arguments as it wants them, and the type of its value.
+    /// Resolves a window function. Returns its OID, the coerced arguments and the result type.
     fn window_function(
         &mut self,
         names: &[&str],
@@ -120,7 +120,7 @@ impl Binder<'_> {
         Ok((row.oid, arguments, ty))
     }
 
-    /// Adds a call to the window that equals this one; the column that stands for it.
+    /// Adds a call to an equal existing window, or to a new one. Returns the column for its result.
     fn add_window_call(
         &mut self,
         window: Window,
@@ -155,10 +155,10 @@ impl Binder<'_> {
         Some((window.relation, u16::try_from(attnum).ok()?))
     }
 
-    /// Takes the windows that have names, once FROM is bound.
+    /// Records the named windows of the WINDOW clause, once FROM is bound.
     ///
     /// # Errors
-    /// `42P20` for a name that two have, and what the windows answer that nobody uses.
+    /// `42P20` for a duplicate name, and any error in a definition, even an unused one.
     pub(in crate::bind) fn window_clause(&mut self, clause: &[protobuf::Node]) -> Result<()> {
         for node in clause {
             let Some(Node::WindowDef(named)) = inner(Some(node)) else {
@@ -174,7 +174,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// The window that an OVER means.
+    /// Resolves the window of an OVER clause.
     fn window(&mut self, over: &protobuf::WindowDef) -> Result<Window> {
         if over.name.is_empty() {
             return self.definition(over);
@@ -236,7 +236,7 @@ impl Binder<'_> {
         Ok(Window { relation: 0, partition, order, sort, frame, calls: Vec::new() })
     }
 
-    /// Refuses to change what another window says.
+    /// Refuses a window definition that overrides clauses of the window that it copies.
     fn check_copy(&self, written: &protobuf::WindowDef, of: &protobuf::WindowDef) -> Result<()> {
         let name = &of.name;
         let refused =

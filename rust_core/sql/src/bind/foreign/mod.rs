@@ -27,13 +27,13 @@ const OVERLOADS: &str = include_str!("overloads.txt");
 const FUNCTIONS: &str = include_str!("functions.txt");
 const RELATIONS: &str = include_str!("relations.txt");
 
-/// Signatures of infix operators of a name.
+/// The signatures of the infix operators with this name.
 pub(super) fn infix(name: &str) -> Vec<Vec<TypeId>> {
     let all = lines(OPERATORS, name).map(|words| words.map(type_named).collect::<Vec<_>>());
     all.filter(|operands| operands.len() == 2 && !operands.contains(&NONE)).collect()
 }
 
-/// Signatures of prefix operators of a name.
+/// The signatures of the prefix operators with this name.
 pub(super) fn prefix(name: &str) -> Vec<Vec<TypeId>> {
     let all = lines(OPERATORS, name).filter_map(|mut words| {
         let is_prefix = words.next() == Some("none");
@@ -42,12 +42,12 @@ pub(super) fn prefix(name: &str) -> Vec<Vec<TypeId>> {
     all.collect()
 }
 
-/// Signatures of functions and aggregates of a name that has several.
+/// The signatures of an overloaded function or aggregate.
 pub(super) fn overloads(name: &str) -> Vec<Vec<TypeId>> {
     lines(OVERLOADS, name).map(|words| words.map(type_named).collect()).collect()
 }
 
-/// Signatures of ours, and behind them those of all that are not.
+/// The supported signatures, followed by those of `all` that are unsupported.
 pub(super) fn beside(mut ours: Vec<Vec<TypeId>>, all: Vec<Vec<TypeId>>) -> Vec<Vec<TypeId>> {
     let foreign: Vec<_> = all.into_iter().filter(|row| !ours.contains(row)).collect();
     ours.extend(foreign);
@@ -65,10 +65,10 @@ pub(super) fn is_system_relation(schema: &str, name: &str) -> bool {
     RELATIONS.lines().any(|line| line.split_once(' ') == Some((schema, name)))
 }
 
-/// What stands where a prefix operator has no left operand.
+/// The placeholder for the missing left operand of a prefix operator.
 const NONE: TypeId = TypeId(0);
 
-/// What follows a name in each of the lines that begin with it.
+/// The remaining words of each line that starts with `name`.
 fn lines<'a>(
     text: &'static str,
     name: &'a str,
@@ -81,7 +81,8 @@ fn lines<'a>(
     from.lines().map_while(of_name)
 }
 
-/// Where the lines of a name begin in a list, or would: lists are long, and each operator asks.
+/// The offset of the first line for `name`, or where it would be. This is a binary search, because
+/// the lists are long and every operator is looked up.
 fn first_line(list: &str, name: &str) -> usize {
     let bytes = list.as_bytes();
     let is_end = |byte: &u8| *byte == b'\n';
@@ -104,7 +105,7 @@ fn first_line(list: &str, name: &str) -> usize {
 fn type_named(name: &str) -> TypeId {
     match name {
         "none" => return NONE,
-        // What the system's relations have of expressions is their text.
+        // System catalogs store expressions as text here.
         "pg_node_tree" => return TypeId::TEXT,
         _ => {}
     }
@@ -119,22 +120,23 @@ fn facts(ty: TypeId) -> Option<&'static Foreign> {
     TYPES.iter().find(|foreign| foreign.ty == ty)
 }
 
-/// Whether a value becomes one of a type that we lack; `None` where we have the type.
+/// Whether `from` casts implicitly to the unsupported type `ty`; `None` if `ty` is supported.
 pub(super) fn takes(ty: TypeId, from: TypeId) -> Option<bool> {
     facts(ty).map(|foreign| from == TypeId::UNKNOWN || foreign.from.contains(&from))
 }
 
-/// The category of a type of ours or a foreign one, and whether it is the preferred one there.
+/// The category of a supported or unsupported type, and whether it is that category's preferred
+/// type.
 pub(super) fn category(ty: TypeId) -> (char, bool) {
     facts(ty).map_or_else(|| (ty.category().letter(), ty.is_preferred()), |found| found.category)
 }
 
-/// The name in messages of a type that we lack; arrays have none here but for a few.
+/// The name in messages of an unsupported type. Only a few array types are listed.
 pub(super) fn type_of_oid(oid: u32) -> Option<&'static str> {
     facts(TypeId(oid)).map(|foreign| shown(foreign.ty))
 }
 
-/// The name in messages of a type of ours or a foreign one.
+/// The name in messages of a supported or unsupported type.
 pub(super) fn shown(ty: TypeId) -> &'static str {
     facts(ty).map_or_else(|| ty.sql_name(), |foreign| shown_name(foreign.name))
 }

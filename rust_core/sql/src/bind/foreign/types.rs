@@ -5,13 +5,13 @@
 
 use phantom_types::TypeId as T;
 
-/// A type that we lack.
+/// An unsupported type.
 pub(super) struct Foreign {
     pub(super) name: &'static str,
     pub(super) ty: T,
     /// `pg_type.typcategory` and `typispreferred`.
     pub(super) category: (char, bool),
-    /// Our types that become it without being asked to.
+    /// The supported types that cast to it implicitly.
     pub(super) from: &'static [T],
 }
 
@@ -24,10 +24,10 @@ const fn foreign(
     Foreign { name, ty: T(oid), category, from }
 }
 
-/// What stands for any type but arrays.
+/// All supported types except arrays.
 const ANYTHING: &[T] = &T::PLAIN;
 
-/// All, by name.
+/// All unsupported types, sorted by name.
 #[rustfmt::skip] // A line a row.
 pub(super) const TYPES: &[Foreign] = &[
     foreign("_aclitem", 1034, ('A', false), &[]),
@@ -107,10 +107,10 @@ pub(super) const TYPES: &[Foreign] = &[
     foreign("xml", 142, ('U', false), &[]),
 ];
 
-/// Words that CREATE TABLE takes for a type, and `pg_type` does not have.
+/// The pseudo-type names that CREATE TABLE accepts and `pg_type` lacks.
 const SERIALS: &[&str] = &["bigserial", "serial", "serial2", "serial4", "serial8", "smallserial"];
 
-/// Types that expressions have, and no statement may name yet.
+/// Types that expressions can have, but statements cannot name yet.
 const UNNAMED: &[&str] = &[
     "any",
     "anyarray",
@@ -121,12 +121,12 @@ const UNNAMED: &[&str] = &[
     "unknown",
 ];
 
-/// A type that we lack, by its name.
+/// The unsupported type with this name.
 pub(super) fn named(name: &str) -> Option<&'static Foreign> {
     TYPES.binary_search_by(|foreign| foreign.name.cmp(name)).ok().and_then(|at| TYPES.get(at))
 }
 
-/// Whether PostgreSQL 15 has a type of that name, or an array of it, and we do not.
+/// Whether this names a type or array type of PostgreSQL 15 that is unsupported here.
 pub(in crate::bind) fn is_foreign_type(name: &str) -> bool {
     let element = name.strip_prefix('_').unwrap_or(name);
     let is_array_of_ours = element != name && T::from_name(element).is_some();

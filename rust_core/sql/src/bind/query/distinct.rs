@@ -12,10 +12,10 @@ use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner};
 
 impl Binder<'_> {
-    /// Checks what DISTINCT compares; the targets of DISTINCT ON.
+    /// Checks that DISTINCT can compare its targets. Returns the targets of DISTINCT ON.
     ///
     /// # Errors
-    /// As `distinct_on`; `42883` for what cannot be compared.
+    /// As `distinct_on`; `42883` for a type without equality.
     pub(in crate::bind) fn distinct_clause(
         &mut self,
         select: &protobuf::SelectStmt,
@@ -42,7 +42,7 @@ impl Binder<'_> {
     /// The targets of DISTINCT ON; those that are in no select list are added as hidden ones.
     ///
     /// # Errors
-    /// `42P10` where ORDER BY has another before one of them.
+    /// `42P10` if ORDER BY has another expression before one of them.
     fn distinct_on(
         &mut self,
         clause: &[protobuf::Node],

@@ -14,7 +14,7 @@ use crate::bind::expr::coerce::Context;
 use crate::bind::scope::{Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, words};
 
-/// More tables than a query joins; the range table counts in 16 bits.
+/// The maximum number of tables in a query. Range table indexes have 16 bits.
 const RELATIONS_MAX: usize = 1_000;
 
 impl Binder<'_> {
@@ -71,7 +71,8 @@ impl Binder<'_> {
         Ok((tree, scope))
     }
 
-    /// Gives the item of a named relation its schema, and the values that only a query can find.
+    /// Completes the FROM item of a named relation with its schema, and with column values that
+    /// must be computed at run time.
     fn complete_item(
         &mut self,
         range: &protobuf::RangeVar,
@@ -102,10 +103,10 @@ impl Binder<'_> {
         Ok(table)
     }
 
-    /// The statement rests on a table.
+    /// Adds a table to the statement's relations and dependencies.
     ///
     /// # Errors
-    /// `54000` for one too many.
+    /// `54000` for too many tables.
     pub(in crate::bind) fn add_relation(&mut self, table: &Table) -> Result<()> {
         if self.relations.len() >= RELATIONS_MAX {
             let message = format!("a query can use at most {RELATIONS_MAX} tables");
@@ -156,7 +157,7 @@ impl Binder<'_> {
     }
 
     /// # Errors
-    /// `0A000` for a relation of the system that this release lacks.
+    /// `0A000` for an unsupported system catalog.
     fn refuse_absent(&self, schema: &str, range: &protobuf::RangeVar) -> Result<()> {
         if system::named(schema, &range.relname).is_some() {
             return Ok(());
@@ -230,13 +231,13 @@ impl Binder<'_> {
         if kind == JoinKind::Left {
             scope.find_witnesses(on.as_ref(), &lacking);
         }
-        // A right join is a left one with its sides exchanged; the scope has their order.
+        // A right join becomes a left join with swapped sides. The scope keeps the written order.
         let (left, right) = if is_right { (right, left) } else { (left, right) };
         let tree = JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on };
         Ok((tree, scope))
     }
 
-    /// A side of a join, whose rows may be lacking.
+    /// Binds one side of a join. `may_lack` marks the nullable side of an outer join.
     fn join_side(
         &mut self,
         side: Option<&protobuf::Node>,
@@ -253,8 +254,8 @@ impl Binder<'_> {
         })
     }
 
-    /// Binds ON in the scope of its join, and gives that back: a copy of it for each of many joins
-    /// would cost the square of their number.
+    /// Binds ON in the join's scope, and returns the scope. Copying it for each join would take
+    /// quadratic time.
     fn on_clause(&mut self, quals: &Node, scope: Scope) -> Result<(Option<Expr>, Scope)> {
         let outer = std::mem::replace(&mut self.scope, scope);
         let bound = self.condition(quals, "JOIN/ON", "JOIN conditions");
@@ -262,7 +263,8 @@ impl Binder<'_> {
         Ok((Some(bound?), scope))
     }
 
-    /// USING and NATURAL: equality of each merged column, which is seen once afterwards.
+    /// Binds USING and NATURAL: an equality for each merged column, which is visible once
+    /// afterwards.
     fn merge(
         &mut self,
         kind: JoinType,
@@ -298,9 +300,9 @@ impl Binder<'_> {
         Ok((on, scope))
     }
 
-    /// The value of a merged column: of the type that both sides come to. That of an inner join is
-    /// the side that has the type already, for equal values may look different; that of an outer join
-    /// is the side whose rows are all there, or what there is of both.
+    /// The value of a merged column, in the common type of both sides. An inner join prefers the
+    /// side that already has that type, since equal values can print differently. An outer join
+    /// takes the preserved side, and a full join coalesces both.
     fn merged(&mut self, kind: JoinType, left: Expr, right: Expr) -> Result<Expr> {
         let ty = self.common_type(&[(&left, -1), (&right, -1)], "JOIN/USING")?;
         let same = (left.ty, left.typmod) == (right.ty, right.typmod);

@@ -10,11 +10,11 @@ use crate::bind::Binder;
 
 /// The keys of a grouping while targets are rewritten to them.
 pub(in crate::bind) struct Keys {
-    /// What is grouped by; grows by columns that the keys determine.
+    /// The grouping keys. Columns that the keys determine functionally are appended.
     pub exprs: Vec<Expr>,
     /// Relations whose whole primary key is among the keys: every column of theirs is determined.
     determined: Set<u16>,
-    /// Whether what is rewritten is read by a query inside.
+    /// Whether the expression being rewritten is an outer reference of a subquery.
     is_inside: bool,
 }
 
@@ -58,7 +58,7 @@ impl Binder<'_> {
             of.into_iter().map(|expr| self.over_groups(expr, keys)).collect()
         };
         let kind = match kind {
-            // What a query around this one has is the same in all groups.
+            // A column of an enclosing query is constant across all groups.
             kind @ ExprKind::Column { relation, .. }
                 if !self.scope.relations.contains(&relation) =>
             {
@@ -121,7 +121,7 @@ impl Binder<'_> {
         Ok(Expr { kind, ty, typmod })
     }
 
-    /// Rewrites what a query inside is handed.
+    /// Rewrites the outer references of a subquery.
     fn handed_groups(&self, nested: &mut Nested, keys: &mut Keys) -> Result<()> {
         for outer in &mut nested.outer {
             let value = std::mem::replace(&mut outer.value, Expr::null(TypeId::UNKNOWN));
@@ -159,7 +159,7 @@ impl Binder<'_> {
 }
 
 fn key_reference(at: usize, key: &Expr) -> Result<Expr> {
-    // Keys are bounded as targets are, but not the columns that they determine.
+    // The number of keys is limited like that of targets, but determined columns can exceed it.
     let at = u16::try_from(at).map_err(|_| too_many_targets(GROUPED_MAX))?;
     Ok(Expr { kind: ExprKind::GroupKey(at), ty: key.ty, typmod: key.typmod })
 }

@@ -8,7 +8,7 @@ use phantom_query::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Row
 use crate::bind::{Binder, inner, words};
 use crate::needs::Seen;
 
-/// What one clause asks for.
+/// The lock strength and wait policy of one clause.
 #[derive(Clone, Copy)]
 struct Wish {
     strength: LockStrength,
@@ -37,10 +37,11 @@ impl Wish {
 }
 
 impl Binder<'_> {
-    /// Notes what the locking clauses of a SELECT are about.
+    /// Records the row locks of a SELECT's locking clauses.
     ///
     /// # Errors
-    /// `0A000` where rows of the result are no rows of tables, `42P01` for a name that FROM has not.
+    /// `0A000` if result rows do not correspond to table rows, `42P01` for a name that is not in
+    /// FROM.
     pub(super) fn locking_clauses(
         &mut self,
         clauses: &[protobuf::Node],
@@ -104,7 +105,7 @@ impl Binder<'_> {
     }
 }
 
-/// Refuses locking clauses where no row of the result is one of a table.
+/// Refuses locking clauses on a query whose rows do not come from tables.
 ///
 /// # Errors
 /// `0A000`.
@@ -164,7 +165,7 @@ fn lock(
     }
 }
 
-/// Visits what FROM joins, and tells whether a row of the result may lack it.
+/// Visits each FROM item, with whether it is on the nullable side of an outer join.
 fn each_item(
     from: &mut [JoinTree],
     visit: &mut dyn FnMut(&mut JoinTree, bool) -> Result<()>,
@@ -183,7 +184,7 @@ fn each_item(
     Ok(())
 }
 
-/// Refuses a query whose rows are made of several rows of a table.
+/// Refuses a query whose rows combine several table rows.
 fn check_rows(query: &Query, wish: Wish) -> Result<()> {
     let clause = match &query.grouping {
         _ if query.distinct => "DISTINCT clause",

@@ -12,9 +12,9 @@ use crate::bind::expr::fields::with_fields;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, strings_of, words};
 
-/// A query that is bound, and what its result shows.
+/// A bound query and its result columns.
 pub(in crate::bind) struct Selected {
-    /// It.
+    /// The query.
     pub query: Query,
     /// Its visible columns.
     pub columns: Vec<RangeColumn>,
@@ -23,7 +23,7 @@ pub(in crate::bind) struct Selected {
 /// The state of a query while one inside it is bound.
 #[derive(Default)]
 pub(in crate::bind) struct Level {
-    /// What names mean there.
+    /// The names that are visible at that level.
     pub scope: Scope,
     aggregates: Vec<Aggregate>,
     no_aggregates_in: Option<&'static str>,
@@ -37,7 +37,7 @@ pub(in crate::bind) struct Level {
 }
 
 impl Binder<'_> {
-    /// Binds something as a query inside the current one, whose scope it sees.
+    /// Runs `bind` as a subquery of the current query, whose scope stays visible.
     pub(in crate::bind) fn inside<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
@@ -90,7 +90,7 @@ impl Binder<'_> {
         bound
     }
 
-    /// Binds a SELECT inside the current query. With `settles` its literals without a type are text.
+    /// Binds a SELECT as a subquery. With `settles`, its untyped literals become text.
     pub(in crate::bind) fn inner_select(&mut self, node: &Node, settles: bool) -> Result<Selected> {
         match node {
             Node::SelectStmt(select) => self.inside(|binder| binder.select(select, settles)),
@@ -98,7 +98,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Gives rows that are no table's a number.
+    /// Registers a derived relation, and gives it a number.
     pub(in crate::bind) fn derived(
         &mut self,
         name: &str,
@@ -113,7 +113,7 @@ impl Binder<'_> {
         Derived { relation, types, rows }
     }
 
-    /// The query of all columns of some rows; they stay the scope.
+    /// The query that selects all columns of `rows`, which remain in scope.
     pub(in crate::bind) fn select_from(
         &mut self,
         rows: Rows,
@@ -149,7 +149,7 @@ impl Binder<'_> {
         self.range_of(rows, columns, range.alias.as_ref())
     }
 
-    /// Rows that are no table's, under the names of an alias.
+    /// Binds derived rows as a FROM item, renamed by an alias.
     pub(in crate::bind) fn range_of(
         &mut self,
         rows: Rows,
@@ -167,7 +167,7 @@ impl Binder<'_> {
     }
 }
 
-/// Gives columns the names that are written behind something, as far as there are some.
+/// Renames the leading columns by a list of column aliases.
 pub(in crate::bind) fn rename(
     columns: &mut [RangeColumn],
     names: &[protobuf::Node],

@@ -23,29 +23,29 @@ use crate::bind::{Binder, inner};
 /// `42P19`
 pub(in crate::bind) const INVALID_RECURSION: SqlState = SqlState(*b"42P19");
 
-/// What is known of a query while it is bound, and may name itself.
+/// The state of a recursive WITH query while its own body is being bound.
 #[derive(Clone, Copy)]
 pub(in crate::bind) struct Opened {
-    /// Why it may not, where that is so.
+    /// The reason why a self-reference is invalid at this point, if it is.
     refusal: Option<Refusal>,
-    /// How often it has.
+    /// The number of self-references so far.
     references: usize,
 }
 
-/// Why a query may not name itself.
+/// The reason why a WITH query may not reference itself.
 #[derive(Clone, Copy)]
 enum Refusal {
-    /// It is no UNION; it stands there in the text.
+    /// The query is not a UNION. Holds its position in the text.
     Form(i32),
-    /// The place is within something.
+    /// The reference is inside the named construct.
     Within(&'static str),
 }
 
 impl Binder<'_> {
-    /// Queries of a WITH RECURSIVE, each behind those that it names.
+    /// Sorts the queries of a WITH RECURSIVE so that each follows those that it references.
     ///
     /// # Errors
-    /// `0A000` if some name each other.
+    /// `0A000` for mutual recursion.
     pub(super) fn in_order_of_names<'c>(
         &self,
         queries: Vec<&'c protobuf::CommonTableExpr>,
@@ -70,7 +70,7 @@ impl Binder<'_> {
         Ok(ordered)
     }
 
-    /// Binds a query of a WITH RECURSIVE, and those of its own WITH before it.
+    /// Binds one query of a WITH RECURSIVE, after the queries of its own nested WITH.
     pub(super) fn maybe_recursive(
         &mut self,
         common: &protobuf::CommonTableExpr,
@@ -94,7 +94,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// A UNION that may name itself. Without that it is any other.
+    /// Binds a UNION that may reference itself. Without a self-reference it is an ordinary UNION.
     fn recursive_union(
         &mut self,
         common: &protobuf::CommonTableExpr,
@@ -103,7 +103,7 @@ impl Binder<'_> {
     ) -> Result<(Selected, Option<Recursion>)> {
         refuse_absent_clauses(select)?;
         self.open(at, Some(Refusal::Within("a subquery")));
-        // They have numbers of their own, and both sides may name them.
+        // The nested WITH queries get their own numbers, and both sides can reference them.
         with.extend(self.with_clause(select.with_clause.as_ref())?);
         self.open(at, Some(Refusal::Within("its non-recursive term")));
         let left = self.arm(select.larg.as_deref())?;
@@ -129,10 +129,11 @@ impl Binder<'_> {
         Ok((Selected { query: query.selected.query, columns: shown }, Some(recursion)))
     }
 
-    /// Brings the right side of a recursive query to the columns of the left one.
+    /// Coerces the recursive term to the column types of the non-recursive term.
     ///
     /// # Errors
-    /// `42804` and `42P21` where both sides would come to something else.
+    /// `42804` or `42P21` if the common type or collation differs from that of the non-recursive
+    /// term.
     fn recursive_sides(
         &mut self,
         name: &str,
@@ -171,7 +172,7 @@ impl Binder<'_> {
         Ok((left, right))
     }
 
-    /// Refuses what sorts or cuts the rows of a recursive query.
+    /// Refuses ORDER BY, LIMIT, OFFSET and locking clauses in a recursive query.
     fn refuse_arrangement(&self, select: &protobuf::SelectStmt) -> Result<()> {
         let at = |node| inner(node).map_or(-1, location_of);
         let (clause, location) = if let Some(first) = select.sort_clause.first() {
@@ -194,8 +195,8 @@ impl Binder<'_> {
         opened.expect("it is bound now").refusal = refusal;
     }
 
-    /// Binds a part of a query in which recursive queries around it may not name themselves. `decides`
-    /// says whether that is so whatever the part is in.
+    /// Binds a part of a query in which enclosing recursive queries may not reference themselves.
+    /// With `decides`, `place` overrides the construct named by an enclosing restriction.
     pub(in crate::bind) fn not_recursive<T>(
         &mut self,
         (place, decides): (&'static str, bool),
@@ -218,10 +219,10 @@ impl Binder<'_> {
         bound
     }
 
-    /// Notes that a query of WITH is named; whether it is inside of itself.
+    /// Records a reference to a WITH query. Returns whether it is a self-reference.
     ///
     /// # Errors
-    /// `42P19` where it may not.
+    /// `42P19` for an invalid self-reference.
     pub(super) fn note_recursion(&mut self, at: usize, location: i32) -> Result<bool> {
         let common = self.common.get_mut(at).expect("the caller has found it");
         let Some(opened) = &mut common.opened else { return Ok(false) };
@@ -246,7 +247,7 @@ impl Binder<'_> {
     }
 }
 
-/// The names of relations in a query of WITH.
+/// The unqualified relation names in a WITH query.
 fn names_in(common: &protobuf::CommonTableExpr) -> Set<&str> {
     let Some(query) = inner(common.ctequery.as_deref()) else { return Set::new() };
     let nodes = query.nodes().into_iter();

@@ -25,13 +25,13 @@ use crate::bind::names::column_name;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, foreign, inner, strings_of};
 
-/// The functions of a select list that return rows.
+/// The set-returning functions of a select list.
 pub(in crate::bind) struct Listed {
     relation: u16,
     calls: Vec<SetCall>,
 }
 
-/// Whether something in FROM may read what stands before it.
+/// Whether a FROM item is lateral, so that it may read the preceding ones.
 pub(super) fn looks_back(node: &protobuf::Node) -> bool {
     match inner(Some(node)) {
         Some(Node::RangeFunction(_)) => true,
@@ -43,19 +43,19 @@ pub(super) fn looks_back(node: &protobuf::Node) -> bool {
     }
 }
 
-/// The function that returns rows which a call names; any of its overloads.
+/// Any overload of the set-returning function that a call names.
 pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static SetProcedure> {
     let mut words = strings_of(&call.funcname);
     let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
     catalog::set_procedures_named(name).find(|row| row.schema() == schema)
 }
 
-/// Whether a call is of a function that returns rows.
+/// Whether a node is a call of a set-returning function.
 fn is_set(node: &Node) -> bool {
     matches!(node, Node::FuncCall(call) if set_named(call).is_some())
 }
 
-/// The functions that a call in FROM stands for: `unnest` of several arrays is one of each.
+/// Expands a call in FROM: `unnest` of several arrays becomes one call per array.
 fn side_by_side(node: &Node) -> Vec<Cow<'_, Node>> {
     let Node::FuncCall(call) = node else { return vec![Cow::Borrowed(node)] };
     if call.args.len() < 2 || strings_of(&call.funcname).last() != Some(&"unnest") {
@@ -74,7 +74,7 @@ pub(in crate::bind) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColum
 }
 
 impl Binder<'_> {
-    /// Binds something that sees what stands before it in FROM.
+    /// Runs `bind` with the preceding FROM items in scope.
     pub(super) fn looking_back<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
@@ -89,7 +89,8 @@ impl Binder<'_> {
         bound
     }
 
-    /// Refuses what the sides of an outer join may not read of each other, or of what is around them.
+    /// Refuses lateral references that an outer join cannot support, between its sides or to other
+    /// FROM items.
     pub(super) fn check_looking_back(
         &self,
         kind: JoinType,
@@ -122,7 +123,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// A function in FROM, or several side by side.
+    /// Binds a function in FROM, or several whose rows are zipped.
     pub(super) fn range_function(
         &mut self,
         range: &protobuf::RangeFunction,
@@ -156,7 +157,7 @@ impl Binder<'_> {
             .alias
             .clone()
             .unwrap_or_else(|| protobuf::Alias { aliasname: first.clone(), colnames: Vec::new() });
-        // One column without a name of its own has that of the function here.
+        // An unnamed column takes the name of the function or of its alias.
         let nameless = columns.iter().filter(|column| column.name.is_empty()).count();
         for column in columns.iter_mut().filter(|column| column.name.is_empty()) {
             let name =
@@ -169,7 +170,8 @@ impl Binder<'_> {
         Ok((tree, scope))
     }
 
-    /// The rows of functions, and their columns; what a function names after itself has no name.
+    /// The rows and columns of functions in FROM. A column that is named after its function has an
+    /// empty name here.
     fn rows_of(&mut self, functions: &[&Node], counted: bool) -> Result<(Rows, Vec<RangeColumn>)> {
         if let [node] = functions
             && !is_set(node)
@@ -212,7 +214,8 @@ impl Binder<'_> {
         Ok((Rows::Calls { of, counted }, columns))
     }
 
-    /// Binds a call of a function that returns rows; the names of its columns, empty for its own.
+    /// Binds a call of a set-returning function. Also returns its column names, with an empty one
+    /// for the function's own name.
     pub(in crate::bind) fn set_call(
         &mut self,
         call: &protobuf::FuncCall,
@@ -255,8 +258,8 @@ impl Binder<'_> {
         Ok((SetCall { procedure: row.oid, arguments: coerced, types: columns }, names))
     }
 
-    /// A function that returns rows, where a value is wanted: in a select list. Of several columns one
-    /// `field` is wanted.
+    /// Binds a set-returning function in a select list. `field` selects one of several result
+    /// columns.
     pub(in crate::bind) fn listed_call(
         &mut self,
         call: &protobuf::FuncCall,
@@ -302,7 +305,7 @@ impl Binder<'_> {
         Ok(expr)
     }
 
-    /// Binds something in which no function may return rows.
+    /// Runs `bind` with set-returning functions forbidden. Errors name `clause`.
     pub(in crate::bind) fn without_sets<T>(
         &mut self,
         clause: &'static str,
@@ -314,7 +317,7 @@ impl Binder<'_> {
         bound
     }
 
-    /// What FROM joins beside what is written there: the rows of the select list's functions.
+    /// Takes the select list's set-returning functions, as a relation to join with FROM.
     pub(super) fn take_listed(&mut self) -> Option<Derived> {
         let Listed { relation, calls } = self.listed.take()?;
         let types = calls.iter().flat_map(|call| call.types.iter().copied()).collect();

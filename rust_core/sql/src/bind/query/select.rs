@@ -22,9 +22,9 @@ use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::{Binder, Bound, BoundStatement, inner, string_of, strings_of, words};
 use crate::statement::ResultColumn;
 
-/// The longest target list: its rows travel in the row codec, which has this bound.
+/// The maximum length of a target list, which is the row codec's column limit.
 pub(super) const TARGETS_MAX: usize = codec::row::COLUMNS_MAX;
-/// The most targets and keys of GROUP BY together: PostgreSQL's bound.
+/// PostgreSQL's limit on targets and GROUP BY keys together.
 pub(in crate::bind) const GROUPED_MAX: usize = 1_664;
 
 impl Binder<'_> {
@@ -36,7 +36,7 @@ impl Binder<'_> {
         Ok(self.outermost(selected))
     }
 
-    /// Makes a query the whole statement.
+    /// Completes a query as the top level of the statement.
     pub(in crate::bind) fn outermost(
         &mut self,
         Selected { mut query, columns }: Selected,
@@ -46,7 +46,7 @@ impl Binder<'_> {
         (Bound::Query(Box::new(query)), columns.into_iter().map(result_column).collect())
     }
 
-    /// Binds a SELECT, whatever it is part of. With `settles` its literals without a type are text.
+    /// Binds a SELECT at any level. With `settles`, its untyped literals become text.
     pub(in crate::bind) fn select(
         &mut self,
         select: &protobuf::SelectStmt,
@@ -66,7 +66,7 @@ impl Binder<'_> {
         Ok(Selected { query, columns })
     }
 
-    /// A set operation or VALUES, with what cuts and sorts its rows.
+    /// Binds a set operation or VALUES, with its ORDER BY, LIMIT and OFFSET.
     fn select_rows(&mut self, select: &protobuf::SelectStmt, is_set: bool) -> Result<Selected> {
         let why = if is_set {
             "is not allowed with UNION/INTERSECT/EXCEPT"
@@ -78,7 +78,7 @@ impl Binder<'_> {
         self.arranged(select, selected, is_set)
     }
 
-    /// The rows of a set operation or of VALUES, sorted and cut.
+    /// Applies ORDER BY, LIMIT and OFFSET to a set operation or VALUES.
     pub(super) fn arranged(
         &mut self,
         select: &protobuf::SelectStmt,
@@ -169,8 +169,8 @@ impl Binder<'_> {
         Ok(Selected { query: self.above_groups(query, group, per_group)?, columns })
     }
 
-    /// Binds a select list or RETURNING: stars expanded, names given. What has no type yet may get
-    /// one from a later clause, so its settling is the caller's, by `settle_targets`.
+    /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may
+    /// still type an untyped target, so the caller must call `settle_targets`.
     pub(in crate::bind) fn target_list(&mut self, list: &[protobuf::Node]) -> Result<Vec<Target>> {
         let mut targets = Vec::with_capacity(list.len());
         for item in list {
@@ -201,7 +201,7 @@ impl Binder<'_> {
         Ok(targets)
     }
 
-    /// Makes text of targets that no clause gave a type.
+    /// Coerces the targets that are still untyped to text.
     ///
     /// # Errors
     /// `42P08` for a parameter that has got another type since it was bound.
@@ -253,7 +253,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// What the visible targets show, whose texts have these collations.
+    /// The result columns of the visible targets, with these collations.
     pub(in crate::bind) fn shown_columns(
         targets: &[Target],
         collations: &[Collation],
@@ -400,7 +400,7 @@ impl Binder<'_> {
         Err(self.error(code, location_of(node), format!("{what} are not allowed in GROUP BY")))
     }
 
-    /// What a GROUP BY item means: a column of FROM before an output name, a position, or an
+    /// Resolves a GROUP BY item, in this order: a column of FROM, an output name, a position, an
     /// expression.
     fn group_key(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
         let is_input = match node {
@@ -428,7 +428,8 @@ impl Binder<'_> {
         self.settle(bound, location_of(node))
     }
 
-    /// Refuses what has no order: `json`, which is a text of which many mean the same, and `void`.
+    /// Refuses types that cannot be compared: `json`, where different texts can mean the same
+    /// value, and `void`.
     pub(in crate::bind) fn comparable(&self, ty: TypeId, what: &str, location: i32) -> Result<()> {
         if ![TypeId::JSON, TypeId::VOID].contains(&ty.element().unwrap_or(ty)) {
             return Ok(());
@@ -441,7 +442,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Puts a grouping between the rows and the targets, which from here on are over groups.
+    /// Adds the grouping to a query, and rewrites its targets as expressions over groups.
     ///
     /// Also returns those of the `listed` set-returning functions that are no grouping keys: they run once
     /// per group.
@@ -527,7 +528,7 @@ pub(super) fn result_column(column: RangeColumn) -> ResultColumn {
     }
 }
 
-/// The key that an item of ORDER BY makes of a target.
+/// The sort key for an ORDER BY item on a target.
 ///
 /// # Errors
 /// `0A000` for USING.
@@ -544,7 +545,7 @@ pub(in crate::bind) fn order_of(by: &protobuf::SortBy, target: u16) -> Result<So
     Ok(SortKey { target, descending, nulls_first })
 }
 
-/// Where an item of ORDER BY stands.
+/// The position of an ORDER BY item in the text.
 pub(super) fn sorted_at(node: Option<&Node>) -> i32 {
     match node {
         Some(Node::SortBy(by)) => inner(by.node.as_deref()).map_or(-1, location_of),
@@ -557,7 +558,8 @@ pub(in crate::bind) fn too_many_targets(entries_max: usize) -> Error {
     Error::new(sqlstate::TOO_MANY_COLUMNS, message)
 }
 
-/// Whether two expressions are equal, wherever they stand: without a type, `typmod` is a place.
+/// Whether two expressions are equal, ignoring the text position that untyped ones keep in
+/// `typmod`.
 fn is_same(a: &Expr, b: &Expr) -> bool {
     let are_unknown = a.ty == TypeId::UNKNOWN && b.ty == TypeId::UNKNOWN;
     match (&a.kind, &b.kind) {

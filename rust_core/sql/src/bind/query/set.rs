@@ -18,12 +18,12 @@ use crate::bind::{Binder, inner, words};
 pub(in crate::bind) struct Arm {
     /// The query.
     pub selected: Selected,
-    /// Where each of its columns stands in the text.
+    /// The position of each column in the text.
     pub locations: Vec<i32>,
 }
 
 impl Binder<'_> {
-    /// Queries that a set operation joins, as one that selects from it.
+    /// Binds a set operation, as a query that selects from it.
     pub(super) fn set_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
         self.set_operation(select).map(|arm| arm.selected)
     }
@@ -40,7 +40,8 @@ impl Binder<'_> {
         self.joined(select, left, right)
     }
 
-    /// A side, whose rows a set operation may count.
+    /// Binds one side. `counts` names the set operation if it counts that side's rows, which
+    /// forbids recursive references.
     fn counted_arm(
         &mut self,
         select: Option<&protobuf::SelectStmt>,
@@ -52,7 +53,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Both sides of a set operation as one.
+    /// Combines the two sides of a set operation.
     pub(in crate::bind) fn joined(
         &mut self,
         select: &protobuf::SelectStmt,
@@ -77,7 +78,7 @@ impl Binder<'_> {
         Ok(Arm { selected, locations: left.locations })
     }
 
-    /// Brings both sides of a set operation to the same types, and tells the columns that they come to.
+    /// Coerces both sides of a set operation to common types, and returns the result columns.
     pub(super) fn common_columns(
         &mut self,
         name: &str,
@@ -138,14 +139,14 @@ impl Binder<'_> {
             _ => places(&select.target_list),
         };
         if locations.len() != width {
-            // A star stands for several.
+            // A star expands to several columns.
             let first = locations.first().copied().unwrap_or(-1);
             locations = vec![first; width];
         }
         Ok(Arm { selected, locations })
     }
 
-    /// Brings a column of a side to a type.
+    /// Coerces one column of a side to a type.
     fn coerce_column(&mut self, arm: &mut Arm, at: usize, ty: TypeId) -> Result<()> {
         let column = arm.selected.columns.get_mut(at).expect("the caller counts columns");
         if column.ty == ty {
@@ -154,7 +155,7 @@ impl Binder<'_> {
         let query = &arm.selected.query;
         let compares = query.distinct || !query.sort.is_empty();
         if compares && column.ty != TypeId::UNKNOWN {
-            // What it compares stays as it is.
+            // Wrap the query, so that it still sorts and compares in the original type.
             let columns = std::mem::take(&mut arm.selected.columns);
             let inner = std::mem::replace(&mut arm.selected.query, Query::select(vec![], vec![]));
             let rows = Rows::Query(Box::new(Nested::of(inner)));
@@ -221,7 +222,7 @@ impl Binder<'_> {
     }
 }
 
-/// Where items of a list stand.
+/// The positions of a list's items in the text.
 pub(in crate::bind) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
     let place = |node: &protobuf::Node| match inner(Some(node)) {
         Some(Node::ResTarget(target)) => inner(target.val.as_deref()).map_or(-1, location_of),
@@ -231,7 +232,8 @@ pub(in crate::bind) fn places(nodes: &[protobuf::Node]) -> Vec<i32> {
     nodes.iter().map(place).collect()
 }
 
-/// The queries of a set operation that another of its kind goes on with; else the query.
+/// Flattens a set operation of the wanted kind into its operands. Otherwise returns the query as
+/// `Err`.
 fn joined_already(
     mut query: Query,
     wanted: SetOperation,

@@ -33,7 +33,7 @@ const COLUMNS: [(&str, TypeId); 17] = [
 ];
 
 impl Binder<'_> {
-    /// `pg_settings` in FROM. What this release does not know of a setting is NULL.
+    /// Binds `pg_settings` in FROM. Attributes that are not tracked here are NULL.
     pub(super) fn range_settings(
         &mut self,
         range: &protobuf::RangeVar,

@@ -32,19 +32,19 @@ fn is_write(node: &Node) -> bool {
     matches!(node, Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_))
 }
 
-/// A query of WITH that can be named.
+/// A WITH query that is in scope.
 pub(in crate::bind) struct Named {
     pub name: String,
     pub number: u16,
     pub columns: Vec<RangeColumn>,
     /// False for a write without RETURNING.
     pub has_rows: bool,
-    /// What is known of a recursive query while it is bound itself.
+    /// Set while the body of this recursive query is being bound.
     pub opened: Option<Opened>,
 }
 
 impl Binder<'_> {
-    /// Binds the queries of a WITH; from here on they are seen.
+    /// Binds the queries of a WITH, and brings them into scope.
     pub(in crate::bind) fn with_clause(
         &mut self,
         clause: Option<&protobuf::WithClause>,
@@ -118,7 +118,7 @@ impl Binder<'_> {
         Ok(Common { number, query, recursion: None })
     }
 
-    /// Lets a query of WITH be named from here on.
+    /// Brings a WITH query into scope.
     pub(super) fn name_query(
         &mut self,
         common: &protobuf::CommonTableExpr,
@@ -133,7 +133,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// The rows of a query of WITH, if a name in FROM means one.
+    /// Binds a name in FROM, if it refers to a WITH query.
     pub(super) fn range_common(
         &mut self,
         range: &protobuf::RangeVar,

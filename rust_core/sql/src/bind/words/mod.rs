@@ -13,10 +13,10 @@ use pg_query::protobuf::{
 
 pub(super) use object::{constraint, object};
 
-/// Makes the match and, for the tests, the list of its words.
+/// Generates the match and, for tests, the list of its names.
 macro_rules! words {
     ($($($kind:ident)|+ => $words:literal,)+) => {
-        /// What a kind of node is called.
+        /// The name of a node's kind.
         fn kind(node: &Node) -> &'static str {
             match node {
                 $($(Node::$kind(_))|+ => $words,)+
@@ -221,7 +221,7 @@ words! {
     JsonBehavior => "ON ERROR in a JSON function",
     List | IntList | OidList => "a list",
 
-    // PostgreSQL makes these after its parser; no text gives them.
+    // PostgreSQL creates these nodes after parsing, so no text produces them.
     Var | ScalarArrayOpExpr | SubPlan | AlternativeSubPlan | FieldSelect | FieldStore | RelabelType
         | CoerceViaIo | ArrayCoerceExpr | ConvertRowtypeExpr | JsonTablePath | JsonTablePathScan
         | JsonTableSiblingJoin | CoerceToDomain | CoerceToDomainValue | NextValueExpr | TargetEntry
@@ -229,7 +229,7 @@ words! {
         | WithCheckOption | SortGroupClause | RowMarkClause => "a node of an analysed query",
 }
 
-/// What a node is called, by its kind and what is inside it.
+/// A node's name, refined by its content.
 pub(super) fn of(node: Option<&Node>) -> &'static str {
     match node {
         None => "an empty clause",
@@ -266,7 +266,7 @@ pub(super) fn of(node: Option<&Node>) -> &'static str {
     }
 }
 
-/// What a statement is called: PostgreSQL's command tag, or the words that begin it.
+/// A statement's name: PostgreSQL's command tag, or its leading keywords.
 pub(super) fn statement(node: &Node) -> String {
     let of_object = |verb: &str, ty: ObjectType| format!("{verb} {}", object(ty));
     let named = match node {
@@ -285,7 +285,7 @@ pub(super) fn statement(node: &Node) -> String {
             return of_object("ALTER", stmt.object_type()) + " .. DEPENDS ON EXTENSION";
         }
         Node::RenameStmt(stmt) => {
-            // A column, a constraint or an attribute is renamed by ALTER of what it is part of.
+            // A column, constraint or attribute is renamed by ALTER of the object that contains it.
             let ty = match (stmt.rename_type(), stmt.relation_type()) {
                 (ObjectType::ObjectColumn | ObjectType::ObjectAttribute, whole) => whole,
                 (ObjectType::ObjectTabconstraint, _) => ObjectType::ObjectTable,
@@ -318,7 +318,7 @@ fn grant_or_revoke(is_grant: bool) -> &'static str {
     if is_grant { "GRANT" } else { "REVOKE" }
 }
 
-/// What a kind of join is called.
+/// The name of a join type.
 pub(super) fn join(ty: JoinType) -> &'static str {
     match ty {
         JoinType::JoinInner | JoinType::Undefined => "JOIN",
@@ -331,7 +331,7 @@ pub(super) fn join(ty: JoinType) -> &'static str {
     }
 }
 
-/// What joins two queries, if anything does.
+/// The keyword of a set operation; `None` for a plain SELECT.
 pub(super) fn set_operation(op: SetOperation) -> Option<&'static str> {
     match op {
         SetOperation::Undefined | SetOperation::SetopNone => None,
@@ -351,7 +351,7 @@ mod tests {
             assert!(!words.is_empty(), "{kind}");
             assert!(!words.starts_with("this"), "{kind}: {words}");
         }
-        // Each kind stands once, which the compiler asks for, so these are all of them.
+        // The compiler requires each kind exactly once, so this counts all of them.
         assert_eq!(ALL.len(), 271);
     }
 

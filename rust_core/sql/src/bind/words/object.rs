@@ -3,7 +3,7 @@
 
 use pg_query::protobuf::{ConstrType, ObjectType};
 
-/// What a kind of object is called.
+/// The SQL name of an object kind.
 pub(in crate::bind) fn object(ty: ObjectType) -> &'static str {
     use ObjectType as O;
     match ty {
@@ -59,7 +59,7 @@ pub(in crate::bind) fn object(ty: ObjectType) -> &'static str {
     }
 }
 
-/// What a kind of constraint is called.
+/// The name of a constraint kind.
 pub(in crate::bind) fn constraint(kind: ConstrType) -> &'static str {
     match kind {
         ConstrType::Undefined => "a constraint",

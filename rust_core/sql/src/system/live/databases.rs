@@ -11,16 +11,16 @@ use phantom_types::EncodedRows;
 /// The OID of `pg_stat_database`.
 pub const DATABASES: u32 = 12_266;
 
-/// What some sessions have done.
+/// Activity counters for a set of sessions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
-    /// How many there were.
+    /// The number of sessions so far.
     pub sessions: i64,
-    /// How many of them have not ended.
+    /// The number of sessions that are still open.
     pub open: i32,
-    /// Their transactions that ended well.
+    /// The committed transactions.
     pub commits: i64,
-    /// The others.
+    /// The transactions that were rolled back.
     pub rollbacks: i64,
 }
 
@@ -33,10 +33,11 @@ impl AddAssign for Usage {
     }
 }
 
-/// Its rows, of what was done in databases by their OIDs, `since` so many microseconds after 2000-01-01 UTC.
+/// The rows of `pg_stat_database`, from the usage by database OID. `since` is the start of
+/// counting, in microseconds since 2000-01-01 UTC.
 ///
 /// # Errors
-/// `54000` for one that is too long.
+/// `54000` for a row that is too long.
 pub fn databases(
     catalog: &CatalogSnapshot,
     usage: &Map<u32, Usage>,

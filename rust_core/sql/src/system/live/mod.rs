@@ -17,32 +17,32 @@ use crate::statement::internal_requests::AdvisoryKey;
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;
 
-/// A lock, or somebody who waits for one.
+/// A lock that is held or awaited.
 pub struct ShownLock {
-    /// What it is on.
+    /// The locked object.
     pub on: LockedBy,
-    /// Whose it is, if anybody's.
+    /// The pid of its session, if it has one.
     pub pid: Option<u32>,
-    /// What it leaves to others.
+    /// The lock mode.
     pub mode: &'static str,
     /// Whether it is held.
     pub is_held: bool,
 }
 
-/// What is locked.
+/// A lockable object.
 pub enum LockedBy {
-    /// A number of clients.
+    /// An advisory lock's key.
     Advisory(AdvisoryKey),
     /// A table.
     Relation(u32),
-    /// A row of one.
+    /// A row of a table.
     Row(u32),
 }
 
 /// The rows of `pg_locks`.
 ///
 /// # Errors
-/// `54000` for one that is too long.
+/// `54000` for a row that is too long.
 pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(LOCKS).expect("it is in the list"));
     for lock in locks {
@@ -70,19 +70,19 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
     Ok(rows.finish())
 }
 
-/// What a session shows of itself. Times are microseconds since 2000-01-01 UTC.
+/// A session's row in `pg_stat_activity`. Times are microseconds since 2000-01-01 UTC.
 pub struct Activity<'a> {
     /// Its pid.
     pub pid: u32,
     /// The database that it is in.
     pub database: &'a str,
-    /// As whom it runs.
+    /// Its role.
     pub role: &'a str,
-    /// What its client calls itself.
+    /// The client's `application_name`.
     pub application: String,
-    /// Where that is; `None` for this machine by a socket of its own.
+    /// The client's address; `None` for a Unix socket.
     pub address: Option<&'a str>,
-    /// Its port there.
+    /// The client's port.
     pub port: Option<u16>,
     /// When it was connected.
     pub began: Option<i64>,
@@ -90,15 +90,15 @@ pub struct Activity<'a> {
     pub transaction: Option<i64>,
     /// When its last message came.
     pub statement: Option<i64>,
-    /// What it does.
+    /// Its state.
     pub state: &'static str,
-    /// What it waits for: a kind, and a name.
+    /// Its wait event: type and name.
     pub waits: Option<(&'static str, &'static str)>,
     /// Its last statement.
     pub query: &'a str,
 }
 
-/// Whether a relation shows what happens now.
+/// Whether a relation shows live state.
 pub fn is_live(table: &Table) -> bool {
     [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
         .contains(&table.oid)
@@ -108,7 +108,7 @@ pub fn is_live(table: &Table) -> bool {
 /// The rows of `pg_stat_activity`.
 ///
 /// # Errors
-/// `54000` for one that is too long.
+/// `54000` for a row that is too long.
 pub fn activity<'a>(sessions: impl Iterator<Item = Activity<'a>>) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(ACTIVITY).expect("it is in the list"));
     for session in sessions {

@@ -10,30 +10,30 @@ pub const REPLICATION: u32 = 12_227;
 /// The OID of `pg_replication_slots`.
 pub const SLOTS: u32 = 12_257;
 
-/// Another node, as it has told of itself.
+/// Another node, as it last reported itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShownReplica {
-    /// Its number, which no session has for a pid.
+    /// Its node number, which is distinct from every session's pid.
     pub node: i32,
     /// Its name.
     pub name: String,
-    /// Where it is.
+    /// Its host.
     pub host: String,
     /// Whether there is a link to it.
     pub is_linked: bool,
-    /// Bytes of entries that it has applied.
+    /// Its applied log position, in bytes.
     pub position: Option<i64>,
-    /// How old what it has may be, in microseconds; `None` before it has caught up once.
+    /// An upper bound of its staleness, in microseconds; `None` until it has caught up once.
     pub lag_us: Option<i64>,
     /// Whether it votes in the system group.
     pub is_voter: bool,
 }
 
-/// The rows of `pg_stat_replication`: one for each that is linked. A node tells one position, that which all
-/// steps have reached.
+/// The rows of `pg_stat_replication`, one per linked node. A node reports a single position, which
+/// every stage has reached.
 ///
 /// # Errors
-/// `54000` for one that is too long.
+/// `54000` for a row that is too long.
 pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(REPLICATION).expect("it is in the list"));
     for replica in replicas.iter().filter(|replica| replica.is_linked) {
@@ -53,10 +53,10 @@ pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
     Ok(rows.finish())
 }
 
-/// The rows of `pg_replication_slots`: the log is kept for each, linked or not.
+/// The rows of `pg_replication_slots`. The log is retained for every node, linked or not.
 ///
 /// # Errors
-/// `54000` for one that is too long.
+/// `54000` for a row that is too long.
 pub fn slots(replicas: &[ShownReplica]) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(SLOTS).expect("it is in the list"));
     for replica in replicas {

@@ -16,8 +16,8 @@ pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
 /// The OIDs of the live ones.
 pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
 
-/// Ids are made of a number and a part below this: a table's OID and a shard's index, a shard's id and a node,
-/// a first set and a shard count.
+/// Composite ids are a number times this, plus a part: a table's OID and a shard's index, a shard's
+/// id and a node, or a first set and a shard count.
 const ID_FACTOR: i64 = 1_000;
 
 /// A member of the cluster.
@@ -37,7 +37,7 @@ pub struct ShownNode {
     pub linked: Vec<u32>,
 }
 
-/// What the live relations are made of.
+/// The cluster state from which the live relations are built.
 pub struct Cluster<'a> {
     /// The tables of one database.
     pub catalog: &'a CatalogSnapshot,
@@ -95,7 +95,7 @@ fn column_name(table: &Table) -> Option<&str> {
 /// table is local, or is distributed and the value is NULL.
 ///
 /// # Errors
-/// Those of reading the value.
+/// Any error from parsing the value.
 pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
     let set = match &table.distribution {
         Distribution::Reference => table.colocation,

@@ -1,7 +1,9 @@
-//! What the catalog shows of a view: its query in current names, and the primary keys that it relies on.
+//! A view's definition for the catalog: its query with current names, and the primary keys that it
+//! relies on.
 //!
-//! Both come from binding the stored text again, so they are right for views of every release. The system's
-//! relations ask from SQL workers, which cannot parse, so the work runs on the parser's own thread.
+//! Both come from binding the stored text again, so they are right for views of every release.
+//! System views request them from SQL workers, which cannot parse, so the work runs on the parser's
+//! own thread.
 
 use std::cell::RefCell;
 

@@ -25,12 +25,12 @@ pub(crate) use definition::{grouping_keys, view_definition};
 use notes::Literal;
 pub(in crate::bind) use notes::Notes;
 
-/// Views in one statement, those inside of views among them: a few that double each other would become a
-/// query without end.
+/// The maximum number of views in one statement, including nested ones. Without it, a few views
+/// that each read another twice would expand exponentially.
 const VIEWS_MAX: usize = 500;
-/// Bytes of their texts together: each is parsed where it stands.
+/// The maximum total size of their texts, since each reference is parsed again.
 const VIEW_BYTES_MAX: usize = 4 << 20;
-/// Views inside of each other, whose queries lie on one stack.
+/// The maximum nesting depth of views, since they are bound recursively.
 const VIEWS_NESTED_MAX: usize = 64;
 
 impl Binder<'_> {
@@ -97,8 +97,8 @@ impl Binder<'_> {
         text.map_err(|error| Error::internal(format!("a query: {error}")))
     }
 
-    /// The statement that was bound, with the schema of each table that it names: where it is read again, the
-    /// names alone may mean something else.
+    /// The bound statement with every table name qualified, because unqualified names could resolve
+    /// differently when it is parsed again.
     pub(super) fn with_schemas(&mut self) -> Result<Node> {
         let mut text = self.text.to_owned();
         let mut places = std::mem::take(&mut self.unqualified);
@@ -111,7 +111,7 @@ impl Binder<'_> {
         statement.map(|it| it.node).ok_or_else(|| Error::internal("a statement has gone"))
     }
 
-    /// What a query has read, with the columns that it uses.
+    /// The tables that a query reads, with the columns that it uses.
     fn seen_tables(&mut self, query: &Query) -> Vec<ViewTable> {
         // The bound query lacks what EXISTS ignores, but the text still names it.
         let mut used =
@@ -131,7 +131,7 @@ impl Binder<'_> {
         tables
     }
 
-    /// Notes a table that the statement itself names, and not a view in it.
+    /// Records a table that the statement names directly, not through a view.
     pub(in crate::bind) fn reads(&mut self, range: &protobuf::RangeVar, table: &Table) {
         if !self.views.is_empty() || table.oid < FIRST_USER_OID {
             return;
@@ -152,7 +152,7 @@ impl Binder<'_> {
         });
     }
 
-    /// The value of a literal of a type like `regclass`, if the view that is being read decides it.
+    /// The value of a literal of a type like `regclass`, if the view being expanded determines it.
     pub(in crate::bind) fn literal_in_view(
         &self,
         ty: TypeId,
@@ -167,7 +167,7 @@ impl Binder<'_> {
             });
             oid = view.relation_of_literal(text);
         }
-        // No session looks names up for the printer, and it needs no values.
+        // The printer has no session to resolve names in, and needs no values.
         let is_name = [TypeId::REGCLASS, TypeId::REGTYPE, TypeId::REGNAMESPACE, TypeId::REGROLE]
             .contains(&ty.element().unwrap_or(ty));
         let value = oid
@@ -185,7 +185,8 @@ impl Binder<'_> {
         }
     }
 
-    /// Whether a column counts for a list of column aliases. In a view, those do that were there at its creation.
+    /// Whether a column takes part in a column alias list. In a view, only the columns that existed
+    /// at its creation do.
     pub(in crate::bind) fn takes_alias(&self, table: &Table, attnum: u16) -> bool {
         let view = self.views.last().and_then(|it| it.view.as_ref());
         let mut seen =
@@ -196,7 +197,7 @@ impl Binder<'_> {
         seen.any(|it| it.columns.iter().any(|(known, _)| *known == attnum))
     }
 
-    /// What a name means in the view that is being read, if one is.
+    /// Resolves a table name as of the creation of the view being expanded; `None` outside a view.
     pub(in crate::bind) fn in_view(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
         let view = self.views.last()?.view.as_ref()?;
         let mut tables = view.tables.iter();
@@ -212,7 +213,7 @@ impl Binder<'_> {
         Some(Arc::new(table))
     }
 
-    /// A view in FROM: its query, under its name.
+    /// Binds a view in FROM as a subquery with the view's name.
     pub(in crate::bind) fn range_view(
         &mut self,
         range: &protobuf::RangeVar,
@@ -244,7 +245,7 @@ impl Binder<'_> {
         let mut rows = Rows::Query(Box::new(Nested::of(query)));
         let seen = table.columns.iter().filter(|column| !column.is_dropped).count();
         if columns.len() > seen {
-            // Inside of another view it has the columns of then.
+            // Inside another view, it has only the columns that it had when that view was created.
             let all = columns.clone();
             let mut first = self.inside(|binder| Ok(binder.select_from(rows, all)))?.query;
             first.targets.truncate(seen);
@@ -256,7 +257,7 @@ impl Binder<'_> {
             colnames: Vec::new(),
         });
         self.rests_on.push(self.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
-        // Whoever runs it looks whether the view is still this one, as with tables.
+        // Execution checks that the view is unchanged, as it does for tables.
         self.add_relation(&table)?;
         let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;
         self.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
@@ -308,10 +309,10 @@ fn columns_of(query: &Query, used: &mut Set<(u16, u16)>) {
 }
 
 impl Binder<'_> {
-    /// Whether a view can get other columns: those that it has stay.
+    /// Checks that a replaced view keeps its existing columns.
     ///
     /// # Errors
-    /// `42P16` if they do not.
+    /// `42P16` if it does not.
     fn check_columns(&self, old: &[Column], new: &[Column]) -> Result<()> {
         let refused = |message: String| Error::new(sqlstate::INVALID_TABLE_DEFINITION, message);
         if new.len() < old.len() {

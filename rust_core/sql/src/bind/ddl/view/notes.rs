@@ -1,4 +1,5 @@
-//! What the names in a view's text mean, as the binder finds it. `print` rewrites the text from these notes.
+//! The binder's notes on how the names in a view's text resolve. `print` rewrites the text from
+//! them.
 //!
 //! Locations are byte offsets in the view's text. Nothing is noted of the views that it reads, or while an
 //! ordinary statement is bound.
@@ -26,7 +27,7 @@ pub(in crate::bind) struct Notes {
     pub stars: Map<i32, (usize, Vec<Reference>)>,
     /// References to whole rows: the number of dotted parts, and the relation.
     pub rows: Map<i32, (usize, u16)>,
-    /// Result columns without AS, and the names that they have got.
+    /// Result columns without AS, and their derived names.
     pub unnamed_targets: Vec<(i32, String)>,
     /// References to result columns by name: the position, and whether they stand in GROUP BY.
     pub outputs: Map<i32, (usize, bool)>,
@@ -60,7 +61,7 @@ pub(in crate::bind) struct Reference {
     pub is_ambiguous: bool,
 }
 
-/// What a string literal names.
+/// The catalog object that a string literal names.
 pub(in crate::bind) enum Literal {
     /// A label, or an array of labels.
     Labels(phantom_types::Datum),

@@ -19,13 +19,13 @@ use crate::parse;
 
 /// The current names of a table in FROM.
 struct Renamed {
-    /// What qualifies its columns.
+    /// The name that qualifies its columns.
     item: String,
     /// Its columns, by number.
     columns: Map<u16, String>,
 }
 
-/// One printing of a view.
+/// The state for printing one view.
 pub(super) struct Printer<'a> {
     catalog: &'a CatalogSnapshot,
     view: &'a Table,
@@ -40,7 +40,7 @@ impl<'a> Printer<'a> {
         Ok(Self { catalog, view, notes, editor, renamed: Map::new() })
     }
 
-    /// The text of the query, whose result columns have `names` by themselves.
+    /// Prints the query. `names` are the names that its result columns have without aliases.
     pub fn print(mut self, query: &SelectStmt, names: &[String]) -> Result<String> {
         self.print_sources();
         self.print_references();

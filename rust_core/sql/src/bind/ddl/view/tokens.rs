@@ -56,7 +56,7 @@ impl<'t> Editor<'t> {
         self.tokens.binary_search_by_key(&location, |span| span.start).ok()
     }
 
-    /// The tokens of a name of so many dotted parts.
+    /// The tokens of a name with `parts` dotted parts.
     pub fn name_at(&self, location: i32, parts: usize) -> Option<Range<usize>> {
         self.token_at(location).map(|first| first..first + 2 * parts - 1)
     }
@@ -86,7 +86,7 @@ impl<'t> Editor<'t> {
         }
     }
 
-    /// Puts a text behind some tokens.
+    /// Inserts a text after some tokens.
     pub fn append(&mut self, tokens: Range<usize>, new: String) {
         if let Some([.., last]) = self.tokens.get(tokens) {
             self.edits.insert((last.end, last.end), new);
