@@ -1,1 +1,1 @@
-"""Catalog descriptors and schema changes, as pure functions. `session` applies the results."""
+"""Catalog descriptors and schema changes, as pure functions. The core writes the results."""

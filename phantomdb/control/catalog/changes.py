@@ -1,4 +1,4 @@
-"""Decodes schema changes, and decides CREATE and DROP of relations. Pure; `session` does the I/O.
+"""Decodes schema changes, and decides CREATE and DROP of relations. Pure.
 
 A change arrives with the descriptors of the objects that it names, as its transaction sees them,
 and is decided from those alone. The core writes the decision in the transaction if the descriptors
@@ -19,8 +19,8 @@ from phantomdb.control.catalog.alter.rules import check_documents
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     Decision,
+    DependentObjectsExist,
     DuplicateTable,
-    StillDependedOn,
     UndefinedTable,
     WrongObjectType,
 )
@@ -42,21 +42,21 @@ from phantomdb.control.catalog.foreign_keys import (
     MANY,
     Draft,
     NewForeignKey,
-    release,
-    release_defaults,
+    drop_dependent_defaults,
+    drop_dependents,
 )
 from phantomdb.control.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
 from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles import changes as roles
 from phantomdb.control.catalog.roles import databases, grants
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
-from phantomdb.control.catalog.views import CreateView, readers
+from phantomdb.control.catalog.views import CreateView, dependent_views
 
 #: The OID of `pg_class`.
 _PG_CLASS = 1259
 
 
-def _is_there(name: str, *, if_not_exists: bool) -> Decision:
+def _decide_duplicate(name: str, *, if_not_exists: bool) -> Decision:
     """Decide a CREATE whose name is taken."""
     message = f'relation "{name}" already exists'
     if not if_not_exists:
@@ -64,8 +64,8 @@ def _is_there(name: str, *, if_not_exists: bool) -> Decision:
     return Decision(remarks=(Remark(DuplicateTable.sqlstate, f"{message}, skipping"),))
 
 
-def _placed(comment: Comment, table: Table) -> Comment:
-    """Give a comment that LIKE copied the OID of its object, in place of that object's position."""
+def _with_object_oid(comment: Comment, table: Table) -> Comment:
+    """Replace the object's position in a comment that LIKE has copied with the object's OID."""
     if comment.column:
         return replace(comment, oid=table.oid)
     parts = table.indexes if comment.class_oid == _PG_CLASS else table.checks
@@ -84,7 +84,7 @@ class OwnSequence:
 
 @dataclass(frozen=True, slots=True)
 class CreateTable:
-    """CREATE TABLE. `table` has no OIDs yet, and `there` is any relation with its name.
+    """CREATE TABLE. `table` has no OIDs yet, and `existing` is any relation with its name.
 
     `taken` has any relations that hold the explicit names of its indexes. `related` has the tables
     that it references.
@@ -94,25 +94,25 @@ class CreateTable:
     sequences: tuple[OwnSequence, ...]
     indexes: tuple[NewIndex, ...]
     if_not_exists: bool
-    there: Table | None
+    existing: Table | None
     taken: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: two for the table and for each index, and one for each other object."""
         others = len(self.sequences) + len(self.table.checks)
-        keys = NewForeignKey.NUMBERS * len(self.foreign_keys)
-        return 2 + others + NewIndex.NUMBERS * len(self.indexes) + keys
+        keys = NewForeignKey.OIDS_NEEDED * len(self.foreign_keys)
+        return 2 + others + NewIndex.OIDS_NEEDED * len(self.indexes) + keys
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`."""
-        if self.there is not None:
-            return _is_there(self.table.name, if_not_exists=self.if_not_exists)
-        said = next((holder for holder in self.taken if holder is not None), None)
-        if said is not None:
-            held = {said.name, said.primary_key_name, *(index.name for index in said.indexes)}
+        if self.existing is not None:
+            return _decide_duplicate(self.table.name, if_not_exists=self.if_not_exists)
+        holder = next((it for it in self.taken if it is not None), None)
+        if holder is not None:
+            held = {holder.name, holder.primary_key_name, *(it.name for it in holder.indexes)}
             name = next(index.name for index in self.indexes if index.name in held)
             raise DuplicateTable(f'relation "{name}" already exists')
         unused = iter(numbers)
@@ -134,65 +134,67 @@ class CreateTable:
         for key in self.foreign_keys:
             made = key.added_to(made, next(unused))
         draft = Draft(self.related)
-        draft.put(replace(made, comments=tuple(_placed(it, made) for it in made.comments)))
+        draft.put(replace(made, comments=tuple(_with_object_oid(it, made) for it in made.comments)))
         return Decision({**draft.decision().objects, **tables})
 
 
 @dataclass(frozen=True, slots=True)
 class CreateSequence:
-    """CREATE SEQUENCE. `there` is any relation with its name."""
+    """CREATE SEQUENCE. `existing` is any relation with its name."""
 
-    numbers_wanted: ClassVar[int] = 1
+    oids_needed: ClassVar[int] = 1
 
     schema: str
     name: str
     options: SequenceOptions
     if_not_exists: bool
-    there: Table | None
+    existing: Table | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`."""
-        if self.there is not None:
-            return _is_there(self.name, if_not_exists=self.if_not_exists)
+        if self.existing is not None:
+            return _decide_duplicate(self.name, if_not_exists=self.if_not_exists)
         [oid] = numbers
         return Decision({oid: _sequence(oid, self.schema, self.name, self.options)})
 
 
 @dataclass(frozen=True, slots=True)
 class AlterSequence:
-    """ALTER SEQUENCE. `options` are the new options, and `there` is the relation with its name."""
+    """ALTER SEQUENCE. `existing` is the relation with its name; `options` are its new options."""
 
     name: str
     options: SequenceOptions
     restarts: bool
     if_exists: bool
-    there: Table | None
+    existing: Table | None
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: one for new storage, if the sequence restarts."""
         return int(self.restarts)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedTable`, `WrongObjectType`."""
-        if self.there is None:
+        if self.existing is None:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedTable(message)
             return Decision(remarks=(Remark(SUCCESS, f"{message}, skipping"),))
-        if self.there.sequence is None:
+        if self.existing.sequence is None:
             raise WrongObjectType(f'"{self.name}" is not a sequence')
-        [storage_id] = numbers if self.restarts else [self.there.storage_id]
-        version = self.there.version + 1
-        altered = replace(self.there, version=version, storage_id=storage_id, sequence=self.options)
+        [storage_id] = numbers if self.restarts else [self.existing.storage_id]
+        version = self.existing.version + 1
+        altered = replace(
+            self.existing, version=version, storage_id=storage_id, sequence=self.options
+        )
         return Decision({altered.oid: altered})
 
 
 @dataclass(frozen=True, slots=True)
 class Drop:
-    """DROP of relations of one `kind`. `there` has the relation of each name, or `None`."""
+    """DROP of relations of one `kind`. `existing` has the relation of each name, or `None`."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     kind: str
     names: tuple[str, ...]
@@ -200,18 +202,18 @@ class Drop:
     cascades: bool
     #: The OIDs of the sequences that columns of the tables own.
     owned: tuple[int, ...]
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
-        Raises `UndefinedTable`, `WrongObjectType`, `StillDependedOn`.
+        Raises `UndefinedTable`, `WrongObjectType`, `DependentObjectsExist`.
         """
         assert not numbers
         dropped: dict[int, Table] = {}
         remarks = []
-        for name, table in zip(self.names, self.there, strict=True):
+        for name, table in zip(self.names, self.existing, strict=True):
             if table is not None:
                 self._check(name, table)
                 dropped[table.oid] = table
@@ -219,20 +221,20 @@ class Drop:
                 remarks.append(Remark(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
             else:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
-        draft = Draft([*self.related, *self.there])
+        draft = Draft([*self.related, *self.existing])
         lost = [it for table in dropped.values() for it in draft.references(table)]
         lost = [(child, key) for child, key in lost if child.oid not in dropped]
-        views = readers([*self.related, *self.there], list(dropped.values()))
+        views = dependent_views([*self.related, *self.existing], list(dropped.values()))
         what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
-        gone = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
-        remarks += release(
+        removed = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
+        remarks += drop_dependents(
             draft,
             lost,
             what,
             lambda key: f"table {dropped[key.parent].name}",
             cascades=self.cascades,
             views=[(it, f"{read.kind} {read.name}") for it, read in views],
-            defaults=release_defaults(draft, self.related, gone),
+            defaults=drop_dependent_defaults(draft, self.related, removed),
         )
         for table in dropped.values():
             draft.drop(table)
@@ -250,7 +252,7 @@ class Drop:
             if isinstance(column.default, tuple) and column.default[1] != SERIAL:
                 of = f"column {column.name} of table {other.name}"
                 message = f"cannot drop sequence {table.name} because {of} requires it"
-                raise StillDependedOn(message, hint=f"You can drop {of} instead.")
+                raise DependentObjectsExist(message, hint=f"You can drop {of} instead.")
 
 
 Change = (
@@ -317,49 +319,53 @@ def _decode_of_relations(
     keys: tuple[NewForeignKey, ...],
 ) -> Change:
     kind, *fields = change
-    there = tuple(it for it in found if it is None or isinstance(it, Table))
+    existing = tuple(it for it in found if it is None or isinstance(it, Table))
     match kind:
         case "create_table":
-            return replace(_create_table(fields, there), related=related, foreign_keys=keys)
+            return replace(_create_table(fields, existing), related=related, foreign_keys=keys)
         case "create_sequence":
-            schema, name, said, if_not_exists = fields
-            return CreateSequence(schema, name, SequenceOptions.read(said), if_not_exists, there[0])
+            schema, name, options, if_not_exists = fields
+            return CreateSequence(
+                schema, name, SequenceOptions.read(options), if_not_exists, existing[0]
+            )
         case "alter_table":
             names, actions, if_exists = fields
-            return AlterTable(tuple(names), tuple(actions), if_exists, there, related, keys)
+            return AlterTable(tuple(names), tuple(actions), if_exists, existing, related, keys)
         case "create_index":
             name, index, if_not_exists = fields
-            return CreateIndex(name, NewIndex.read(index), if_not_exists, there)
+            return CreateIndex(name, NewIndex.read(index), if_not_exists, existing)
         case "rename_index":
             name, new, if_exists = fields
-            return RenameIndex(name, new, if_exists, there)
+            return RenameIndex(name, new, if_exists, existing)
         case "alter_sequence":
-            name, said, restarts, if_exists = fields
-            return AlterSequence(name, SequenceOptions.read(said), restarts, if_exists, there[0])
+            name, options, restarts, if_exists = fields
+            return AlterSequence(
+                name, SequenceOptions.read(options), restarts, if_exists, existing[0]
+            )
         case "truncate":
             names, cascades, sequences = fields
             restarted = tuple(map(Table.decode, sequences))
-            return Truncate(tuple(names), cascades, restarted, there, related)
+            return Truncate(tuple(names), cascades, restarted, existing, related)
         case "drop":
             what, names, if_exists, cascades, owned = fields
             if what == "index":
-                return DropIndex(tuple(names), if_exists, cascades, there, related)
-            return Drop(what, tuple(names), if_exists, cascades, tuple(owned), there, related)
+                return DropIndex(tuple(names), if_exists, cascades, existing, related)
+            return Drop(what, tuple(names), if_exists, cascades, tuple(owned), existing, related)
         case "create_view":
             view, replaces, becomes_temporary = fields
-            return CreateView(Table.decode(view), replaces, becomes_temporary, there[0])
+            return CreateView(Table.decode(view), replaces, becomes_temporary, existing[0])
         case "grant":
             return grants.decode(
                 fields, tuple(it for it in found if not isinstance(it, Enumeration))
             )
         case "distribute":
-            return distribution.decode(fields, there)
+            return distribution.decode(fields, existing)
         case "clear_schema":
             return ClearSchema(fields[0], related)
     raise AssertionError(f"a schema change of kind {kind}")
 
 
-def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateTable:
+def _create_table(fields: list[Any], existing: tuple[Table | None, ...]) -> CreateTable:
     schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
     if_not_exists, *options = fields[8:]
     prefixes, mapping, comments = options or ((None, None), None, ())
@@ -375,7 +381,7 @@ def _create_table(fields: list[Any], there: tuple[Table | None, ...]) -> CreateT
         for column, identity, of, options in sequences
     )
     new = tuple(NewIndex.read(index) for index in indexes)
-    return CreateTable(table, own, new, if_not_exists, there[0], there[1:])
+    return CreateTable(table, own, new, if_not_exists, existing[0], existing[1:])
 
 
 def _sequence(oid: int, schema: str, name: str, options: SequenceOptions) -> Table:

@@ -1,7 +1,7 @@
 """The result of a schema change, and the errors that all changes share.
 
-Each change has `numbers_wanted`, the count of fresh OIDs that it needs, and `decide(numbers)`,
-which returns a `Decision`.
+Each change has `oids_needed`, the count of fresh OIDs that it needs, and `decide(numbers)`,
+which takes those OIDs and returns a `Decision`.
 """
 
 from collections.abc import Sequence
@@ -44,7 +44,7 @@ class DuplicateObject(PhantomError, sqlstate="42710"):
     """The table has a constraint of that name."""
 
 
-class WrongSyntax(PhantomError, sqlstate="42601"):
+class InvalidSyntax(PhantomError, sqlstate="42601"):
     """The action does not apply to this kind of column."""
 
 
@@ -52,7 +52,7 @@ class InvalidDefinition(PhantomError, sqlstate="42P16"):
     """The table definition is invalid."""
 
 
-class StillDependedOn(PhantomError, sqlstate="2BP01"):
+class DependentObjectsExist(PhantomError, sqlstate="2BP01"):
     """Other objects depend on the one being dropped."""
 
 
@@ -69,9 +69,9 @@ def skipped(message: str) -> Remark:
     return Remark(SUCCESS, f"{message}, skipping")
 
 
-def cascaded(gone: Sequence[str]) -> list[Remark]:
+def cascaded(dropped: Sequence[str]) -> list[Remark]:
     """Return the notice that lists the objects dropped by CASCADE."""
-    named = [f"drop cascades to {called}" for called in gone]
+    named = [f"drop cascades to {description}" for description in dropped]
     if len(named) <= 1:
         return [Remark(SUCCESS, message) for message in named]
     message = f"drop cascades to {len(named)} other objects"

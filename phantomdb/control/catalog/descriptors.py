@@ -1,7 +1,7 @@
 """Descriptors of tables, schemas and types: as dataclasses and as CBOR, the form of their rows.
 
 The same bytes are read in `rust_core/query/src/catalog`: an array led by a format number; a newer
-node may append fields. `object.rs` has the fields that all begin with.
+node may append fields. `object.rs` has the fields that all descriptors share.
 """
 
 import re
@@ -44,7 +44,7 @@ SERIAL, BY_DEFAULT, ALWAYS = 0, 1, 2
 _QUOTED, _COLUMN = re.compile("'[^']*'" + '|"[^"]*"'), re.compile(r"\$(\d+)")
 
 #: Masks for a foreign key's flags: the deferral mode, and NOT VALID.
-DEFERRAL, UNPROVEN = 3, 8
+DEFERRAL, NOT_VALID = 3, 8
 
 #: The referential actions of a foreign key.
 NO_ACTION, RESTRICT, CASCADE, SET_NULL, SET_DEFAULT = range(5)
@@ -81,8 +81,8 @@ class Column:
     def read(cls, fields: Sequence[Any]) -> "Column":
         """Decode the stored form, ignoring fields that a newer release has appended."""
         name, type_oid, typmod, not_null, *more = fields[:8]
-        unsaid: list[Any] = ["default", None, None, False]
-        collation, default, missing, is_dropped = [*more, *unsaid[len(more) :]]
+        defaults: list[Any] = ["default", None, None, False]
+        collation, default, missing, is_dropped = [*more, *defaults[len(more) :]]
         default = tuple(default) if isinstance(default, list) else default
         own = (collation, default, missing, is_dropped)
         generated = Formula(*fields[8][:2]) if fields[8:] and fields[8] else None
@@ -92,8 +92,8 @@ class Column:
         """Return the stored form, without trailing fields that have their default value."""
         own: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
         own.append(self.generated and [self.generated.text, self.generated.shown])
-        for nothing in (None, False, None, None, "default"):
-            if own[-1] != nothing:
+        for omitted in (None, False, None, None, "default"):
+            if own[-1] != omitted:
                 break
             own.pop()
         return [self.name, self.type_oid, self.typmod, self.not_null, *own]
@@ -118,8 +118,8 @@ class SequenceOptions:
     def read(cls, fields: Sequence[Any]) -> "SequenceOptions":
         """Decode the stored form."""
         type_oid, start, increment, minimum, maximum, cycles, cache, owner, *restart = fields[:9]
-        goes_with = None if owner is None else tuple(owner)
-        options = (type_oid, start, increment, minimum, maximum, cycles, cache, goes_with)
+        owned_by = None if owner is None else tuple(owner)
+        options = (type_oid, start, increment, minimum, maximum, cycles, cache, owned_by)
         return cls(*options, *restart)
 
     def fields(self) -> list[Any]:
@@ -236,7 +236,7 @@ class Check:
     condition: str
     shown: str
     #: NOT VALID: rows that predate the constraint may violate it.
-    is_unproven: bool = False
+    is_not_valid: bool = False
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Check":
@@ -245,7 +245,7 @@ class Check:
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
-        more = [True] if self.is_unproven else []
+        more = [True] if self.is_not_valid else []
         return [self.oid, self.name, self.condition, self.shown, *more]
 
     @property
@@ -369,7 +369,7 @@ class Reference:
     """Marks a reference table, whose rows are stored like those of a local table."""
 
     def fields(self) -> list[Any]:
-        """Return its stored form."""
+        """Return the stored form."""
         return [1]
 
 
@@ -382,7 +382,7 @@ class Sharding:
     count: int
 
     def fields(self) -> list[Any]:
-        """Return its stored form."""
+        """Return the stored form."""
         return [2, self.column, self.first_set, self.count]
 
 
@@ -430,7 +430,7 @@ class Table:
 
     @property
     def sharding(self) -> Sharding | None:
-        """Its shards, if it is distributed."""
+        """The table's shards, or `None` unless it is distributed."""
         return self.distribution if isinstance(self.distribution, Sharding) else None
 
     @property
@@ -462,16 +462,16 @@ class Table:
         has_generated = any(column.generated for column in self.columns)
         has_mapping = self.search_mapping is not None or has_generated
         has_prefixes = self.prefixes != (None, None) or has_mapping
-        says_distribution = self.distribution is not None or has_prefixes
-        says_access = self.access is not None or says_distribution
-        says_view = self.view is not None or says_access
-        if self.comments or says_view:
+        writes_distribution = self.distribution is not None or has_prefixes
+        writes_access = self.access is not None or writes_distribution
+        writes_view = self.view is not None or writes_access
+        if self.comments or writes_view:
             rules.append([_fields(comment) for comment in self.comments])
-        says_all = any(rules) or says_view
+        writes_rules = any(rules) or writes_view
         format_number = FORMAT_WITH_RULES if has_rules else FORMAT
         if not all(index.is_plain for index in self.indexes):
             format_number = FORMAT_WITH_FORMULAS
-        if says_distribution:
+        if writes_distribution:
             format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
         if has_mapping:
             format_number = FORMAT_WITH_GENERATED if has_generated else FORMAT_WITH_MAPPING
@@ -488,11 +488,15 @@ class Table:
                 columns,
                 list(self.primary_key),
                 self.primary_key_name,
-                *([sequence] if says_all or sequence else []),
-                *(rules if says_all else []),
-                *([self.view and self.view.fields()] if says_view else []),
-                *([self.access and self.access.write()] if says_access else []),
-                *([self.distribution and self.distribution.fields()] if says_distribution else []),
+                *([sequence] if writes_rules or sequence else []),
+                *(rules if writes_rules else []),
+                *([self.view and self.view.fields()] if writes_view else []),
+                *([self.access and self.access.write()] if writes_access else []),
+                *(
+                    [self.distribution and self.distribution.fields()]
+                    if writes_distribution
+                    else []
+                ),
                 *([self.prefixes] if has_prefixes else []),
                 *([self.search_mapping] if has_mapping else []),
             ]
@@ -506,9 +510,9 @@ class Table:
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
-        unsaid: list[Any] = [[], [], [], [], [], None, None]
-        said: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_RULES else []
-        of_rules = [*said, *unsaid[len(said) :]]
+        defaults: list[Any] = [[], [], [], [], [], None, None]
+        stored: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_RULES else []
+        of_rules = [*stored, *defaults[len(stored) :]]
         indexes, checks, foreign_keys, referenced_by, comments, view, access = of_rules
         return cls(
             oid,
@@ -548,7 +552,7 @@ class Namespace:
 
     @classmethod
     def first(cls, oid: int, version: int, name: str) -> "Namespace":
-        """Return a schema's first row. That of `public` keeps the comment it had without a row."""
+        """Return a schema's first row. The row of `public` gets PostgreSQL's default comment."""
         return cls(oid, version, name, "standard public schema" if name == "public" else None)
 
     def encode(self) -> bytes:
@@ -587,13 +591,13 @@ class Enumeration:
     access: Access = field(default_factory=lambda: Access(FIRST_ROLE))
 
     @property
-    def kept_name(self) -> str:
+    def stored_name(self) -> str:
         """The type's name in stored expressions."""
         return f'pg_type."{self.oid}"'
 
-    def given_to(self, owner: int) -> "Enumeration":
+    def with_owner(self, owner: int) -> "Enumeration":
         """Return a copy with a new owner."""
-        return replace(self, access=self.access.given_to(owner))
+        return replace(self, access=self.access.with_owner(owner))
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""

@@ -12,8 +12,8 @@ from phantomdb.base.errors import LimitExceeded, PhantomError, Remark, UsageErro
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
     Decision,
+    DependentObjectsExist,
     DuplicateObject,
-    StillDependedOn,
     UndefinedObject,
     cascaded,
     skipped,
@@ -23,11 +23,11 @@ from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
     Draft,
-    has_key_over,
+    has_unique_key,
     shown,
     without_keys,
 )
-from phantomdb.control.catalog.views import readers, readers_of_column
+from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: Positions are below this.
 _END = 1 << 32
@@ -65,7 +65,7 @@ def _undefined(name: str) -> UndefinedObject:
     return UndefinedObject(f'type "{name}" does not exist')
 
 
-def _checked_free(name: str, taken: Iterable[Descriptor | None]) -> None:
+def _check_name_free(name: str, taken: Iterable[Descriptor | None]) -> None:
     """Refuse a name that a type or a table has, since a table's row type shares its name."""
     for it in taken:
         is_type = isinstance(it, Enumeration)
@@ -83,7 +83,7 @@ class CreateType:
     taken: tuple[Descriptor | None, ...]
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: one per label, and three to find an even-odd pair for the type."""
         return 3 + len(self.labels)
 
@@ -92,9 +92,9 @@ class CreateType:
 
         Raises `DuplicateObject`, `DuplicateLabel`, `TooManyLabels`.
         """
-        _checked_free(self.name, self.taken)
+        _check_name_free(self.name, self.taken)
         oid = numbers[0] + numbers[0] % 2
-        assert oid + 1 in numbers[:3], "its arrays have the next number"
+        assert oid + 1 in numbers[:3], "the array type has the next OID"
         for at, label in enumerate(self.labels):
             if label in self.labels[:at]:
                 raise DuplicateLabel(
@@ -110,24 +110,24 @@ class CreateType:
 class AlterType:
     """ALTER TYPE and COMMENT ON TYPE. `change` returns the new type, or only a notice.
 
-    `there` is the type. `taken` has the objects that already use its new name, if it is renamed.
+    `existing` is the type. `taken` has the objects that already use its new name, if it is renamed.
     """
 
-    said: str
-    numbers_wanted: int
+    type_name: str
+    oids_needed: int
     change: Callable[[Enumeration, Sequence[int]], Enumeration | Remark]
-    there: Descriptor | None
+    existing: Descriptor | None
     taken: tuple[Descriptor | None, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedObject`, or as `change` does."""
-        if not isinstance(self.there, Enumeration):
-            raise _undefined(self.said)
-        changed = self.change(self.there, numbers)
+        if not isinstance(self.existing, Enumeration):
+            raise _undefined(self.type_name)
+        changed = self.change(self.existing, numbers)
         if isinstance(changed, Remark):
             return Decision(remarks=(changed,))
-        _checked_free(changed.name, self.taken)
-        changed = replace(changed, version=self.there.version + 1)
+        _check_name_free(changed.name, self.taken)
+        changed = replace(changed, version=self.existing.version + 1)
         return Decision({changed.oid: changed})
 
 
@@ -153,7 +153,7 @@ class AddLabel:
             return Remark(DuplicateObject.sqlstate, f"{message}, skipping")
         at = len(texts)
         if self.beside is not None:
-            at = _place(texts, self.beside) + self.is_after
+            at = _label_index(texts, self.beside) + self.is_after
         positions = [0, *(label.position for label in of.labels), _END]
         position = position_between(positions[at], positions[at + 1])
         if position is None:
@@ -167,7 +167,7 @@ class AddLabel:
         return replace(of, labels=(*of.labels[:at], label, *of.labels[at:]))
 
 
-def _place(texts: Sequence[str], text: str) -> int:
+def _label_index(texts: Sequence[str], text: str) -> int:
     if text not in texts:
         raise UsageError(f'"{text}" is not an existing enum label')
     return texts.index(text)
@@ -175,7 +175,7 @@ def _place(texts: Sequence[str], text: str) -> int:
 
 def _rename_label(text: str, new: str, of: Enumeration) -> Enumeration:
     texts = [label.text for label in of.labels]
-    at = _place(texts, text)
+    at = _label_index(texts, text)
     if new in texts:
         raise DuplicateObject(f'enum label "{new}" already exists')
     renamed = replace(of.labels[at], text=new)
@@ -186,20 +186,20 @@ def _rename_label(text: str, new: str, of: Enumeration) -> Enumeration:
 class DropTypes:
     """DROP TYPE. `related` includes all tables that depend on the types."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     names: tuple[str, ...]
     if_exists: bool
     cascades: bool
-    there: tuple[Descriptor | None, ...]
+    existing: tuple[Descriptor | None, ...]
     related: tuple[Table, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the new descriptors. Raises `UndefinedObject`, `StillDependedOn`."""
+        """Return the new descriptors. Raises `UndefinedObject`, `DependentObjectsExist`."""
         assert not numbers
         dropped: dict[int, Enumeration] = {}
         remarks = []
-        for name, it in zip(self.names, self.there, strict=True):
+        for name, it in zip(self.names, self.existing, strict=True):
             if isinstance(it, Enumeration):
                 dropped[it.oid] = it
             elif self.if_exists:
@@ -210,20 +210,20 @@ class DropTypes:
         lost = [
             it
             for of in dropped.values()
-            for it in release_type(draft, self.related, of, cascades=self.cascades)
+            for it in drop_type_dependents(draft, self.related, of, cascades=self.cascades)
         ]
         if lost and not self.cascades:
             is_one = len(self.names) == 1
             what, them = (f"type {self.names[0]}", "it") if is_one else (MANY, "them")
             message = f"cannot drop {what} because other objects depend on {them}"
             detail = "\n".join(f"{gone} depends on {why}" for gone, why in lost)
-            raise StillDependedOn(message, detail=detail, hint=CASCADE_HINT)
+            raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
         remarks += cascaded([gone for gone, _ in lost])
         decision = draft.decision(remarks)
         return replace(decision, objects={**decision.objects, **dict.fromkeys(dropped)})
 
 
-def release_type(
+def drop_type_dependents(
     draft: Draft, tables: Sequence[Table], of: Enumeration, *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
     """Drop a type's dependents in PostgreSQL's order, yielding each with its dependency.
@@ -235,42 +235,42 @@ def release_type(
     # A view that names the type is reported under it, even if it also reads a dropped column.
     naming = [it for it in before if it.view and any(ty.oid == of.oid for ty in it.view.types)]
     others = [it for it in before if it not in naming]
-    for type_oid, called in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
+    for type_oid, description in ((of.oid + 1, f"type {name}[]"), (of.oid, f"type {name}")):
         for table in before:
             if table.view is None:
-                ty = (type_oid, called)
-                yield from _release_columns(draft, others, table, ty, cascades=cascades)
+                ty = (type_oid, description)
+                yield from _drop_columns(draft, others, table, ty, cascades=cascades)
             if type_oid == of.oid:
-                yield from _release_texts(draft, table, of, called)
-                views = [(table, called)] if table in naming else []
-                yield from _release_views(draft, tables, views)
+                yield from _drop_expressions(draft, table, of, description)
+                views = [(table, description)] if table in naming else []
+                yield from _drop_views(draft, tables, views)
 
 
-def _release_columns(
+def _drop_columns(
     draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
-    type_oid, called = of
+    type_oid, description = of
     for at in reversed(range(len(before.columns))):
         table, column = draft.get(before.oid), before.columns[at]
         names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
         if table is None or column.is_dropped or not (column.type_oid == type_oid or names_it):
             continue
         what = f"column {column.name} of table {shown(table)}"
-        yield what, called
+        yield what, description
         if at + 1 in table.primary_key and not cascades:
             continue  # The drop fails anyway, with the dependency error.
         now = without_column(table, at)
         draft.put(now)
         for child, key in list(draft.references(now)):
-            if not has_key_over(now, key.parent_columns):
+            if not has_unique_key(now, key.parent_columns):
                 yield f"constraint {key.name} on table {shown(child)}", what
                 draft.put(without_keys(draft.get(child.oid) or child, [key]))
-        views = [(view, what) for view in readers_of_column(tables, before, at + 1)]
-        yield from _release_views(draft, tables, views)
+        views = [(view, what) for view in views_using_column(tables, before, at + 1)]
+        yield from _drop_views(draft, tables, views)
 
 
-def _release_texts(
-    draft: Draft, before: Table, of: Enumeration, called: str
+def _drop_expressions(
+    draft: Draft, before: Table, of: Enumeration, description: str
 ) -> Iterator[tuple[str, str]]:
     """Drop defaults, constraints and indexes whose expressions name the type."""
     table = draft.get(before.oid)
@@ -278,28 +278,28 @@ def _release_texts(
         return
     columns = list(table.columns)
     for at, column in enumerate(columns):
-        if isinstance(column.default, str) and of.kept_name in column.default:
-            yield f"default value for column {column.name} of table {shown(table)}", called
+        if isinstance(column.default, str) and of.stored_name in column.default:
+            yield f"default value for column {column.name} of table {shown(table)}", description
             columns[at] = replace(column, default=None)
-    checks = [check for check in table.checks if of.kept_name in check.condition]
+    checks = [check for check in table.checks if of.stored_name in check.condition]
     for check in checks:
-        yield f"constraint {check.name} on table {shown(table)}", called
+        yield f"constraint {check.name} on table {shown(table)}", description
     indexes = [
-        index for index in table.indexes if any(of.kept_name in it.text for it in index.formulas)
+        index for index in table.indexes if any(of.stored_name in it.text for it in index.formulas)
     ]
     for index in indexes:
-        yield f"index {shown(replace(table, name=index.name))}", called
+        yield f"index {shown(replace(table, name=index.name))}", description
     if checks or indexes or tuple(columns) != table.columns:
         left = tuple(check for check in table.checks if check not in checks)
         others = tuple(index for index in table.indexes if index not in indexes)
         draft.put(replace(table, columns=tuple(columns), checks=left, indexes=others))
 
 
-def _release_views(
+def _drop_views(
     draft: Draft, tables: Sequence[Table], views: Sequence[tuple[Table, str]]
 ) -> Iterator[tuple[str, str]]:
-    """Drop views, and those that read them."""
-    others = readers(tables, [view for view, _ in views])
+    """Drop views, and the views that depend on them."""
+    others = dependent_views(tables, [view for view, _ in views])
     for view, why in [*views, *((view, f"view {shown(read)}") for view, read in others)]:
         if draft.get(view.oid) is not None:
             yield f"view {shown(view)}", why
@@ -309,25 +309,31 @@ def _release_views(
 def decode(
     kind: str,
     fields: Sequence[Any],
-    there: tuple[Descriptor | None, ...],
+    existing: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
 ) -> CreateType | AlterType | DropTypes | None:
     """Decode a type change from `rust_core/sql/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_type", schema, name, labels:
-            return CreateType(schema, name, tuple(labels), there[1:])
+            return CreateType(schema, name, tuple(labels), existing[1:])
         case "drop_types", names, if_exists, cascades:
-            return DropTypes(tuple(names), if_exists, cascades, there, related)
-        case "add_label", said, text, beside, is_after, if_not_exists:
-            return AlterType(said, 1, AddLabel(text, beside, is_after, if_not_exists), there[0])
-        case "rename_label", said, text, new:
-            return AlterType(said, 0, lambda it, _: _rename_label(text, new, it), there[0])
-        case "rename_type", said, new:
-            return AlterType(said, 0, lambda it, _: replace(it, name=new), there[0], there[1:])
-        case "move_type", said, new:
-            return AlterType(said, 0, lambda it, _: replace(it, schema=new), there[0], there[1:])
-        case "own_type", said, owner:
-            return AlterType(said, 0, lambda it, _: it.given_to(owner), there[0])
-        case "comment_type", said, text:
-            return AlterType(said, 0, lambda it, _: replace(it, comment=text), there[0])
+            return DropTypes(tuple(names), if_exists, cascades, existing, related)
+        case "add_label", type_name, text, beside, is_after, if_not_exists:
+            return AlterType(
+                type_name, 1, AddLabel(text, beside, is_after, if_not_exists), existing[0]
+            )
+        case "rename_label", type_name, text, new:
+            return AlterType(type_name, 0, lambda it, _: _rename_label(text, new, it), existing[0])
+        case "rename_type", type_name, new:
+            return AlterType(
+                type_name, 0, lambda it, _: replace(it, name=new), existing[0], existing[1:]
+            )
+        case "move_type", type_name, new:
+            return AlterType(
+                type_name, 0, lambda it, _: replace(it, schema=new), existing[0], existing[1:]
+            )
+        case "own_type", type_name, owner:
+            return AlterType(type_name, 0, lambda it, _: it.with_owner(owner), existing[0])
+        case "comment_type", type_name, text:
+            return AlterType(type_name, 0, lambda it, _: replace(it, comment=text), existing[0])
     return None

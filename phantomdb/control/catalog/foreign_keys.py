@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 from phantomdb.base.errors import Remark
 from phantomdb.control.catalog.decisions import (
     Decision,
-    StillDependedOn,
+    DependentObjectsExist,
     UndefinedColumn,
     UndefinedObject,
     WrongObjectType,
@@ -20,8 +20,8 @@ from phantomdb.control.catalog.decisions import (
 )
 from phantomdb.control.catalog.descriptors import (
     DEFERRAL,
+    NOT_VALID,
     SERIAL,
-    UNPROVEN,
     Descriptor,
     ForeignKey,
     Table,
@@ -107,7 +107,7 @@ class NewForeignKey:
     flags: int = 0
 
     #: The number of fresh OIDs needed.
-    NUMBERS: ClassVar[int] = 1
+    OIDS_NEEDED: ClassVar[int] = 1
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewForeignKey":
@@ -163,13 +163,13 @@ def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
     now = replace(table, foreign_keys=tuple(keys))
     if any(it.name == name for it in now.foreign_keys):
         return now, None
-    called = f'constraint "{name}" of relation "{table.name}"'
-    if name in _kept_by_indexes(table) or any(it.name == name for it in table.checks):
-        raise WrongObjectType(f"{called} is not a foreign key constraint")
-    raise UndefinedObject(f"{called} does not exist")
+    description = f'constraint "{name}" of relation "{table.name}"'
+    if name in _key_constraints(table) or any(it.name == name for it in table.checks):
+        raise WrongObjectType(f"{description} is not a foreign key constraint")
+    raise UndefinedObject(f"{description} does not exist")
 
 
-def _kept_by_indexes(table: Table) -> list[str]:
+def _key_constraints(table: Table) -> list[str]:
     unique = [index.name for index in table.indexes if index.is_constraint]
     return [*unique, table.primary_key_name] if table.primary_key else unique
 
@@ -179,27 +179,27 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
 
     Raises `UndefinedObject`, or `WrongObjectType` for a unique or primary key constraint.
     """
-    checks = (replace(it, is_unproven=it.is_unproven and it.name != name) for it in table.checks)
+    checks = (replace(it, is_not_valid=it.is_not_valid and it.name != name) for it in table.checks)
     keys = (
-        replace(it, flags=it.flags & ~UNPROVEN) if it.name == name else it
+        replace(it, flags=it.flags & ~NOT_VALID) if it.name == name else it
         for it in table.foreign_keys
     )
     now = replace(table, checks=tuple(checks), foreign_keys=tuple(keys))
     if name in [it.name for it in now.checks] + [it.name for it in now.foreign_keys]:
         return now, None
-    called = f'constraint "{name}" of relation "{table.name}"'
-    if name in _kept_by_indexes(table):
-        raise WrongObjectType(f"{called} is not a foreign key or check constraint")
-    raise UndefinedObject(f"{called} does not exist")
+    description = f'constraint "{name}" of relation "{table.name}"'
+    if name in _key_constraints(table):
+        raise WrongObjectType(f"{description} is not a foreign key or check constraint")
+    raise UndefinedObject(f"{description} does not exist")
 
 
-def has_key_over(table: Table, columns: Sequence[int]) -> bool:
+def has_unique_key(table: Table, columns: Sequence[int]) -> bool:
     """Return whether some key or unique index keeps these columns unique."""
     unique = [index.columns for index in table.indexes if index.is_unique and index.is_plain]
     return set(columns) in [set(table.primary_key), *unique]
 
 
-def release_defaults(
+def drop_dependent_defaults(
     draft: Draft, tables: Iterable[Table], gone: Sequence[Table]
 ) -> list[tuple[str, str]]:
     """Drop the defaults that name a relation in `gone`, except in tables that are in `gone` too.
@@ -216,15 +216,15 @@ def release_defaults(
             for at, column in enumerate(columns):
                 is_named = isinstance(column.default, str) and literal in column.default
                 if is_named or column.default == (relation.oid, SERIAL):
-                    called = f"default value for column {column.name} of table {shown(table)}"
-                    released.append((called, f"{relation.kind} {shown(relation)}"))
+                    description = f"default value for column {column.name} of table {shown(table)}"
+                    released.append((description, f"{relation.kind} {shown(relation)}"))
                     columns[at] = replace(column, default=None)
             if tuple(columns) != table.columns:
                 draft.put(replace(table, columns=tuple(columns)))
     return released
 
 
-def release(
+def drop_dependents(
     draft: Draft,
     dependent: Sequence[tuple[Table, ForeignKey]],
     what: str,
@@ -237,11 +237,11 @@ def release(
     """Drop the foreign keys and views that depend on `what`, and return the notices.
 
     `views` pairs each view with a description of its dependency. `defaults` comes from
-    `release_defaults`. Raises `StillDependedOn` unless `cascades` is set.
+    `drop_dependent_defaults`. Raises `DependentObjectsExist` unless `cascades` is set.
     """
     if not dependent and not views and not defaults:
         return []
-    named = [called for called, _ in defaults]
+    named = [description for description, _ in defaults]
     named += [f"constraint {key.name} on table {child.name}" for child, key in dependent]
     named += [f"view {shown(view)}" for view, _ in views]
     if not cascades:
@@ -251,7 +251,7 @@ def release(
         on_what += [on(key) for _, key in dependent] + [read for _, read in views]
         pairs = zip(named, on_what, strict=True)
         detail = "\n".join(f"{name} depends on {other}" for name, other in pairs)
-        raise StillDependedOn(message, detail=detail, hint=CASCADE_HINT)
+        raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
     for child, key in dependent:
         now = draft.get(child.oid)
         if now is not None:

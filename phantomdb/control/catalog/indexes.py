@@ -12,8 +12,8 @@ from typing import Any, ClassVar
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import (
     Decision,
+    DependentObjectsExist,
     DuplicateTable,
-    StillDependedOn,
     UndefinedColumn,
     UndefinedObject,
     UndefinedTable,
@@ -28,7 +28,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
     read_formulas,
 )
-from phantomdb.control.catalog.foreign_keys import Draft, has_key_over, release
+from phantomdb.control.catalog.foreign_keys import Draft, drop_dependents, has_unique_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class NewIndex:
     included: tuple[str, ...] = ()
 
     #: The OIDs needed: one for the index, and one for its storage.
-    NUMBERS: ClassVar[int] = 2
+    OIDS_NEEDED: ClassVar[int] = 2
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewIndex":
@@ -91,9 +91,9 @@ class NewIndex:
         return at + 1
 
 
-def checked_free(names: Sequence[str], there: Sequence[Table | None]) -> None:
+def check_names_free(names: Sequence[str], existing: Sequence[Table | None]) -> None:
     """Raise `DuplicateTable` if a relation already has one of the names."""
-    for name, taken in zip(names, there, strict=True):
+    for name, taken in zip(names, existing, strict=True):
         if taken is not None:
             raise DuplicateTable(f'relation "{name}" already exists')
 
@@ -118,21 +118,21 @@ def renamed_index(table: Table, name: str, new: str) -> Table:
 
 @dataclass(frozen=True, slots=True)
 class CreateIndex:
-    """CREATE INDEX. `there` has the table, then any relation that has the index's name."""
+    """CREATE INDEX. `existing` has the table, then any relation that has the index's name."""
 
-    numbers_wanted: ClassVar[int] = NewIndex.NUMBERS
+    oids_needed: ClassVar[int] = NewIndex.OIDS_NEEDED
 
     table: str
     index: NewIndex
     if_not_exists: bool
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
         Raises `UndefinedTable`, `DuplicateTable`, `UndefinedColumn`.
         """
-        table = self.there[0]
+        table = self.existing[0]
         if table is None:
             raise UndefinedTable(f'relation "{self.table}" does not exist')
         kind = table.kind if table.name == self.table else "index"
@@ -141,7 +141,7 @@ class CreateIndex:
             many = "indexes" if kind == "index" else f"{kind}s"
             detail = f"This operation is not supported for {many}."
             raise WrongObjectType(message, detail=detail)
-        if any(self.there[1:]):
+        if any(self.existing[1:]):
             message = f'relation "{self.index.name}" already exists'
             if not self.if_not_exists:
                 raise DuplicateTable(message)
@@ -153,25 +153,25 @@ class CreateIndex:
 
 @dataclass(frozen=True, slots=True)
 class RenameIndex:
-    """ALTER INDEX .. RENAME. `there` has the index's table, and any holder of the new name."""
+    """ALTER INDEX .. RENAME. `existing` has the index's table, and any holder of the new name."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     name: str
     new: str
     if_exists: bool
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedTable`, `DuplicateTable`."""
         assert not numbers
-        table, taken = self.there
+        table, taken = self.existing
         if table is None:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedTable(message)
             return Decision(remarks=(skipped(message),))
-        checked_free([self.new], [taken])
+        check_names_free([self.new], [taken])
         if table.name == self.name:
             raise NotSupported("ALTER INDEX .. RENAME of a table is not supported")
         changed = renamed_index(table, self.name, self.new)
@@ -180,25 +180,25 @@ class RenameIndex:
 
 @dataclass(frozen=True, slots=True)
 class DropIndex:
-    """DROP INDEX. `there` has the table of each of `names`, or `None`."""
+    """DROP INDEX. `existing` has the table of each of `names`, or `None`."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     names: tuple[str, ...]
     if_exists: bool
     cascades: bool
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
-        Raises `UndefinedObject`, `WrongObjectType`, `StillDependedOn`.
+        Raises `UndefinedObject`, `WrongObjectType`, `DependentObjectsExist`.
         """
         assert not numbers
-        draft = Draft([*self.related, *self.there])
+        draft = Draft([*self.related, *self.existing])
         remarks = []
-        for name, table in zip(self.names, self.there, strict=True):
+        for name, table in zip(self.names, self.existing, strict=True):
             if table is None:
                 message = f'index "{name}" does not exist'
                 if not self.if_exists:
@@ -209,9 +209,9 @@ class DropIndex:
             now = without_index(draft.get(table.oid) or table, index)
             draft.put(now)
             referring = draft.references(now)
-            lost = [it for it in referring if not has_key_over(now, it[1].parent_columns)]
+            lost = [it for it in referring if not has_unique_key(now, it[1].parent_columns)]
             on = f"index {name}"
-            remarks += release(draft, lost, on, partial(_named, on), cascades=self.cascades)
+            remarks += drop_dependents(draft, lost, on, partial(_named, on), cascades=self.cascades)
         return draft.decision(remarks)
 
     def _checked(self, name: str, table: Table) -> Index:
@@ -223,7 +223,7 @@ class DropIndex:
         if index is None or index.is_constraint:
             of = f"constraint {name} on table {table.name}"
             message = f"cannot drop index {name} because {of} requires it"
-            raise StillDependedOn(message, hint=f"You can drop {of} instead.")
+            raise DependentObjectsExist(message, hint=f"You can drop {of} instead.")
         return index
 
 

@@ -18,7 +18,7 @@ class Decidable(Protocol):
     """A schema change."""
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The number of fresh OIDs needed."""
 
     def decide(self, numbers: Sequence[int]) -> Decision:
@@ -33,9 +33,9 @@ class WithSchema:
     schema: str
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: one more for the schema."""
-        return self.change.numbers_wanted + 1
+        return self.change.oids_needed + 1
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises as the wrapped change does."""
@@ -52,7 +52,7 @@ class WithSchema:
 class ClearSchema:
     """DISCARD TEMP. `related` are the schema's tables, on which nothing outside can depend."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     schema: str
     related: tuple[Table, ...]

@@ -1,7 +1,7 @@
 """CREATE VIEW, and the lookup of views that depend on a table or column.
 
-A view records its tables as they were, so they may be renamed or gain columns. Whatever the view
-reads cannot be dropped without it.
+A view records its tables as they were, so they may be renamed or gain columns. A table or column
+that a view reads can be dropped only together with the view.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -16,35 +16,37 @@ from phantomdb.control.catalog.keys import FIRST_SET
 
 @dataclass(frozen=True, slots=True)
 class CreateView:
-    """CREATE VIEW. `view` has no OID yet, and `there` is any relation with its name."""
+    """CREATE VIEW. `view` has no OID yet, and `existing` is any relation with its name."""
 
-    numbers_wanted: ClassVar[int] = 1
+    oids_needed: ClassVar[int] = 1
 
     view: Table
     replaces: bool
     #: The view was not declared temporary, but reads a temporary relation.
     becomes_temporary: bool
-    there: Table | None
+    existing: Table | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
         [oid] = numbers
-        name, there = self.view.name, self.there
+        name, existing = self.view.name, self.existing
         remark = Remark(SUCCESS, f'view "{name}" will be a temporary view')
         remarks = (remark,) if self.becomes_temporary else ()
-        if there is None:
+        if existing is None:
             made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
             return Decision({oid: made}, remarks)
         if not self.replaces:
             raise DuplicateTable(f'relation "{name}" already exists')
-        if there.view is None or there.name != name:
+        if existing.view is None or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
-        columns, view, version = self.view.columns, self.view.view, there.version + 1
-        made = replace(there, version=version, columns=columns, view=view)
+        columns, view, version = self.view.columns, self.view.view, existing.version + 1
+        made = replace(existing, version=version, columns=columns, view=view)
         return Decision({made.oid: made}, remarks)
 
 
-def readers(tables: Iterable[Table | None], gone: Collection[Table]) -> list[tuple[Table, Table]]:
+def dependent_views(
+    tables: Iterable[Table | None], gone: Collection[Table]
+) -> list[tuple[Table, Table]]:
     """Return the views that depend on `gone`, transitively, each with the relation it reads."""
     views = [table for table in tables if table is not None and table.view is not None]
     known = {table.oid for table in gone}
@@ -60,7 +62,7 @@ def readers(tables: Iterable[Table | None], gone: Collection[Table]) -> list[tup
     return found
 
 
-def readers_of_column(tables: Iterable[Table | None], table: Table, column: int) -> list[Table]:
+def views_using_column(tables: Iterable[Table | None], table: Table, column: int) -> list[Table]:
     """Return the views that read a column, by its number."""
     return [
         it

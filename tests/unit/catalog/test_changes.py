@@ -9,18 +9,18 @@ from phantomdb.base.errors import NotSupported, Remark
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import (
     Decision,
+    DependentObjectsExist,
     DuplicateColumn,
     DuplicateObject,
     DuplicateTable,
     InvalidDefinition,
-    StillDependedOn,
     UndefinedColumn,
     UndefinedObject,
     UndefinedTable,
     WrongObjectType,
 )
 from phantomdb.control.catalog.descriptors import Check, Column, Namespace, SequenceOptions, Table
-from phantomdb.control.catalog.foreign_keys import has_key_over
+from phantomdb.control.catalog.foreign_keys import has_unique_key
 from phantomdb.control.catalog.roles.access import Access
 
 COLUMNS = [["n", 20, -1, True], ["code", 25, -1, False, "C"]]
@@ -37,19 +37,21 @@ BIRDS = Table(
 )
 
 
-def decide(change: list[object], *there: Table | None, numbers: tuple[int, ...] = ()) -> Decision:
+def decide(
+    change: list[object], *existing: Table | None, numbers: tuple[int, ...] = ()
+) -> Decision:
     """Decide a change as it comes from the core."""
-    tables = [table and table.encode() for table in there]
+    tables = [table and table.encode() for table in existing]
     decoded = changes.decode(cbor2.dumps([change, tables, [], [], None]))
-    assert decoded.numbers_wanted == len(numbers)
+    assert decoded.oids_needed == len(numbers)
     return decoded.decide(numbers)
 
 
-def create(there: Table | None, *, if_not_exists: bool) -> Decision:
+def create(existing: Table | None, *, if_not_exists: bool) -> Decision:
     """Decide CREATE TABLE."""
     key: list[object] = [[1], "birds_pkey"]
     wanted = ["create_table", "public", "birds", COLUMNS, *key, [], [], [], if_not_exists]
-    return decide(wanted, there, numbers=(20_000, 20_001))
+    return decide(wanted, existing, numbers=(20_000, 20_001))
 
 
 def test_a_table_is_made_where_there_is_none() -> None:
@@ -65,10 +67,10 @@ def test_a_schema_of_temporary_tables_is_made_with_the_first() -> None:
     key: list[object] = [[1], "birds_pkey"]
     wanted = ["create_table", schema, "birds", COLUMNS, *key, [], [], [], True]
 
-    def made(there: Table | None, schema: str | None) -> Decision:
-        tables = [there and there.encode()]
+    def made(existing: Table | None, schema: str | None) -> Decision:
+        tables = [existing and existing.encode()]
         change = changes.decode(cbor2.dumps([wanted, tables, [], [], schema]))
-        return change.decide(range(30_000, 30_000 + change.numbers_wanted))
+        return change.decide(range(30_000, 30_000 + change.oids_needed))
 
     first, birds = made(None, schema).objects.values()
     assert first == Namespace(30_000, 1, schema, access=Access(10))
@@ -111,7 +113,7 @@ def test_a_sequence_goes_with_its_column() -> None:
     drop = ["drop", "table", ["birds"], False, False, [20_002]]
     assert decide(drop, table).objects == {20_000: None, 20_002: None}
     alone = changes.Drop("sequence", ("birds_n_seq",), False, False, (), (sequence,), (table,))  # noqa: FBT003
-    with pytest.raises(StillDependedOn, match="cannot drop sequence birds_n_seq"):
+    with pytest.raises(DependentObjectsExist, match="cannot drop sequence birds_n_seq"):
         alone.decide(())
     with pytest.raises(WrongObjectType, match='"birds" is not a sequence'):
         decide(["drop", "sequence", ["birds"], False, False, []], table)
@@ -127,9 +129,9 @@ def test_a_sequence_is_made_by_itself() -> None:
         decide([*create, False], BIRDS, numbers=(9,))
 
 
-def alter(*actions: list[object], there: Table | None = BIRDS) -> Table:
+def alter(*actions: list[object], existing: Table | None = BIRDS) -> Table:
     """Return a table after ALTER TABLE."""
-    [made] = decide(["alter_table", ["birds"], list(actions), False], there).objects.values()
+    [made] = decide(["alter_table", ["birds"], list(actions), False], existing).objects.values()
     assert made is not None
     return made
 
@@ -186,12 +188,12 @@ def test_constraints_come_and_go_with_their_columns() -> None:
     assert made.checks[1].columns == {2}
     with pytest.raises(DuplicateObject, match='constraint "more" for relation "birds" already'):
         decide(altered, made, numbers=(20_004,))
-    assert alter(["drop_constraint", "long", False, False], there=made).checks == made.checks[1:]
-    assert alter(["drop_column", "code", False, False], there=made).checks == ()
+    assert alter(["drop_constraint", "long", False, False], existing=made).checks == made.checks[1:]
+    assert alter(["drop_column", "code", False, False], existing=made).checks == ()
     with pytest.raises(UndefinedObject, match='constraint "short" of relation "birds" does not'):
-        alter(["drop_constraint", "short", False, False], there=made)
-    assert alter(["drop_constraint", "birds_pkey", True, False], there=made).primary_key == ()
-    assert alter(["drop_column", "n", False, False], there=made).primary_key == ()
+        alter(["drop_constraint", "short", False, False], existing=made)
+    assert alter(["drop_constraint", "birds_pkey", True, False], existing=made).primary_key == ()
+    assert alter(["drop_column", "n", False, False], existing=made).primary_key == ()
 
 
 def test_a_table_gets_a_name_that_is_free() -> None:
@@ -238,7 +240,7 @@ def test_indexes_are_parts_of_their_table() -> None:
     ).objects.values()
     assert emptied is not None
     assert [index.storage_id for index in emptied.indexes] == [2, 3]
-    assert alter(["drop_column", "code", False, False], there=table).indexes == ()
+    assert alter(["drop_column", "code", False, False], existing=table).indexes == ()
 
 
 def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
@@ -256,12 +258,12 @@ def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
         (((2, 0),), {1, 2}),
     ]
     # Neither keeps the column unique for others.
-    assert not has_key_over(table, [2])
+    assert not has_unique_key(table, [2])
     keyless = replace(table, primary_key=(), primary_key_name="")
-    assert [it.name for it in alter(["drop_column", "n", False, False], there=keyless).indexes] == [
-        "by_lower"
-    ]
-    assert alter(["drop_column", "code", False, False], there=table).indexes == ()
+    assert [
+        it.name for it in alter(["drop_column", "n", False, False], existing=keyless).indexes
+    ] == ["by_lower"]
+    assert alter(["drop_column", "code", False, False], existing=table).indexes == ()
 
 
 def test_an_index_goes_by_itself_and_that_of_a_constraint_with_it() -> None:
@@ -270,16 +272,18 @@ def test_an_index_goes_by_itself_and_that_of_a_constraint_with_it() -> None:
     [made] = decide(drop, table).objects.values()
     assert made is not None
     assert [index.name for index in made.indexes] == ["birds_code_key"]
-    with pytest.raises(StillDependedOn, match="constraint birds_code_key on table birds requires"):
+    with pytest.raises(
+        DependentObjectsExist, match="constraint birds_code_key on table birds requires"
+    ):
         decide(["drop", "index", ["birds_code_key"], False, False, []], table)
     with pytest.raises(UndefinedObject, match='index "x" does not exist'):
         decide(["drop", "index", ["x"], False, False, []], None)
     with pytest.raises(WrongObjectType, match='"by_code" is not a table'):
         decide(["drop", "table", ["by_code"], False, False, []], table)
-    made = alter(["drop_constraint", "birds_code_key", False, False], there=table)
+    made = alter(["drop_constraint", "birds_code_key", False, False], existing=table)
     assert [index.name for index in made.indexes] == ["by_code"]
     with pytest.raises(UndefinedObject, match='constraint "by_code" of relation "birds"'):
-        alter(["drop_constraint", "by_code", False, False], there=table)
+        alter(["drop_constraint", "by_code", False, False], existing=table)
 
 
 NESTS = replace(BIRDS, oid=50_000, name="nests", primary_key_name="nests_pkey")
@@ -300,7 +304,7 @@ def linked() -> tuple[Table, Table]:
 def test_constraints_that_stay_change_what_they_say() -> None:
     _, child = linked()
     key = replace(child.foreign_keys[0], flags=8 | 4)
-    check = Check(60_001, "odd", "($1 > 0)", "$1 > 0", is_unproven=True)
+    check = Check(60_001, "odd", "($1 > 0)", "$1 > 0", is_not_valid=True)
     child = replace(child, foreign_keys=(key,), checks=(check,))
 
     def changed(*action: object) -> Table:
@@ -312,7 +316,7 @@ def test_constraints_that_stay_change_what_they_say() -> None:
 
     assert changed("validate_constraint", "nests_n_fkey").foreign_keys[0].flags == 4
     assert changed("alter_constraint", "nests_n_fkey", 3).foreign_keys[0].flags == 15
-    assert [it.is_unproven for it in changed("validate_constraint", "odd").checks] == [False]
+    assert [it.is_not_valid for it in changed("validate_constraint", "odd").checks] == [False]
     with pytest.raises(WrongObjectType, match="is not a foreign key or check constraint"):
         changed("validate_constraint", "nests_pkey")
     with pytest.raises(WrongObjectType, match="is not a foreign key constraint"):
@@ -332,7 +336,9 @@ def test_a_table_knows_who_refers_to_it() -> None:
         tables = [[parent.encode()], [child.encode()], []]
         return changes.decode(cbor2.dumps([change, *tables, None])).decide(())
 
-    with pytest.raises(StillDependedOn, match="cannot drop table birds because other") as error:
+    with pytest.raises(
+        DependentObjectsExist, match="cannot drop table birds because other"
+    ) as error:
         drop(cascades=False)
     assert error.value.detail == "constraint nests_n_fkey on table nests depends on table birds"
     decision = drop(cascades=True)
@@ -350,7 +356,7 @@ def test_what_others_refer_to_is_not_emptied_alone() -> None:
         change = ["truncate", ["birds"], cascades, []]
         tables = [[parent.encode()], [child.encode()]]
         decoded = changes.decode(cbor2.dumps([change, *tables, [], None]))
-        return decoded.decide(range(decoded.numbers_wanted))
+        return decoded.decide(range(decoded.oids_needed))
 
     with pytest.raises(NotSupported, match="cannot truncate a table referenced"):
         truncate(cascades=False)

@@ -12,11 +12,11 @@ from phantomdb.control.catalog.roles.descriptor import Database
 SHOP = Database(20_002, 3, "shop", "all", Access(20_001))
 
 
-def decided(change: list[object], *there: Database | None, numbers: list[int]) -> Decision:
+def decided(change: list[object], *existing: Database | None, numbers: list[int]) -> Decision:
     """Decide a change as the core writes it, with what has the names in question."""
-    found = [None if it is None else it.encode() for it in there]
+    found = [None if it is None else it.encode() for it in existing]
     read = decode(cbor2.dumps([change, found, [], [], None]))
-    assert read.numbers_wanted == len(numbers)
+    assert read.oids_needed == len(numbers)
     return read.decide(numbers)
 
 

@@ -50,7 +50,7 @@ WITH_RULES = replace(
 #: With all that can be said of constraints.
 WITH_CONSTRAINTS = replace(
     WITH_RULES,
-    checks=tuple(replace(check, is_unproven=True) for check in WITH_RULES.checks),
+    checks=tuple(replace(check, is_not_valid=True) for check in WITH_RULES.checks),
     foreign_keys=tuple(replace(it, set_columns=(1,), flags=15) for it in WITH_RULES.foreign_keys),
 )
 

@@ -26,7 +26,7 @@ def test_old_rows_stay_readable_under_their_old_distribution():
     old = replace(TABLE, distribution=Sharding(1, 2, 4))
     wanted = change(old, [1, "rows"], [8, 23, "none", [[2, 4, 23]], 3])
     assert wanted.target == ShardRequest(8, 23, "none", (Colocation(2, 4, 23),))
-    assert wanted.numbers_wanted == 3
+    assert wanted.oids_needed == 3
     objects = replace(wanted, first_set=6).decide([200, 201, 202]).objects
     hidden, new = objects[200], objects[100]
     assert (hidden.name, hidden.storage_id, hidden.columns) == ("rows", 101, COLUMNS)

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.control.catalog.decisions import StillDependedOn
+from phantomdb.control.catalog.decisions import DependentObjectsExist
 from phantomdb.control.catalog.descriptors import (
     Check,
     Column,
@@ -103,14 +103,14 @@ def test_a_type_can_have_the_maximum_number_of_labels() -> None:
 def test_a_type_has_an_even_number_and_its_arrays_the_next() -> None:
     for first in (20_000, 20_001):
         change = CreateType("public", "mood", ("a", "b"), (None, None))
-        numbers = range(first, first + change.numbers_wanted)
+        numbers = range(first, first + change.oids_needed)
         [oid] = change.decide(numbers).objects
         assert (oid % 2, oid + 1 in numbers) == (0, True)
     with pytest.raises(DuplicateLabel):
         CreateType("public", "mood", ("a", "a"), (None, None)).decide(range(20_000, 20_005))
 
 
-SAD = Formula(f"($4 = ('524288'::{MOOD.kept_name})::text)", "")
+SAD = Formula(f"($4 = ('524288'::{MOOD.stored_name})::text)", "")
 PEOPLE = Table(
     20_010,
     1,
@@ -120,9 +120,9 @@ PEOPLE = Table(
     "people",
     (
         Column("id", 23, -1, not_null=True),
-        Column("now", MOOD.oid, -1, not_null=False, default=f"'524288'::{MOOD.kept_name}"),
+        Column("now", MOOD.oid, -1, not_null=False, default=f"'524288'::{MOOD.stored_name}"),
         Column("ever", MOOD.oid + 1, -1, not_null=False),
-        Column("said", 25, -1, not_null=False, default=f"('524288'::{MOOD.kept_name})::text"),
+        Column("said", 25, -1, not_null=False, default=f"('524288'::{MOOD.stored_name})::text"),
     ),
     (1,),
     "people_pkey",
@@ -137,7 +137,7 @@ PEOPLE = Table(
             condition=SAD,
         ),
     ),
-    checks=(Check(20_012, "well", f"($4 <> ('524288'::{MOOD.kept_name})::text)", ""),),
+    checks=(Check(20_012, "well", f"($4 <> ('524288'::{MOOD.stored_name})::text)", ""),),
 )
 SEEN = ViewTable("public", "people", PEOPLE.oid, ((1, "id"), (2, "now")), (2,))
 HAPPY = replace(
@@ -154,9 +154,9 @@ HAPPY = replace(
 
 def test_what_rests_on_a_type_is_named_or_goes_with_it() -> None:
     drop = DropTypes(
-        ("mood",), if_exists=False, cascades=False, there=(MOOD,), related=(HAPPY, PEOPLE)
+        ("mood",), if_exists=False, cascades=False, existing=(MOOD,), related=(HAPPY, PEOPLE)
     )
-    with pytest.raises(StillDependedOn) as refused:
+    with pytest.raises(DependentObjectsExist) as refused:
         drop.decide(())
     assert refused.value.detail.splitlines() == [
         "column ever of table people depends on type mood[]",
@@ -168,7 +168,7 @@ def test_what_rests_on_a_type_is_named_or_goes_with_it() -> None:
     ]
     assert HAPPY.view is not None
     reads = replace(HAPPY, view=replace(HAPPY.view, types=()))
-    with pytest.raises(StillDependedOn, match="cannot drop type mood") as refused:
+    with pytest.raises(DependentObjectsExist, match="cannot drop type mood") as refused:
         replace(drop, related=(reads, PEOPLE)).decide(())
     assert "view happy depends on column now of table people" in refused.value.detail
     decision = replace(drop, cascades=True).decide(())
@@ -181,8 +181,8 @@ def test_what_rests_on_a_type_is_named_or_goes_with_it() -> None:
 
 def test_a_key_of_a_type_stays() -> None:
     keyed = replace(PEOPLE, primary_key=(2,))
-    drop = DropTypes(("mood",), if_exists=False, cascades=False, there=(MOOD,), related=(keyed,))
-    with pytest.raises(StillDependedOn):
+    drop = DropTypes(("mood",), if_exists=False, cascades=False, existing=(MOOD,), related=(keyed,))
+    with pytest.raises(DependentObjectsExist):
         drop.decide(())
     with pytest.raises(NotSupported):
         replace(drop, cascades=True).decide(())

@@ -4,10 +4,10 @@ import cbor2
 import pytest
 
 from phantomdb.control.catalog import changes
-from phantomdb.control.catalog.decisions import Decision, StillDependedOn
+from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist
 from phantomdb.control.catalog.descriptors import Namespace, Table
 from phantomdb.control.catalog.roles.access import Access, Grant
-from phantomdb.control.catalog.roles.changes import Denied, WrongGrant
+from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 
 SELECT, INSERT, USAGE = 2, 1, 256
 OWNER, ADA, BOB, EVE = 10, 20_001, 20_002, 20_003
@@ -15,7 +15,7 @@ BIRDS = Table(20_100, 4, 20_100, 1, "public", "birds", (), (), "")
 
 
 def decide(
-    by: int,
+    caller: int,
     rights: int,
     grantee: int,
     *flags: str,
@@ -25,16 +25,26 @@ def decide(
     """Decide a GRANT, or a REVOKE, as it comes from the core; superusers act for all."""
     said = [name in flags for name in ("option", "revoke", "cascade")]
     access = access or Access(OWNER)
-    acts_for = [OWNER, by] if by == access.owner else [by]
-    there = BIRDS.encode() if kind == "table" else None
-    change = ["grant", kind, ["birds"], rights, [grantee], *said, by, acts_for, [access.write()]]
-    decoded = changes.decode(cbor2.dumps([change, [there], [], [], None]))
-    return decoded.decide(range(30_000, 30_000 + decoded.numbers_wanted))
+    acts_for = [OWNER, caller] if caller == access.owner else [caller]
+    existing = BIRDS.encode() if kind == "table" else None
+    change = [
+        "grant",
+        kind,
+        ["birds"],
+        rights,
+        [grantee],
+        *said,
+        caller,
+        acts_for,
+        [access.write()],
+    ]
+    decoded = changes.decode(cbor2.dumps([change, [existing], [], [], None]))
+    return decoded.decide(range(30_000, 30_000 + decoded.oids_needed))
 
 
 def access_after(*of: int, access: Access | None = None, flags: tuple[str, ...] = ()) -> Access:
-    by, rights, grantee = of
-    [changed] = decide(by, rights, grantee, *flags, access=access).objects.values()
+    caller, rights, grantee = of
+    [changed] = decide(caller, rights, grantee, *flags, access=access).objects.values()
     assert isinstance(changed, Table)
     assert changed.version == BIRDS.version + 1
     assert changed.access is not None
@@ -64,7 +74,7 @@ def test_what_was_given_on_goes_only_with_cascade_at_any_distance() -> None:
     access = access_after(OWNER, SELECT, ADA, flags=("option",))
     access = access_after(ADA, SELECT, BOB, access=access, flags=("option",))
     access = access_after(BOB, SELECT, EVE, access=access)
-    with pytest.raises(StillDependedOn, match="dependent privileges exist"):
+    with pytest.raises(DependentObjectsExist, match="dependent privileges exist"):
         decide(OWNER, SELECT, ADA, "revoke", access=access)
     left = access_after(OWNER, SELECT, ADA, access=access, flags=("revoke", "cascade"))
     assert left.grants == (Grant(OWNER, OWNER, 127, 0),)
@@ -73,7 +83,7 @@ def test_what_was_given_on_goes_only_with_cascade_at_any_distance() -> None:
 def test_nobody_gives_back_what_it_has_from_somebody() -> None:
     access = access_after(OWNER, SELECT, ADA, flags=("option",))
     access = access_after(ADA, SELECT, BOB, access=access, flags=("option",))
-    with pytest.raises(WrongGrant, match="granted back to your own grantor"):
+    with pytest.raises(InvalidGrant, match="granted back to your own grantor"):
         decide(BOB, SELECT, ADA, "option", access=access)
     # The right alone keeps nothing alive.
     access = access_after(BOB, SELECT, ADA, access=access)
@@ -82,7 +92,7 @@ def test_nobody_gives_back_what_it_has_from_somebody() -> None:
 
 
 def test_a_new_owner_has_what_the_old_one_had() -> None:
-    access = access_after(OWNER, SELECT, ADA, flags=("option",)).given_to(ADA)
+    access = access_after(OWNER, SELECT, ADA, flags=("option",)).with_owner(ADA)
     assert access == Access(ADA, (Grant(ADA, ADA, 127, SELECT),))
 
 
@@ -93,7 +103,7 @@ def test_a_schema_of_which_nothing_was_said_gets_a_row() -> None:
 
 
 def test_what_is_no_right_to_a_table_is_refused() -> None:
-    with pytest.raises(WrongGrant, match="invalid privilege type USAGE for table"):
+    with pytest.raises(InvalidGrant, match="invalid privilege type USAGE for table"):
         decide(OWNER, USAGE, ADA)
-    with pytest.raises(WrongGrant, match="can only be granted to roles"):
+    with pytest.raises(InvalidGrant, match="can only be granted to roles"):
         decide(OWNER, SELECT, 0, "option")

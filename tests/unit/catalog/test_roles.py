@@ -7,8 +7,8 @@ import pytest
 
 from phantomdb.base.errors import InUse
 from phantomdb.control.catalog import changes
-from phantomdb.control.catalog.decisions import Decision, DuplicateObject, StillDependedOn
-from phantomdb.control.catalog.roles.changes import Denied, WrongGrant
+from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, DuplicateObject
+from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 from phantomdb.control.catalog.roles.descriptor import Attribute, Membership, Role
 
 POSTGRES = Role(10, 0, "postgres", Attribute(127))
@@ -31,12 +31,12 @@ ALL = (POSTGRES, MAKER, ADA, TEAM)
 SILENT = [0, 0, None, None, None]
 
 
-def decide(by: Role, wanted: list[object], numbers: tuple[int, ...] = ()) -> Decision:
+def decide(caller: Role, wanted: list[object], numbers: tuple[int, ...] = ()) -> Decision:
     """Decide a change that a role wants, as it comes from the core."""
     kind, *words = wanted
-    change = [kind, by.name, by.name, *words]
+    change = [kind, caller.name, caller.name, *words]
     decoded = changes.decode(cbor2.dumps([change, [], [role.encode() for role in ALL], [], None]))
-    assert decoded.numbers_wanted == len(numbers)
+    assert decoded.oids_needed == len(numbers)
     return decoded.decide(numbers)
 
 
@@ -86,7 +86,7 @@ def test_whoever_may_make_no_roles_changes_its_own_password_alone() -> None:
 
 def test_no_role_is_a_member_of_itself_at_any_distance() -> None:
     for role, member in [("ada", "team"), ("ada", "ada")]:
-        with pytest.raises(WrongGrant, match="is a member of role"):
+        with pytest.raises(InvalidGrant, match="is a member of role"):
             decide(POSTGRES, ["grant_role", [role], [member], False, False])
 
 
@@ -115,7 +115,7 @@ def test_nobody_drops_itself_or_the_first_role() -> None:
     other = Role(20_005, 1, "other", Attribute.SUPERUSER)
     change = ["drop_role", "other", "other", ["postgres"], False, [[]]]
     encoded = cbor2.dumps([change, [], [role.encode() for role in (POSTGRES, other)], [], None])
-    with pytest.raises(StillDependedOn, match="required by the database system"):
+    with pytest.raises(DependentObjectsExist, match="required by the database system"):
         changes.decode(encoded).decide(())
 
 

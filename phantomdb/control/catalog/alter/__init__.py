@@ -13,8 +13,8 @@ from phantomdb.control.catalog.alter import rules
 from phantomdb.control.catalog.alter.rules import (
     Altered,
     Others,
+    column_index,
     has_constraint,
-    place,
     with_column,
     without_key,
 )
@@ -43,22 +43,22 @@ from phantomdb.control.catalog.foreign_keys import (
     Draft,
     NewForeignKey,
     deferred,
-    has_key_over,
-    release,
-    release_defaults,
+    drop_dependent_defaults,
+    drop_dependents,
+    has_unique_key,
     validated,
     without_keys,
 )
 from phantomdb.control.catalog.indexes import (
     NewIndex,
     RenameIndex,
-    checked_free,
+    check_names_free,
     find_index,
     renamed_index,
     without_index,
 )
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
-from phantomdb.control.catalog.views import readers, readers_of_column
+from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: PostgreSQL's limit on the columns of a table, including dropped ones.
 COLUMNS_MAX = 1_600
@@ -69,10 +69,10 @@ class TooManyColumns(PhantomError, sqlstate="54011"):
 
 
 #: The ALTER TABLE actions that also apply to views and sequences.
-_OF_ANY = frozenset(("comment", "rename", "set_schema", "set_owner"))
+_ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
 
-def _checked(name: str, table: Table | None) -> Table:
+def _require_table(name: str, table: Table | None) -> Table:
     """Return `table`. Raises `UndefinedTable` if missing, `WrongObjectType` if not a table."""
     if table is None:
         raise UndefinedTable(f'relation "{name}" does not exist')
@@ -81,36 +81,38 @@ def _checked(name: str, table: Table | None) -> Table:
     return table
 
 
-def _checked_for(name: str, table: Table | None, kinds: set[str]) -> Table:
+def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table:
     """Return the relation that ALTER TABLE names, or its table if that is an index."""
     if table is not None and table.name != name and kinds <= {"comment", "rename"}:
         return table
     if table is not None and table.name == name:
-        if kinds <= _OF_ANY or (table.view is not None and kinds == {"rename_column"}):
+        if kinds <= _ANY_RELATION_ACTIONS or (
+            table.view is not None and kinds == {"rename_column"}
+        ):
             return table
         if table.view is not None and kinds == {"set_default"}:
             raise NotSupported("a DEFAULT of a view's column is not supported")
-    return _checked(name, table)
+    return _require_table(name, table)
 
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """TRUNCATE of tables and their indexes. `there` has the relation of each name, or `None`.
+    """TRUNCATE of tables and their indexes. `existing` has the relation of each name, or `None`.
 
-    `related` has the tables that foreign keys connect with these. Those of `sequences` that a
-    column of a truncated table owns are restarted.
+    `related` has the tables that foreign keys connect with these. A sequence in `sequences` is
+    restarted if a column of a truncated table owns it.
     """
 
     names: tuple[str, ...]
     cascades: bool
     sequences: tuple[Table, ...]
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
 
     def _emptied(self) -> list[Table]:
         """Return the named tables, and with CASCADE the tables that reference them."""
-        draft = Draft([*self.related, *self.there])
-        tables = {table.oid: table for table in self.there if table is not None}
+        draft = Draft([*self.related, *self.existing])
+        tables = {table.oid: table for table in self.existing if table is not None}
         found = list(tables.values())
         for table in found:  # The list grows during the loop.
             for child, _ in draft.references(table) if self.cascades else ():
@@ -127,18 +129,18 @@ class Truncate:
         return [sequence for sequence, owner in of if owner is not None and owner[0] in oids]
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: one for the new storage of each table, index and sequence."""
         emptied = self._emptied()
         return sum(1 + len(table.indexes) for table in (*emptied, *self._restarted(emptied)))
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the descriptors. Raises `UndefinedTable`, `WrongObjectType`, `NotSupported`."""
-        for name, there in zip(self.names, self.there, strict=True):
-            _checked(name, there)
+        for name, existing in zip(self.names, self.existing, strict=True):
+            _require_table(name, existing)
         emptied = self._emptied()
         oids = [table.oid for table in emptied]
-        draft = Draft([*self.related, *self.there])
+        draft = Draft([*self.related, *self.existing])
         for table in emptied:
             for child, _ in draft.references(table):
                 if child.oid not in oids:
@@ -157,10 +159,10 @@ class Truncate:
                 indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
-        named = [table for table in self.there if table is not None]
+        named = [table for table in self.existing if table is not None]
         others = [table for table in emptied if table not in named]
-        told = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
-        return Decision(tables, tuple(told))
+        notices = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
+        return Decision(tables, tuple(notices))
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,30 +176,30 @@ class AlterTable:
     names: tuple[str, ...]
     actions: tuple[list[Any], ...]
     if_exists: bool
-    there: tuple[Table | None, ...]
+    existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed for the objects that the actions add."""
         kinds = [kind for kind, *_ in self.actions]
         # Rewritten rows have new keys, so every index needs new storage.
-        moved = self.there[0].indexes if "move_rows" in kinds and self.there[0] else ()
-        return sum(_NUMBERS.get(kind, 0) for kind in kinds) + len(moved)
+        moved = self.existing[0].indexes if "move_rows" in kinds and self.existing[0] else ()
+        return sum(_OIDS_NEEDED.get(kind, 0) for kind in kinds) + len(moved)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises the errors that PostgreSQL would, with its codes."""
-        name, before = self.names[0], self.there[0]
+        name, before = self.names[0], self.existing[0]
         if before is None and self.if_exists:
             return Decision(remarks=(skipped(f'relation "{name}" does not exist'),))
         if before is not None and not self.actions:
             return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {kind for kind, *_ in self.actions}
-        before = _checked_for(name, before, kinds)
+        before = _require_alterable(name, before, kinds)
         if before.name != name and kinds == {"rename"}:
-            return RenameIndex(name, self.names[1], self.if_exists, self.there).decide(numbers)
-        checked_free(self.names[1:], self.there[1:])
+            return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
+        check_names_free(self.names[1:], self.existing[1:])
         draft = Draft([*self.related, before])
         remarks: list[Remark] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
@@ -217,7 +219,7 @@ class AlterTable:
                 case "add_foreign_key":
                     now = next(keys).added_to(table, next(unused))
                 case _:
-                    own = [next(unused) for _ in range(_NUMBERS.get(kind, 0))]
+                    own = [next(unused) for _ in range(_OIDS_NEEDED.get(kind, 0))]
                     now, remark, *others = _ACTIONS[kind](table, *fields, *own)
                     for other in others:
                         changed |= other
@@ -227,17 +229,19 @@ class AlterTable:
             if now == table:
                 continue
             if kind == "set_type" and not keeps_rows:
-                _check_alone(draft, now, fields[0])
+                _check_no_foreign_key(draft, now, fields[0])
             if kind == "set_type":
-                _check_unread(self.related, table, fields[0])
+                _check_no_view_reads(self.related, table, fields[0])
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
-                remarks += _release(
+                remarks += _drop_dependents(
                     draft, self.related, table, kind, fields[0], grouping, cascades=cascades
                 )
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
-                _check_undrawn(draft, self.related, gone, f"column {fields[0]} of table {name}")
+                _check_sequences_unused(
+                    draft, self.related, gone, f"column {fields[0]} of table {name}"
+                )
         rules.check_documents(draft.get(before.oid) or before, before)
         decision = draft.decision(remarks)
         return replace(decision, objects=decision.objects | changed)
@@ -255,29 +259,29 @@ def _with_new_entries(table: Table, old: Sequence[Index], unused: Iterator[int])
 
 def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Table, str]]:
     """Return the views that depend on a column, transitively, each with its dependency."""
-    first = readers_of_column(related, table, at + 1)
+    first = views_using_column(related, table, at + 1)
     views = [(view, f"column {table.columns[at].name} of table {table.name}") for view in first]
-    return views + [(view, f"view {read.name}") for view, read in readers(related, first)]
+    return views + [(view, f"view {read.name}") for view, read in dependent_views(related, first)]
 
 
-def _check_unread(related: Sequence[Table], table: Table, name: str) -> None:
+def _check_no_view_reads(related: Sequence[Table], table: Table, name: str) -> None:
     """Refuse to change the type of a column that a view reads."""
-    for view in readers_of_column(related, table, place(table, name) + 1):
+    for view in views_using_column(related, table, column_index(table, name) + 1):
         raise NotSupported(
             "cannot alter type of a column used by a view or rule",
             detail=f'rule _RETURN on view {view.name} depends on column "{name}"',
         )
 
 
-def _check_undrawn(
+def _check_sequences_unused(
     draft: Draft, related: Sequence[Table], sequences: Sequence[Table], what: str
 ) -> None:
     """Refuse to drop a column whose sequence is used by the default of another column."""
-    defaults = release_defaults(draft, related, sequences)
-    release(draft, (), what, lambda _: what, cascades=False, defaults=defaults)
+    defaults = drop_dependent_defaults(draft, related, sequences)
+    drop_dependents(draft, (), what, lambda _: what, cascades=False, defaults=defaults)
 
 
-def _release(
+def _drop_dependents(
     draft: Draft,
     related: Sequence[Table],
     before: Table,
@@ -298,19 +302,21 @@ def _release(
     columns = []
     if kind == "drop_column":
         what = on = f"column {name} of table {table.name}"
-        at = place(before, name)
+        at = column_index(before, name)
         generated = before.generated_from(at)
         columns = [
             (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
         ]
         views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
-    lost = [it for it in draft.references(table) if not has_key_over(table, it[1].parent_columns)]
+    lost = [it for it in draft.references(table) if not has_unique_key(table, it[1].parent_columns)]
     if before.primary_key and not table.primary_key:
         key = f"constraint {before.primary_key_name} on table {table.name}"
         views |= {view.oid: (view, key) for view in grouping}
-        views |= {it.oid: (it, f"view {read.name}") for it, read in readers(related, grouping)}
+        views |= {
+            it.oid: (it, f"view {read.name}") for it, read in dependent_views(related, grouping)
+        }
     found = list(views.values())
-    return release(
+    return drop_dependents(
         draft, lost, what, lambda _: on, cascades=cascades, views=found, defaults=columns
     )
 
@@ -324,16 +330,16 @@ def _set_schema(table: Table, schema: str, sequences: list[bytes], linked: str |
     moved: Others = {it.oid: replace(it, version=it.version + 1, schema=schema) for it in owned}
     if table.schema == schema:
         return table, None
-    _check_goes_alone(table, linked, "cannot move an owned sequence into another schema")
+    _check_not_owned(table, linked, "cannot move an owned sequence into another schema")
     return replace(table, schema=schema), None, moved
 
 
 def _set_owner(table: Table, owner: int, sequences: list[bytes], linked: str | None) -> Altered:
     owned = map(Table.decode, sequences)
-    given: Others = {it.oid: _given(it, owner, it.version + 1) for it in owned}
+    reowned: Others = {it.oid: _with_owner(it, owner, it.version + 1) for it in owned}
     if (table.access or Access(FIRST_ROLE)).owner != owner:
-        _check_goes_alone(table, linked, f'cannot change owner of sequence "{table.name}"')
-    return _given(table, owner, table.version), None, given
+        _check_not_owned(table, linked, f'cannot change owner of sequence "{table.name}"')
+    return _with_owner(table, owner, table.version), None, reowned
 
 
 def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
@@ -346,16 +352,16 @@ def _set_prefix(table: Table, option: str, prefix: str | None) -> Altered:
     return replace(table, prefixes=prefixes), None
 
 
-def _check_goes_alone(table: Table, linked: str | None, message: str) -> None:
+def _check_not_owned(table: Table, linked: str | None, message: str) -> None:
     """Refuse to change the schema or owner of a sequence that is linked to a table."""
     if linked is not None:
         detail = f'Sequence "{table.name}" is linked to table "{linked}".'
         raise NotSupported(message, detail=detail)
 
 
-def _given(table: Table, owner: int, version: int) -> Table:
+def _with_owner(table: Table, owner: int, version: int) -> Table:
     access = table.access or Access(FIRST_ROLE)
-    return replace(table, access=access.given_to(owner), version=version)
+    return replace(table, access=access.with_owner(owner), version=version)
 
 
 def _rename_column(table: Table, name: str, new: str) -> Altered:
@@ -393,7 +399,7 @@ def _drop_column(
     if at is None and if_exists:
         message = f'column "{name}" of relation "{table.name}" does not exist'
         return table, skipped(message)
-    at = place(table, name)
+    at = column_index(table, name)
     column = table.columns[at]
     sequences: Others = {column.default[0]: None} if isinstance(column.default, tuple) else {}
     distribution.check_drop(table, at + 1)
@@ -426,7 +432,7 @@ def without_column(table: Table, at: int) -> Table:
 
 
 def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
-    at = place(table, name)
+    at = column_index(table, name)
     distribution.check_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
         reader = table.columns[generated].name
@@ -438,9 +444,9 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
     return with_column(table, at, new), None
 
 
-def _check_alone(draft: Draft, table: Table, name: str) -> None:
+def _check_no_foreign_key(draft: Draft, table: Table, name: str) -> None:
     """Refuse to change the type of a column on either side of a foreign key."""
-    number = place(table, name) + 1
+    number = column_index(table, name) + 1
     keys = [key for key in table.foreign_keys if number in key.columns]
     keys += [key for _, key in draft.references(table) if number in key.parent_columns]
     if keys:
@@ -516,12 +522,12 @@ def _comment(table: Table, fields: list[Any]) -> Altered:
 
 
 #: The number of OIDs that each action needs.
-_NUMBERS = {
+_OIDS_NEEDED = {
     "move_rows": 2,
     "add_check": 1,
     "add_identity": 1,
-    "add_index": NewIndex.NUMBERS,
-    "add_foreign_key": NewForeignKey.NUMBERS,
+    "add_index": NewIndex.OIDS_NEEDED,
+    "add_foreign_key": NewForeignKey.OIDS_NEEDED,
 }
 
 _ACTIONS: dict[str, Callable[..., Altered]] = {

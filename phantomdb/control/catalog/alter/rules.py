@@ -8,8 +8,8 @@ from phantomdb.control.catalog.decisions import (
     DuplicateColumn,
     DuplicateObject,
     InvalidDefinition,
+    InvalidSyntax,
     UndefinedColumn,
-    WrongSyntax,
     skipped,
 )
 from phantomdb.control.catalog.descriptors import SERIAL, Column, SequenceOptions, Table
@@ -28,11 +28,11 @@ _DOCUMENT = [
 ]
 
 
-def place(table: Table, name: str) -> int:
+def column_index(table: Table, name: str) -> int:
     """Return the index of a column. Raises `UndefinedColumn`."""
     at = table.find(name)
     if at is None:
-        raise UndefinedColumn(f"{_called(table, name)} does not exist")
+        raise UndefinedColumn(f"{_describe(table, name)} does not exist")
     return at
 
 
@@ -48,7 +48,7 @@ def has_constraint(table: Table, name: str) -> bool:
     return name in (table.primary_key_name, *names)
 
 
-def _called(table: Table, name: str) -> str:
+def _describe(table: Table, name: str) -> str:
     return f'column "{name}" of relation "{table.name}"'
 
 
@@ -59,28 +59,28 @@ def _identity_sequence(column: Column) -> int | None:
 
 def set_default(table: Table, name: str, default: str | None) -> Altered:
     """SET DEFAULT, or DROP DEFAULT."""
-    at = place(table, name)
+    at = column_index(table, name)
     if table.columns[at].generated is not None:
-        raise WrongSyntax(f"{_called(table, name)} is a generated column")
+        raise InvalidSyntax(f"{_describe(table, name)} is a generated column")
     if _identity_sequence(table.columns[at]) is not None:
         hint = "Use ALTER TABLE ... ALTER COLUMN ... DROP IDENTITY instead."
-        raise WrongSyntax(f"{_called(table, name)} is an identity column", hint=hint)
+        raise InvalidSyntax(f"{_describe(table, name)} is an identity column", hint=hint)
     return with_column(table, at, replace(table.columns[at], default=default)), None
 
 
 def set_sequence(table: Table, name: str, sequence: int) -> Altered:
     """SET DEFAULT `nextval(..)` of the column's own sequence."""
     set_default(table, name, None)  # Refuses an identity column.
-    at = place(table, name)
+    at = column_index(table, name)
     return with_column(table, at, replace(table.columns[at], default=(sequence, SERIAL))), None
 
 
 def add_identity(
-    table: Table, name: str, identity: int, called: str, options: list[Any], number: int
+    table: Table, name: str, identity: int, sequence_name: str, options: list[Any], number: int
 ) -> Altered:
     """ADD GENERATED .. AS IDENTITY, with a new sequence."""
-    at = place(table, name)
-    column, of = table.columns[at], _called(table, name)
+    at = column_index(table, name)
+    column, of = table.columns[at], _describe(table, name)
     if not column.not_null:
         raise Refused(f"{of} must be declared NOT NULL before identity can be added")
     if _identity_sequence(column) is not None:
@@ -88,17 +88,19 @@ def add_identity(
     if column.default is not None or column.generated is not None:
         raise Refused(f"{of} already has a default value")
     own = replace(SequenceOptions.read(options), owner=(table.oid, at + 1))
-    sequence = Table(number, 1, number, table.colocation, table.schema, called, (), (), "", own)
+    sequence = Table(
+        number, 1, number, table.colocation, table.schema, sequence_name, (), (), "", own
+    )
     changed = with_column(table, at, replace(column, default=(number, identity)))
     return changed, None, {number: sequence}
 
 
 def set_identity(table: Table, name: str, identity: int | None) -> Altered:
     """SET GENERATED. Without `identity`, only checks that the column is an identity column."""
-    at = place(table, name)
+    at = column_index(table, name)
     sequence = _identity_sequence(table.columns[at])
     if sequence is None:
-        raise Refused(f"{_called(table, name)} is not an identity column")
+        raise Refused(f"{_describe(table, name)} is not an identity column")
     if identity is None:
         return table, None
     return with_column(table, at, replace(table.columns[at], default=(sequence, identity))), None
@@ -110,12 +112,12 @@ def drop_identity(
     if_exists: bool,  # noqa: FBT001 - a field of a message
 ) -> Altered:
     """DROP IDENTITY, which drops the sequence too."""
-    at = place(table, name)
+    at = column_index(table, name)
     sequence = _identity_sequence(table.columns[at])
     if sequence is not None:
         changed = with_column(table, at, replace(table.columns[at], default=None))
         return changed, None, {sequence: None}
-    message = f"{_called(table, name)} is not an identity column"
+    message = f"{_describe(table, name)} is not an identity column"
     if not if_exists:
         raise Refused(message)
     return table, skipped(message)
@@ -172,9 +174,9 @@ def check_documents(table: Table, before: Table | None = None) -> None:
 
 def drop_not_null(table: Table, name: str) -> Altered:
     """DROP NOT NULL."""
-    at = place(table, name)
+    at = column_index(table, name)
     if _identity_sequence(table.columns[at]) is not None:
-        raise WrongSyntax(f"{_called(table, name)} is an identity column")
+        raise InvalidSyntax(f"{_describe(table, name)} is an identity column")
     if at + 1 in table.primary_key:
         raise InvalidDefinition(f'column "{name}" is in a primary key')
     return with_column(table, at, replace(table.columns[at], not_null=False)), None
@@ -182,5 +184,5 @@ def drop_not_null(table: Table, name: str) -> Altered:
 
 def set_not_null(table: Table, name: str) -> Altered:
     """SET NOT NULL. A step of the statement checks the rows."""
-    at = place(table, name)
+    at = column_index(table, name)
     return with_column(table, at, replace(table.columns[at], not_null=True)), None

@@ -11,8 +11,8 @@ from typing import Any, ClassVar
 from phantomdb.base.errors import Remark
 from phantomdb.control.catalog.decisions import (
     Decision,
+    DependentObjectsExist,
     DuplicateObject,
-    StillDependedOn,
     UndefinedObject,
     skipped,
 )
@@ -21,18 +21,18 @@ from phantomdb.control.catalog.descriptors import Descriptor, Namespace
 
 @dataclass(frozen=True, slots=True)
 class CreateExtension:
-    """CREATE EXTENSION; `there` is its schema, if that exists."""
+    """CREATE EXTENSION; `existing` is its schema, if that exists."""
 
-    numbers_wanted: ClassVar[int] = 1
+    oids_needed: ClassVar[int] = 1
 
     name: str
     schema: str
     if_not_exists: bool
-    there: Namespace | None
+    existing: Namespace | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new schema. Raises `DuplicateObject`."""
-        if self.there is None:
+        if self.existing is None:
             [oid] = numbers
             return Decision({oid: Namespace(oid, 1, self.schema)})
         message = f'extension "{self.name}" already exists'
@@ -45,39 +45,39 @@ class CreateExtension:
 class DropExtension:
     """DROP EXTENSION; `dependent` names a table that needs it."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     name: str
     if_exists: bool
     dependent: str | None
-    there: Namespace | None
+    existing: Namespace | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Remove the schema. Raises `UndefinedObject` or `StillDependedOn`."""
+        """Remove the schema. Raises `UndefinedObject` or `DependentObjectsExist`."""
         assert not numbers
-        if self.there is None:
+        if self.existing is None:
             message = f'extension "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedObject(message)
             return Decision(remarks=(skipped(message),))
         if self.dependent is not None:
             undo = "call undistribute_table() on them" if self.name == "citus" else "their columns"
-            raise StillDependedOn(
+            raise DependentObjectsExist(
                 f"cannot drop extension {self.name} because other objects depend on it",
                 detail=f"table {self.dependent} depends on extension {self.name}",
                 hint=f"Drop such tables, or {undo}.",
             )
-        return Decision({self.there.oid: None})
+        return Decision({self.existing.oid: None})
 
 
 def decode(
     kind: str, fields: Sequence[Any], found: Sequence[Descriptor | None]
 ) -> CreateExtension | DropExtension | None:
     """Read a change of an extension; `None` for any other change."""
-    there = next((it for it in found if isinstance(it, Namespace)), None)
+    existing = next((it for it in found if isinstance(it, Namespace)), None)
     match kind, *fields:
         case "create_extension", name, schema, if_not_exists:
-            return CreateExtension(name, schema, if_not_exists, there)
+            return CreateExtension(name, schema, if_not_exists, existing)
         case "drop_extension", name, if_exists, dependent:
-            return DropExtension(name, if_exists, dependent, there)
+            return DropExtension(name, if_exists, dependent, existing)
     return None

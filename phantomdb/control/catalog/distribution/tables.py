@@ -22,7 +22,7 @@ _UNDISTRIBUTE = "Call undistribute_table() first, or distribute the table by ano
 
 @dataclass(frozen=True, slots=True, order=True)
 class Colocation:
-    """Sets that hold the shards of tables with one type of distribution column."""
+    """A range of sets that holds the shards of tables with one type of distribution column."""
 
     first_set: int
     count: int
@@ -61,8 +61,8 @@ class Distribute:
     first_set: int | None = None
 
     @property
-    def numbers_wanted(self) -> int:
-        """The count of unused numbers needed: for hidden tables, and for new storage."""
+    def oids_needed(self) -> int:
+        """The OIDs needed: for hidden tables, and for new storage."""
         return sum(2 + len(it.table.indexes) for it in self.tables if it.hidden is not None)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
@@ -102,10 +102,10 @@ class Distribute:
         return Sharding(column, self.first_set, self.target.count)
 
 
-def decode(fields: Sequence[Any], there: Sequence[Table | None]) -> Distribute:
+def decode(fields: Sequence[Any], existing: Sequence[Table | None]) -> Distribute:
     """Read a change in the form that `DistributionChange::write` produces."""
     changes, target = fields
-    tables = [table for table in there if table is not None]
+    tables = [table for table in existing if table is not None]
     changed = tuple(Redistributed(it, *own) for it, own in zip(tables, changes, strict=True))
     if isinstance(target, str):
         return Distribute(changed, Reference() if target == "reference" else None)
@@ -115,7 +115,7 @@ def decode(fields: Sequence[Any], there: Sequence[Table | None]) -> Distribute:
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:
-    """Return a hidden table that reads the rows of `table` where they are now."""
+    """Return a hidden table that points at the current storage of `table`."""
     return Table(
         oid,
         1,

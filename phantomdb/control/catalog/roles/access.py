@@ -13,7 +13,7 @@ FIRST_ROLE = 10
 PUBLIC = 0
 
 
-class GivenOn(Exception):
+class DependentGrants(Exception):
     """The grantee has passed on a privilege that is being revoked."""
 
 
@@ -41,20 +41,20 @@ class Access:
         return cls(owner, None if grants is None else tuple(Grant(*it[:4]) for it in grants))
 
     def write(self) -> list[Any]:
-        """Return what `read` reads."""
+        """Return the stored form."""
         grants = self.grants
         if grants is None:
             return [self.owner, None]
         return [self.owner, [[it.grantee, it.grantor, it.rights, it.options] for it in grants]]
 
-    def listed(self, every: int) -> tuple[Grant, ...]:
-        """Return all grants, including the owner's default. `every` masks all privileges."""
-        own = Grant(self.owner, self.owner, every, 0)
+    def all_grants(self, all_rights: int) -> tuple[Grant, ...]:
+        """Return all grants, including the owner's default. `all_rights` masks all privileges."""
+        own = Grant(self.owner, self.owner, all_rights, 0)
         return (own,) if self.grants is None else self.grants
 
-    def granted(self, new: Grant, every: int) -> "Access":
+    def granted(self, new: Grant, all_rights: int) -> "Access":
         """Return a copy with a grant added."""
-        grants = list(self.listed(every))
+        grants = list(self.all_grants(all_rights))
         for at, old in enumerate(grants):
             if (old.grantee, old.grantor) == (new.grantee, new.grantor):
                 rights, options = old.rights | new.rights, old.options | new.options
@@ -64,32 +64,32 @@ class Access:
             grants.append(new)
         return replace(self, grants=tuple(grants))
 
-    def gives_back(self, new: Grant, every: int) -> bool:
+    def is_circular(self, new: Grant, all_rights: int) -> bool:
         """Return whether `new` gives a grant option back to the grantor's only source of it.
 
         Such a cycle would survive any revocation by the owner.
         """
         left = self
-        for old in self.listed(every):
+        for old in self.all_grants(all_rights):
             if old.grantee == new.grantee and old.options:
-                left = left.revoked(replace(old, rights=0), every, cascades=True)
+                left = left.revoked(replace(old, rights=0), all_rights, cascades=True)
         missing = new.options
-        for held in left.listed(every):
+        for held in left.all_grants(all_rights):
             if held.grantee == new.grantor:
                 missing &= ~held.options
         return new.grantor != self.owner and missing != 0
 
-    def revoked(self, gone: Grant, every: int, *, cascades: bool) -> "Access":
+    def revoked(self, revoked: Grant, all_rights: int, *, cascades: bool) -> "Access":
         """Return a copy with a grant removed, and with its dependent grants if `cascades`.
 
-        Raises `GivenOn` if there are dependent grants and `cascades` is not set.
+        Raises `DependentGrants` if there are dependent grants and `cascades` is not set.
         """
         grants = []
         lost = 0
-        for old in self.listed(every):
-            if (old.grantee, old.grantor) == (gone.grantee, gone.grantor):
+        for old in self.all_grants(all_rights):
+            if (old.grantee, old.grantor) == (revoked.grantee, revoked.grantor):
                 left = replace(
-                    old, rights=old.rights & ~gone.rights, options=old.options & ~gone.options
+                    old, rights=old.rights & ~revoked.rights, options=old.options & ~revoked.options
                 )
                 lost = old.options & ~left.options
                 grants += [left] if left.rights else []
@@ -97,23 +97,23 @@ class Access:
                 grants.append(old)
         access = replace(self, grants=tuple(grants))
         # Another grantor may have given the same grant option.
-        held = (it.options for it in grants if it.grantee == gone.grantee)
+        held = (it.options for it in grants if it.grantee == revoked.grantee)
         for options in held:
             lost &= ~options
-        for other in access.given_by(gone.grantee, lost):
+        for other in access.granted_by(revoked.grantee, lost):
             if not cascades:
-                raise GivenOn
-            access = access.revoked(other, every, cascades=True)
+                raise DependentGrants
+            access = access.revoked(other, all_rights, cascades=True)
         return access
 
-    def given_by(self, role: int, rights: int) -> Iterator[Grant]:
+    def granted_by(self, role: int, rights: int) -> Iterator[Grant]:
         """Yield the grants of these privileges that `role` has passed on."""
         for grant in self.grants or ():
             if grant.grantor == role != self.owner and grant.rights & rights:
-                given = grant.rights & rights
-                yield replace(grant, rights=given, options=grant.options & given)
+                passed_on = grant.rights & rights
+                yield replace(grant, rights=passed_on, options=grant.options & passed_on)
 
-    def given_to(self, owner: int) -> "Access":
+    def with_owner(self, owner: int) -> "Access":
         """Return a copy with a new owner, who takes the old one's place in all grants."""
         grants: dict[tuple[int, int], Grant] = {}
         for old in self.grants or ():

@@ -19,8 +19,8 @@ from phantomdb.control.catalog.decisions import (
     SUCCESS,
     WARNING,
     Decision,
+    DependentObjectsExist,
     DuplicateObject,
-    StillDependedOn,
     UndefinedObject,
     skipped,
 )
@@ -42,7 +42,7 @@ class Denied(PhantomError, sqlstate="42501"):
     """The calling role lacks the permission."""
 
 
-class WrongGrant(PhantomError, sqlstate="0LP01"):
+class InvalidGrant(PhantomError, sqlstate="0LP01"):
     """The grant is invalid, for example because it would create a cycle."""
 
 
@@ -54,8 +54,8 @@ class Reserved(PhantomError, sqlstate="42939"):
 class Options:
     """The role options of a statement. `None` keeps a value; `False` or "" clears the password."""
 
-    given: Attribute
-    taken: Attribute
+    enabled: Attribute
+    disabled: Attribute
     connection_limit: int | None
     valid_until: int | None
     password: str | Literal[False] | None
@@ -63,16 +63,16 @@ class Options:
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Options":
         """Decode the fields that the core sends."""
-        given, taken, *others = fields
-        return cls(Attribute(given), Attribute(taken), *others)
+        enabled, disabled, *others = fields
+        return cls(Attribute(enabled), Attribute(disabled), *others)
 
     @property
     def named(self) -> Attribute:
         """The attributes that the statement sets or clears."""
-        return self.given | self.taken
+        return self.enabled | self.disabled
 
     @property
-    def is_password_alone(self) -> bool:
+    def is_password_only(self) -> bool:
         """Whether the statement changes only the password."""
         others = self.connection_limit is None and self.valid_until is None
         return self.password is not None and others and not self.named
@@ -84,9 +84,9 @@ class Options:
             return []
         return [Remark(SUCCESS, "empty string is not a valid password, clearing password")]
 
-    def said_of(self, role: Role) -> Role:
+    def applied_to(self, role: Role) -> Role:
         """Return `role` with these options applied."""
-        changed = replace(role, attributes=role.attributes & ~self.taken | self.given)
+        changed = replace(role, attributes=role.attributes & ~self.disabled | self.enabled)
         if self.connection_limit is not None:
             changed = replace(changed, connection_limit=self.connection_limit)
         if self.valid_until is not None:
@@ -99,13 +99,13 @@ class Options:
 class Roles:
     """The roles of a change, before and after it, and the calling role."""
 
-    def __init__(self, found: Iterable[Role], by: str, session: str) -> None:
+    def __init__(self, found: Iterable[Role], caller: str, session: str) -> None:
         """Start from the existing roles."""
         self._before = {role.oid: role for role in found}
         self._now: dict[int, Role | None] = {}
-        self.by = self.find(by)
+        self.caller = self.find(caller)
         self.session = self.find(session)
-        self._is_called_by_admin = self.by is not None and self.is_admin(self.by)
+        self._is_called_by_admin = self.caller is not None and self.is_admin(self.caller)
 
     def get(self, oid: int) -> Role | None:
         """Return a role with the changes so far."""
@@ -116,11 +116,11 @@ class Roles:
         return [role for oid in {**self._before, **self._now} if (role := self.get(oid))]
 
     def find(self, name: str) -> Role | None:
-        """Return the role of a name, if there is one."""
+        """Return the role with this name, if there is one."""
         return next((role for role in self.all() if role.name == name), None)
 
     def named(self, name: str) -> Role:
-        """Return the role of a name. Raises `UndefinedObject`."""
+        """Return the role with this name. Raises `UndefinedObject`."""
         role = self.find(name)
         if role is None:
             raise UndefinedObject(f'role "{name}" does not exist')
@@ -140,8 +140,8 @@ class Roles:
 
     def may(self, attribute: Attribute) -> bool:
         """Return whether the calling role has an attribute, or is a superuser."""
-        by = self.by
-        return by is not None and (by.has(Attribute.SUPERUSER) or by.has(attribute))
+        caller = self.caller
+        return caller is not None and (caller.has(Attribute.SUPERUSER) or caller.has(attribute))
 
     def check(self, attribute: Attribute, otherwise: str) -> None:
         """Raise `Denied` with the message `otherwise`, unless `may(attribute)`."""
@@ -167,7 +167,7 @@ class Roles:
         return admin is not None and self.is_member(role, admin)
 
     def check_may_manage(self, role: Role, action: str) -> None:
-        """Raise `Denied` if `role` has the rights of `phantom_admin`, and the calling role not."""
+        """Raise `Denied` if `role` has the rights of `phantom_admin` and the caller lacks them."""
         if role.name != _ADMIN and not self.is_admin(role):
             return
         if not self.may(Attribute.SUPERUSER) and not self._is_called_by_admin:
@@ -191,14 +191,14 @@ def _check_members(roles: Roles, role: Role) -> None:
     if role.has(Attribute.SUPERUSER):
         roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         return
-    own = () if roles.by is None else roles.by.member_of
+    own = () if roles.caller is None else roles.caller.member_of
     if not any(it.role == role.oid and it.is_admin for it in own):
         roles.check(Attribute.CREATEROLE, f'must have admin option on role "{role.name}"')
         roles.check_may_manage(role, "change the members of")
 
 
 def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
-    """Make roles members of another. Raises `UndefinedObject`, `Denied`, `WrongGrant`."""
+    """Make roles members of another. Raises `UndefinedObject`, `Denied`, `InvalidGrant`."""
     members = list(members)
     role = roles.named(name)
     if members:
@@ -210,13 +210,13 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         if member.name == _DATABASE_OWNER:
             raise PhantomError(f'role "{member.name}" cannot be a member of any role')
         if roles.is_member(role, member):
-            raise WrongGrant(f'role "{name}" is a member of role "{member.name}"')
+            raise InvalidGrant(f'role "{name}" is a member of role "{member.name}"')
         old = next((it for it in member.member_of if it.role == role.oid), None)
         if old is not None and (old.is_admin or not is_admin):
             message = f'role "{member.name}" is already a member of role "{name}"'
             remarks.append(Remark(SUCCESS, message))
             continue
-        grantor = 0 if roles.by is None else roles.by.oid
+        grantor = 0 if roles.caller is None else roles.caller.oid
         others = tuple(it for it in member.member_of if it != old)
         new = Membership(role.oid, is_admin, grantor)
         roles.put(replace(member, member_of=(*others, new)))
@@ -252,7 +252,7 @@ def _check_name(name: str) -> None:
 class CreateRole:
     """CREATE ROLE."""
 
-    numbers_wanted: ClassVar[int] = 1
+    oids_needed: ClassVar[int] = 1
 
     roles: Roles
     name: str
@@ -263,16 +263,16 @@ class CreateRole:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `Denied`, `DuplicateObject`, `UndefinedObject`."""
-        roles, given = self.roles, self.options.given
-        for attribute, kind in _DEAR.items():
-            if attribute in given:
+        roles, enabled = self.roles, self.options.enabled
+        for attribute, kind in _SUPERUSER_ONLY.items():
+            if attribute in enabled:
                 message = f"must be superuser to create {kind}"
                 roles.check(Attribute.SUPERUSER, message)
         roles.check(Attribute.CREATEROLE, "permission denied to create role")
         if roles.find(self.name) is not None:
             raise DuplicateObject(f'role "{self.name}" already exists')
         [oid] = numbers
-        role = self.options.said_of(Role(oid, 0, self.name, Attribute(0)))
+        role = self.options.applied_to(Role(oid, 0, self.name, Attribute(0)))
         roles.check_may_manage(role, "create")
         roles.put(role)
         remarks = self.options.remarks
@@ -284,7 +284,7 @@ class CreateRole:
 
 
 #: Attributes that only superusers may grant, with the wording for the error.
-_DEAR = {
+_SUPERUSER_ONLY = {
     Attribute.SUPERUSER: "superusers",
     Attribute.REPLICATION: "replication users",
     Attribute.BYPASSRLS: "bypassrls users",
@@ -295,7 +295,7 @@ _DEAR = {
 class AlterRole:
     """ALTER ROLE with options."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     name: str
@@ -315,10 +315,10 @@ class AlterRole:
             roles.check(Attribute.SUPERUSER, message)
         elif Attribute.BYPASSRLS in named:
             roles.check(Attribute.SUPERUSER, "must be superuser to change bypassrls attribute")
-        elif role != roles.by or not self.options.is_password_alone:
+        elif role != roles.caller or not self.options.is_password_only:
             roles.check(Attribute.CREATEROLE, "permission denied")
         roles.check_may_manage(role, "alter")
-        altered = self.options.said_of(role)
+        altered = self.options.applied_to(role)
         if role.oid == FIRST_ROLE and not altered.has(Attribute.SUPERUSER):
             # No role might be left that could restore the attribute.
             raise Denied("permission denied: bootstrap user must be superuser")
@@ -330,7 +330,7 @@ class AlterRole:
 class RenameRole:
     """ALTER ROLE .. RENAME."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     name: str
@@ -343,7 +343,7 @@ class RenameRole:
         role = roles.named(self.name)
         if role == roles.session:
             raise NotSupported("session user cannot be renamed")
-        if role == roles.by:
+        if role == roles.caller:
             raise NotSupported("current user cannot be renamed")
         _check_name(self.name)
         _check_name(self.new)
@@ -363,7 +363,7 @@ class RenameRole:
 class SetRole:
     """ALTER ROLE .. SET. No `value` means RESET, and no `setting` means RESET ALL."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     name: str
@@ -376,7 +376,7 @@ class SetRole:
         roles = self.roles
         role = roles.named(self.name)
         # A role may change its own settings, but not where it may log in from.
-        is_own = role == roles.by and self.setting != _LOGIN_FROM
+        is_own = role == roles.caller and self.setting != _LOGIN_FROM
         if role.has(Attribute.SUPERUSER):
             roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         elif not is_own:
@@ -395,7 +395,7 @@ class SetRole:
 class CommentRole:
     """COMMENT ON ROLE."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     name: str
@@ -416,7 +416,7 @@ class CommentRole:
 class GrantRole:
     """GRANT and REVOKE of roles; `is_admin` is their ADMIN OPTION."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     names: tuple[str, ...]
@@ -425,7 +425,7 @@ class GrantRole:
     revokes: bool
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the new descriptors. Raises `Denied`, `WrongGrant`, `UndefinedObject`."""
+        """Return the new descriptors. Raises `Denied`, `InvalidGrant`, `UndefinedObject`."""
         assert not numbers
         change: Callable[..., list[Remark]] = _remove if self.revokes else _add
         remarks: list[Remark] = []
@@ -438,7 +438,7 @@ class GrantRole:
 class DropRole:
     """DROP ROLE."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     roles: Roles
     names: tuple[str, ...]
@@ -449,7 +449,7 @@ class DropRole:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
-        Raises `Denied`, `UndefinedObject`, `InUse`, `StillDependedOn`.
+        Raises `Denied`, `UndefinedObject`, `InUse`, `DependentObjectsExist`.
         """
         assert not numbers
         roles, remarks = self.roles, []
@@ -462,7 +462,7 @@ class DropRole:
                     raise UndefinedObject(message)
                 remarks.append(skipped(message))
                 continue
-            if role == roles.by:
+            if role == roles.caller:
                 raise InUse("current user cannot be dropped")
             if role == roles.session:
                 raise InUse("session user cannot be dropped")
@@ -471,10 +471,10 @@ class DropRole:
             roles.check_may_manage(role, "drop")
             if role.oid < _FIRST_OID:
                 why = "because it is required by the database system"
-                raise StillDependedOn(f"cannot drop role {name} {why}")
+                raise DependentObjectsExist(f"cannot drop role {name} {why}")
             if held:
                 message = f'role "{name}" cannot be dropped because some objects depend on it'
-                raise StillDependedOn(message, detail="\n".join(held))
+                raise DependentObjectsExist(message, detail="\n".join(held))
             roles.drop(role)
         return roles.decision(remarks)
 
@@ -486,8 +486,8 @@ def decode(kind: str, fields: Sequence[Any], encoded: Sequence[bytes]) -> RoleCh
     """Decode a role change with the roles that it involves, or return `None`."""
     if not kind.endswith("_role"):
         return None
-    by, session, *words = fields
-    roles = Roles(map(Role.decode, encoded), by, session)
+    caller, session, *words = fields
+    roles = Roles(map(Role.decode, encoded), caller, session)
     match kind:
         case "create_role":
             name, options, *lists = words

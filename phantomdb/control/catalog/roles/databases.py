@@ -23,26 +23,26 @@ class UndefinedDatabase(PhantomError, sqlstate="3D000"):
     """No database has that name."""
 
 
-def _checked(name: str, there: Database | None) -> Database:
+def _next_version(name: str, existing: Database | None) -> Database:
     """Return the next version of a database. Raises `UndefinedDatabase`."""
-    if there is None:
+    if existing is None:
         raise UndefinedDatabase(f'database "{name}" does not exist')
-    return replace(there, version=there.version + 1)
+    return replace(existing, version=existing.version + 1)
 
 
 @dataclass(frozen=True, slots=True)
 class CreateDatabase:
-    """CREATE DATABASE. `there` is any existing database with that name."""
+    """CREATE DATABASE. `existing` is any existing database with that name."""
 
-    numbers_wanted: ClassVar[int] = 1
+    oids_needed: ClassVar[int] = 1
 
     name: str
     owner: int
-    there: Database | None
+    existing: Database | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateDatabase`."""
-        if self.there is not None:
+        if self.existing is not None:
             raise DuplicateDatabase(f'database "{self.name}" already exists')
         [oid] = numbers
         return Decision({oid: Database(oid, 1, self.name, None, Access(self.owner))})
@@ -52,10 +52,10 @@ class CreateDatabase:
 class AlterDatabase:
     """ALTER DATABASE and COMMENT ON DATABASE. A field that is `None` changes nothing."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     name: str
-    there: Database | None
+    existing: Database | None
     #: The new name, and any database that already has it.
     renamed: tuple[str, Database | None] | None = None
     owner: int | None = None
@@ -64,14 +64,14 @@ class AlterDatabase:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedDatabase`, `DuplicateDatabase`."""
         assert not numbers
-        altered = _checked(self.name, self.there)
+        altered = _next_version(self.name, self.existing)
         if self.renamed is not None:
             name, taken = self.renamed
             if taken is not None:
                 raise DuplicateDatabase(f'database "{name}" already exists')
             altered = replace(altered, name=name)
         if self.owner is not None:
-            altered = replace(altered, access=altered.access.given_to(self.owner))
+            altered = replace(altered, access=altered.access.with_owner(self.owner))
         if self.comment is not None:
             altered = replace(altered, comment=self.comment[0])
         return Decision({altered.oid: altered})
@@ -81,21 +81,21 @@ class AlterDatabase:
 class DropDatabase:
     """DROP DATABASE. `inside` has the OIDs of all its objects."""
 
-    numbers_wanted: ClassVar[int] = 0
+    oids_needed: ClassVar[int] = 0
 
     name: str
     if_exists: bool
     inside: tuple[int, ...]
-    there: Database | None
+    existing: Database | None
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedDatabase`."""
         assert not numbers
-        if self.there is None and self.if_exists:
+        if self.existing is None and self.if_exists:
             return Decision(remarks=(skipped(f'database "{self.name}" does not exist'),))
-        gone: dict[int, Descriptor | None] = dict.fromkeys(self.inside)
-        gone[_checked(self.name, self.there).oid] = None
-        return Decision(gone)
+        dropped: dict[int, Descriptor | None] = dict.fromkeys(self.inside)
+        dropped[_next_version(self.name, self.existing).oid] = None
+        return Decision(dropped)
 
 
 DatabaseChange = CreateDatabase | AlterDatabase | DropDatabase
@@ -112,18 +112,18 @@ def decode(
     """Decode a database change with the descriptors that it names, or return `None`."""
     if not kind.endswith("_database"):
         return None
-    there, *others = map(read, found)
-    name, *said = fields
+    existing, *others = map(read, found)
+    name, *arguments = fields
     match kind:
         case "create_database":
-            return CreateDatabase(name, said[0], there)
+            return CreateDatabase(name, arguments[0], existing)
         case "rename_database":
-            return AlterDatabase(name, there, renamed=(said[0], others[0]))
+            return AlterDatabase(name, existing, renamed=(arguments[0], others[0]))
         case "own_database":
-            return AlterDatabase(name, there, owner=said[0])
+            return AlterDatabase(name, existing, owner=arguments[0])
         case "comment_database":
-            return AlterDatabase(name, there, comment=(said[0],))
+            return AlterDatabase(name, existing, comment=(arguments[0],))
         case "drop_database":
-            if_exists, inside = said
-            return DropDatabase(name, if_exists, tuple(inside), there)
+            if_exists, inside = arguments
+            return DropDatabase(name, if_exists, tuple(inside), existing)
     raise AssertionError(f"a change of databases of kind {kind}")

@@ -11,32 +11,36 @@ from typing import Any
 from phantomdb.base.errors import Remark
 from phantomdb.control.catalog.decisions import (
     Decision,
-    StillDependedOn,
+    DependentObjectsExist,
     UndefinedTable,
     WrongObjectType,
 )
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
-from phantomdb.control.catalog.roles.access import PUBLIC, Access, GivenOn, Grant
-from phantomdb.control.catalog.roles.changes import Denied, WrongGrant
+from phantomdb.control.catalog.roles.access import PUBLIC, Access, DependentGrants, Grant
+from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 from phantomdb.control.catalog.roles.databases import UndefinedDatabase
 from phantomdb.control.catalog.roles.descriptor import Database
 
 _SELECT, _UPDATE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 256, 512, 1024, 2048
 #: The mask of all privileges on each kind of object.
-EVERY = {
+ALL_RIGHTS = {
     "table": 127,
     "view": 127,
     "sequence": _SELECT | _UPDATE | _USAGE,
     "schema": _USAGE | _CREATE,
     "database": _CREATE | _TEMPORARY | _CONNECT,
 }
-#: The codes of a warning that not all was granted, or not all revoked.
+#: The SQLSTATEs of the warnings that some privileges were not granted, or not revoked.
 _NOT_GRANTED, _NOT_REVOKED = "01007", "01006"
 
 
 @dataclass(frozen=True, slots=True)
 class GrantRights:
-    """GRANT, or REVOKE; `rights` 0 is all. `there` and `accesses` are in the order of `names`."""
+    """GRANT or REVOKE. A `rights` of 0 means ALL PRIVILEGES.
+
+    `existing` and `accesses` have one element for each of `names`. `acts_for` has the roles whose
+    privileges the caller inherits.
+    """
 
     kind: str
     names: tuple[str, ...]
@@ -45,27 +49,28 @@ class GrantRights:
     is_option: bool
     revokes: bool
     cascades: bool
-    by: int
+    caller: int
     acts_for: tuple[int, ...]
     accesses: tuple[Access, ...]
-    there: tuple[Table | Namespace | Database | None, ...]
+    existing: tuple[Table | Namespace | Database | None, ...]
 
     @property
-    def numbers_wanted(self) -> int:
+    def oids_needed(self) -> int:
         """The OIDs needed: one per schema, in case it has no row yet."""
         return len(self.names) if self.kind == "schema" else 0
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
-        Raises `UndefinedTable`, `UndefinedDatabase`, `WrongObjectType`, `Denied`, `WrongGrant`.
+        Raises `UndefinedTable`, `UndefinedDatabase`, `WrongObjectType`, `Denied`,
+        `InvalidGrant`.
         """
         if self.is_option and not self.revokes and PUBLIC in self.grantees:
-            raise WrongGrant("grant options can only be granted to roles")
+            raise InvalidGrant("grant options can only be granted to roles")
         objects: dict[int, Descriptor | None] = {}
         remarks: list[Remark] = []
         for at, (name, access) in enumerate(zip(self.names, self.accesses, strict=True)):
-            found = self.there[at]
+            found = self.existing[at]
             if isinstance(found, Database):
                 kind = "database"
             elif self.kind == "database":
@@ -76,61 +81,64 @@ class GrantRights:
                 kind = "schema"
                 # The statement may name a schema twice.
                 found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
-            assert found is not None, "what is missing has been refused"
+            assert found is not None, "a missing object has raised an error above"
             now = self._changed(name, kind, access, remarks)
             changed = replace(found, access=now, version=found.version + 1)
             objects[changed.oid] = changed
         return Decision(objects, tuple(remarks))
 
     def _kind(self, name: str, found: Table | Namespace | None) -> str:
-        """Return the relation's kind. Raises `UndefinedTable`, `WrongObjectType`, `WrongGrant`."""
+        """Return the relation's kind.
+
+        Raises `UndefinedTable`, `WrongObjectType`, `InvalidGrant`.
+        """
         if not isinstance(found, Table):
             raise UndefinedTable(f'relation "{name}" does not exist')
         if found.sequence is not None:
             return "sequence"
         if self.kind == "sequence":
             raise WrongObjectType(f'"{name}" is not a sequence')
-        if self.rights & ~EVERY["table"]:
-            raise WrongGrant("invalid privilege type USAGE for table")
+        if self.rights & ~ALL_RIGHTS["table"]:
+            raise InvalidGrant("invalid privilege type USAGE for table")
         return found.kind
 
     def _changed(self, name: str, kind: str, access: Access, remarks: list[Remark]) -> Access:
-        every = EVERY[kind]
-        wanted = self.rights & every or every
-        grantor, options = self._grantor(access, wanted, every)
-        if not options and not self._has_any(access, every):
+        all_rights = ALL_RIGHTS[kind]
+        wanted = self.rights & all_rights or all_rights
+        grantor, options = self._grantor(access, wanted, all_rights)
+        if not options and not self._has_any(access, all_rights):
             raise Denied(f"permission denied for {kind} {name}")
-        given = wanted & options
-        if given != wanted and (self.rights or not given):
+        allowed = wanted & options
+        if allowed != wanted and (self.rights or not allowed):
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
             outcome = "could be revoked" if self.revokes else "were granted"
-            what = "not all privileges" if given else "no privileges"
+            what = "not all privileges" if allowed else "no privileges"
             remarks.append(Remark(code, f'{what} {outcome} for "{name}"'))
-        if not given:
+        if not allowed:
             return access
         for grantee in self.grantees:
             if self.revokes:
-                gone = Grant(grantee, grantor, 0 if self.is_option else given, given)
+                revoked = Grant(grantee, grantor, 0 if self.is_option else allowed, allowed)
                 try:
-                    access = access.revoked(gone, every, cascades=self.cascades)
-                except GivenOn:
+                    access = access.revoked(revoked, all_rights, cascades=self.cascades)
+                except DependentGrants:
                     hint = "Use CASCADE to revoke them too."
-                    raise StillDependedOn("dependent privileges exist", hint=hint) from None
+                    raise DependentObjectsExist("dependent privileges exist", hint=hint) from None
             else:
-                new = Grant(grantee, grantor, given, given if self.is_option else 0)
-                if access.gives_back(new, every):
+                new = Grant(grantee, grantor, allowed, allowed if self.is_option else 0)
+                if access.is_circular(new, all_rights):
                     message = "grant options cannot be granted back to your own grantor"
-                    raise WrongGrant(message)
-                access = access.granted(new, every)
+                    raise InvalidGrant(message)
+                access = access.granted(new, all_rights)
         return access
 
-    def _grantor(self, access: Access, wanted: int, every: int) -> tuple[int, int]:
+    def _grantor(self, access: Access, wanted: int, all_rights: int) -> tuple[int, int]:
         """Return the role to record as grantor, and its grant options."""
         if access.owner in self.acts_for:
-            return access.owner, every
-        best, most = self.by, 0
-        for role in (self.by, *self.acts_for):
-            own = (it.options for it in access.listed(every) if it.grantee == role)
+            return access.owner, all_rights
+        best, most = self.caller, 0
+        for role in (self.caller, *self.acts_for):
+            own = (it.options for it in access.all_grants(all_rights) if it.grantee == role)
             options = 0
             for it in own:
                 options |= it
@@ -138,16 +146,16 @@ class GrantRights:
                 best, most = role, options
         return best, most
 
-    def _has_any(self, access: Access, every: int) -> bool:
-        own = (self.by, PUBLIC, *self.acts_for)
-        return any(it.rights for it in access.listed(every) if it.grantee in own)
+    def _has_any(self, access: Access, all_rights: int) -> bool:
+        own = (self.caller, PUBLIC, *self.acts_for)
+        return any(it.rights for it in access.all_grants(all_rights) if it.grantee in own)
 
 
 def decode(
-    fields: Sequence[Any], there: Sequence[Table | Namespace | Database | None]
+    fields: Sequence[Any], existing: Sequence[Table | Namespace | Database | None]
 ) -> GrantRights:
     """Decode the fields that `rust_core/sql/src/schema/grant.rs` writes."""
-    kind, names, rights, grantees, *flags, by, acts_for, accesses = fields
+    kind, names, rights, grantees, *flags, caller, acts_for, accesses = fields
     is_option, revokes, cascades = flags
     return GrantRights(
         kind,
@@ -157,8 +165,8 @@ def decode(
         is_option,
         revokes,
         cascades,
-        by,
+        caller,
         tuple(acts_for),
         tuple(map(Access.read, accesses)),
-        tuple(there),
+        tuple(existing),
     )

@@ -87,7 +87,7 @@ class Decisions:
                 first_set, copies = await self._place(change.target)
                 target = replace(change.target, copies=copies)
                 change = replace(change, target=target, first_set=first_set)
-            wanted = change.numbers_wanted
+            wanted = change.oids_needed
             decision = change.decide(await self._numbers.take(wanted) if wanted else ())
             objects = {
                 oid: None if it is None else it.encode() for oid, it in decision.objects.items()
