@@ -14,8 +14,8 @@
     ├── UnknownOutcome   40003   the operation may or may not have happened
     └── Corrupted        XX001   stored bytes failed verification
 
-Invalid bytes from a peer raise `MalformedMessage` (in `wire`), which closes the connection. A
-`Remark` is a notice that accompanies a result.
+Invalid bytes from a peer raise `MalformedMessage` (in `core.messages`), which closes the
+connection. A `Remark` is a notice that accompanies a result.
 """
 
 from dataclasses import dataclass

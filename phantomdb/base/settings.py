@@ -101,7 +101,7 @@ class Slots:
     #: The most connections that the peer and admin listeners each need.
     _SMALL_LISTENER_MAX: ClassVar[int] = 1_024
     #: Connections reserved for sending "too many clients" errors.
-    _TURNED_AWAY_MAX: ClassVar[int] = 256
+    _REJECTED_MAX: ClassVar[int] = 256
 
     @classmethod
     def of(cls, descriptors: int) -> Self:
@@ -115,7 +115,7 @@ class Slots:
 
     def sessions(self, limits: Limits) -> int:
         """Return the session limit, which leaves some connections for rejecting clients."""
-        return min(limits.sessions_max, self.pg - min(self.pg // 8, self._TURNED_AWAY_MAX))
+        return min(limits.sessions_max, self.pg - min(self.pg // 8, self._REJECTED_MAX))
 
 
 @dataclass(frozen=True, slots=True)

@@ -250,10 +250,10 @@ def abort(*, id_or_key: str, dsn: str, as_json: bool, force: bool) -> None:
 
 
 def _operate(dsn: str, id_or_key: str, decide: "Decision", *, as_json: bool) -> None:
-    from phantomdb.sagas.operations import carry_out
+    from phantomdb.sagas.operations import apply_decision
 
     with _connect(dsn) as client:
-        done = carry_out(client, id_or_key, decide)
+        done = apply_decision(client, id_or_key, decide)
     if as_json:
         _print_json(done)
     else:

@@ -66,7 +66,7 @@ def status(*, address: str, as_json: bool, timeout: float, watches: bool, no_col
     except PhantomError as error:
         output.fail(error)
         sys.exit(REFUSED)
-    _tell(cluster, output, as_json=as_json)
+    _print(cluster, output, as_json=as_json)
     if cluster.problems():
         sys.exit(UNHEALTHY)
 
@@ -86,11 +86,11 @@ def _watch(first: Address, timeout_s: float, output: TerminalOutput, *, as_json:
             ]
             if not as_json:
                 click.clear()
-            _tell(cluster, output, as_json=as_json)
+            _print(cluster, output, as_json=as_json)
         RealWorld.make().clock.sleep(WATCH_S)
 
 
-def _tell(cluster: ClusterView, output: TerminalOutput, *, as_json: bool) -> None:
+def _print(cluster: ClusterView, output: TerminalOutput, *, as_json: bool) -> None:
     problems = cluster.problems()
     if as_json:
         click.echo(json.dumps({"healthy": not problems, "problems": problems, **asdict(cluster)}))

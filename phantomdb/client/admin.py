@@ -50,13 +50,13 @@ class Admin:
     def refusal(self, path: str, status: int, text: str) -> PhantomError:
         """Return the error that a response stands for."""
         try:
-            told = json.loads(text)
-            message, hint = str(told["error"]), str(told.get("hint", ""))
+            fields = json.loads(text)
+            message, hint = str(fields["error"]), str(fields.get("hint", ""))
         except (ValueError, TypeError, KeyError):
             return NotANode(f"{self.address} answers {path} with HTTP status {status}")
         if status == HTTPStatus.NOT_FOUND:
             return Absent(message)
-        return by_sqlstate(str(told.get("sqlstate", "55000")), message, hint=hint)
+        return by_sqlstate(str(fields.get("sqlstate", "55000")), message, hint=hint)
 
     def exchange(
         self, method: str, path: str, body: Mapping[str, object] | None = None

@@ -152,10 +152,10 @@ def look(address: Address, timeout_s: float) -> ClusterView:
         url = urls.get(leader, "")
         if url and url != own:
             try:
-                told = ask(_address(url), timeout_s)
+                theirs = ask(_address(url), timeout_s)
             except (PhantomError, ValueError):
                 continue  # The member's state says that it is silent.
-            groups |= {g.id: g for g in told.groups if g.leader == leader and g.id in groups}
+            groups |= {g.id: g for g in theirs.groups if g.leader == leader and g.id in groups}
     return replace(view, groups=tuple(groups.values()))
 
 

@@ -178,7 +178,7 @@ class ControlReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class SessionWants:
+class SessionRequest:
     """A session requests a decision from the control plane."""
 
     session: int
@@ -186,7 +186,7 @@ class SessionWants:
 
 
 @dataclass(frozen=True, slots=True)
-class FirstHeard:
+class FirstMessage:
     """The first message on a connection to the peer listener, not yet decoded.
 
     `whence` is the remote address. `certified` is the node named in the remote certificate, or
@@ -253,17 +253,17 @@ class LinkDown:
 
 
 @dataclass(frozen=True, slots=True)
-class DoorFull:
-    """A listener reached its connection limit; `door` is its index among all listeners."""
+class ListenerFull:
+    """A listener reached its connection limit; `listener` is its index among all listeners."""
 
-    door: int
+    listener: int
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptFailed:
-    """A listener failed to accept a connection; `door` is its index among all listeners."""
+    """A listener failed to accept a connection; `listener` is its index among all listeners."""
 
-    door: int
+    listener: int
     why: str
 
 
@@ -343,13 +343,13 @@ Event = (
     | LeaderLost
     | NetworkChanged
     | ControlReceived
-    | SessionWants
-    | FirstHeard
+    | SessionRequest
+    | FirstMessage
     | HttpRequest
     | Distrusted
     | LinkUp
     | LinkDown
-    | DoorFull
+    | ListenerFull
     | AcceptFailed
     | ClientsGone
     | SlowTurn
@@ -365,7 +365,7 @@ def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
     match kind:
         case "session":
             session, *wanted = fields
-            return SessionWants(session, decode_session_event(*wanted))
+            return SessionRequest(session, decode_session_event(*wanted))
         case "election_due":
             return ElectionDue(tuple(fields[0]))
         case "core":
@@ -378,13 +378,13 @@ def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
 _PLAIN: dict[str, Callable[..., Event | Reply]] = {
     **DECODERS,
     "control": ControlReceived,
-    "first": FirstHeard,
+    "first": FirstMessage,
     "http": HttpRequest,
     "search": lambda *fields: SearchRequest(HttpRequest(*fields)),
     "distrusted": Distrusted,
     "link_up": LinkUp,
     "link_down": LinkDown,
-    "door_full": DoorFull,
+    "door_full": ListenerFull,
     "accept_failed": AcceptFailed,
     "clients_gone": ClientsGone,
     "slow_turn": SlowTurn,

@@ -79,7 +79,7 @@ class Node:
         #: Node id to (name, peer address). `Membership` keeps it equal to the list of nodes.
         self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
         #: The bootstrap record: the message that formed the cluster. Empty if none is stored.
-        self.charter: bytes = bootstrap_record
+        self.bootstrap_record: bytes = bootstrap_record
         #: The last status, encoded and decoded. Cached because it is read often, is constant
         #: on an idle node, and takes time to decode for each group.
         self._status: tuple[bytes, list[GroupStatus]] = (b"", [])
@@ -93,17 +93,17 @@ class Node:
         node: int,
         members: Sequence[tuple[int, str, str]],
         *,
-        charter: bytes,
+        bootstrap_record: bytes,
         peers: bytes | None = None,
     ) -> None:
         """Initialise a directory as a node of a cluster, once only; durable on return.
 
-        `members` are the founders, as (node id, name, peer address). `charter` is the bootstrap
-        record. `peers`, as for `set_peers`, is needed if the cluster has other nodes too.
+        `members` are the founders, as (node id, name, peer address). `peers`, as for `set_peers`,
+        is needed if the cluster has other nodes too.
         """
         with answers():
             formation = cbor2.dumps([cluster, node, [list(member) for member in members]])
-            _core.NodeCore.form(directory, formation, charter, peers)
+            _core.NodeCore.form(directory, formation, bootstrap_record, peers)
 
     @classmethod
     def open(
@@ -237,13 +237,13 @@ class Node:
         """Start elections in these groups, skipping any where this node cannot campaign."""
         self._core.campaign(list(groups))
 
-    async def leave(self, group: int, heir: int = 0) -> bool:
-        """Transfer leadership of a group once the target `heir` has caught up; 0 is any member.
+    async def leave(self, group: int, target: int = 0) -> bool:
+        """Transfer leadership of a group once `target` has caught up; 0 is any member.
 
         The group proposes nothing meanwhile. Returns false if this node does not lead the group, or
         if no member can take over.
         """
-        return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, heir)))
+        return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, target)))
 
     # Snapshots. Each of these raises `Refused` if it is not possible now.
 

@@ -75,18 +75,18 @@ class Reactor:
         slots: Slots,
         security: Security,
         *,
-        doors: list[list[int]],
+        listeners: list[list[int]],
     ) -> "Reactor":
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors in six lists: for peers, clients, readers,
+        `listeners` holds the listeners' file descriptors in six lists: for peers, clients, readers,
         operators, Redis clients and search clients.
         """
         seed = int.from_bytes(world.random.randbytes(8), "big")
         connections_max = (slots.peer, slots.pg, slots.admin)
         with answers():
             core = _core.Reactor.start(
-                doors,
+                listeners,
                 connections_max,
                 limits.startup_s,
                 limits.handshake_s,

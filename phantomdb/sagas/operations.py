@@ -92,7 +92,7 @@ def abort(record: Record, *, force: bool = False) -> tuple[Progress, Event]:
     return machine.go_back(steps, progress, "aborted by an operator"), Event("aborted")
 
 
-def carry_out(client: Client, id_or_key: str, decide: Decision) -> Row:
+def apply_decision(client: Client, id_or_key: str, decide: Decision) -> Row:
     """Apply `retry`, `skip` or `abort` to a saga, and return its id and its new state."""
     key = f"saga operation {uuid.uuid4()}"
 

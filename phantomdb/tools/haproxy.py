@@ -141,8 +141,8 @@ def _names_in_hosts_file() -> set[str]:
 
 def _server(member: Member, port: int, options: str) -> str:
     # These values come from another process, and must not inject configuration.
-    said = (member.name, member.host, member.api_url)
-    if not all(re.fullmatch(r"[\w.:/\[\]-]+", word) for word in said):
+    words = (member.name, member.host, member.api_url)
+    if not all(re.fullmatch(r"[\w.:/\[\]-]+", word) for word in words):
         hint = "Start that node, and try again in a moment."
         raise Refused(f"the addresses of {member.name!r} are not known yet", hint=hint)
     admin = member.admin

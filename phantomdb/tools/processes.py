@@ -200,11 +200,11 @@ class NodeProcess:
                 raise self._failed(f"ended with exit code {process.wait()} before it was ready")
         try:
             ready = json.loads(line)
-            told = Address.parse(ready["pg"])
+            reported = Address.parse(ready["pg"])
         except (ValueError, TypeError, KeyError) as error:
             raise self._failed(f"printed {line[:200]!r} instead of the ready line") from error
-        if told != self.pg:
-            raise self._failed(f"listens on {told}, not on {self.pg}")
+        if reported != self.pg:
+            raise self._failed(f"listens on {reported}, not on {self.pg}")
 
     def watch(self, seconds: float) -> None:
         """Wait for `seconds`. Raises `NodeFailed` at once if the node exits."""

@@ -3,7 +3,7 @@
 world = FakeWorld()
 core = FakeCore(world)
 reactor = core.reactor()
-core.tell("link_up", 2, NAME)
+core.emit("link_up", 2, NAME)
 assert core.take("adopt") == [(7, 2, 1, NAME, 0, None)]
 """
 
@@ -63,8 +63,8 @@ class FakeCore:
         self.said = [fields for fields in self.said if fields[0] != command]
         return taken
 
-    def tell(self, *event: object) -> None:
-        """Let an event be taken."""
+    def emit(self, *event: object) -> None:
+        """Queue an event for the control plane."""
         self._events.append(event)
         self._world.wake()
 

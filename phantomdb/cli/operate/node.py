@@ -89,8 +89,10 @@ def _leave(api: Remote, name: str, *, removes: bool, waits: bool) -> None:
     if not waits:
         api.done(f"{name} is draining. See `phantomdb rebalance status`.")
         return
-    told = follow(api, admins, lambda it: name not in it["draining"])
-    for left in (it for it in told["nodes"] if it["name"] == name and it["condition"] != "removed"):
+    status = follow(api, admins, lambda it: name not in it["draining"])
+    for left in (
+        it for it in status["nodes"] if it["name"] == name and it["condition"] != "removed"
+    ):
         if removes or left["planned_copies"] or left["condition"] != "draining":
             raise Refused(
                 f"the drain of {name} was cancelled", hint="See `phantomdb decision list`."

@@ -35,13 +35,13 @@ def rebalance() -> None:
 @remote
 def plan(api: Remote) -> None:
     """Show each node's share, and the moves that `start` would make. Changes nothing."""
-    told = json.loads(api.admin.ask("GET", "/v1/rebalance/plan"))
+    reply = json.loads(api.admin.ask("GET", "/v1/rebalance/plan"))
     if api.as_json:
-        api.show((), [told])
+        api.show((), [reply])
         return
-    _show_nodes(api, told["nodes"])
+    _show_nodes(api, reply["nodes"])
     api.output.say("")
-    if moves := told["moves"]:
+    if moves := reply["moves"]:
         _show_moves(api, moves)
         api.output.say(
             f"{len(moves)} moves, {_size(sum(it['size_bytes'] for it in moves))} to copy"
@@ -67,10 +67,10 @@ def start(api: Remote, *, no_wait: bool) -> None:
     elif no_wait:
         api.done(f"Job {job['id']} is running.")
     else:
-        told = follow(api, admins, lambda it: _has_ended(it["job"], job["id"]))
-        _show_status(api, told)
-        if told["job"]["id"] == job["id"] and told["job"]["state"] != "finished":
-            raise Refused(f"job {job['id']} has ended as {told['job']['state']}")
+        reply = follow(api, admins, lambda it: _has_ended(it["job"], job["id"]))
+        _show_status(api, reply)
+        if reply["job"]["id"] == job["id"] and reply["job"]["state"] != "finished":
+            raise Refused(f"job {job['id']} has ended as {reply['job']['state']}")
 
 
 @rebalance.command(epilog="Example: phantomdb rebalance status --wait")
@@ -122,7 +122,7 @@ def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]
     with api.output.gauge("moves") as show:
         while True:
             try:
-                told: Json = json.loads(admins[at].ask("GET", "/v1/rebalance"))
+                reply: Json = json.loads(admins[at].ask("GET", "/v1/rebalance"))
             except PhantomError as error:
                 is_transient = error.sqlstate in UNAVAILABLE
                 if not is_transient and admins[at] is api.admin:
@@ -132,24 +132,24 @@ def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]
                     raise UnknownOutcome(f"no node answers: {error.message}", hint=hint) from error
                 at = (at + 1) % len(admins)
             else:
-                if is_done(told):
-                    return told
+                if is_done(reply):
+                    return reply
                 answered_ns = clock.monotonic_ns()
-                if (job := told["job"]) and job["state"] == "running":
+                if (job := reply["job"]) and job["state"] == "running":
                     show(job["moves_done"], job["moves_total"], _copied(job))
-                elif told["waiting"]:
-                    show(0, 0, f"waiting: {told['waiting']}")
+                elif reply["waiting"]:
+                    show(0, 0, f"waiting: {reply['waiting']}")
             clock.sleep(POLL_S)
 
 
-def _show_status(api: Remote, told: Json) -> None:
+def _show_status(api: Remote, reply: Json) -> None:
     if api.as_json:
-        api.show((), [told])
+        api.show((), [reply])
         return
     say = api.output.say
-    _show_nodes(api, told["nodes"])
+    _show_nodes(api, reply["nodes"])
     say("")
-    if job := told["job"]:
+    if job := reply["job"]:
         done, total = job["moves_done"], job["moves_total"]
         filled = _BAR_WIDTH * done // total if total else _BAR_WIDTH
         say(f"Job {job['id']} ({job['kind']}, {job['author']}) is {job['state']}.")
@@ -160,13 +160,13 @@ def _show_status(api: Remote, told: Json) -> None:
             _show_moves(api, left)
     else:
         say("No job has run yet.")
-    if told["draining"]:
-        say(f"Draining: {', '.join(told['draining'])}")
-    if told["waiting"]:
-        say(f"Waiting: {told['waiting']}")
-    if told["paused"]:
+    if reply["draining"]:
+        say(f"Draining: {', '.join(reply['draining'])}")
+    if reply["waiting"]:
+        say(f"Waiting: {reply['waiting']}")
+    if reply["paused"]:
         say("Rebalancing and repairs are paused until `phantomdb rebalance start`.")
-    if told["maintenance"]:
+    if reply["maintenance"]:
         say("Maintenance mode is on, so no job starts by itself.")
 
 

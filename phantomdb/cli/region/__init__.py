@@ -58,38 +58,38 @@ def prefer(api: Remote, name: str | None, *, clears: bool, no_wait: bool) -> Non
 
 def _change(api: Remote, rules: Json, *, waits: bool) -> None:
     admins = admins_of(api)
-    told = json.loads(api.admin.ask("PATCH", _ROUTE, rules))
+    reply = json.loads(api.admin.ask("PATCH", _ROUTE, rules))
     if waits:
         follow(api, admins, lambda it: it["state"] == "idle")
-        told = json.loads(api.admin.ask("GET", _ROUTE))
-    _show(api, told)
-    if waits and told["misplaced"]:
-        message = f"the rules are set, but {told['misplaced']} groups do not meet them yet"
+        reply = json.loads(api.admin.ask("GET", _ROUTE))
+    _show(api, reply)
+    if waits and reply["misplaced"]:
+        message = f"the rules are set, but {reply['misplaced']} groups do not meet them yet"
         hint = "They move once the missing nodes are up. See `phantomdb rebalance status`."
         raise Refused(message, hint=hint)
 
 
-def _show(api: Remote, told: Json) -> None:
+def _show(api: Remote, reply: Json) -> None:
     if api.as_json:
-        api.show((), [told])
+        api.show((), [reply])
         return
     say = api.output.say
     regions = [
         it | {"region": it["name"], "zones": " ".join(it["zones"]), "nodes": " ".join(it["nodes"])}
-        for it in told["regions"]
+        for it in reply["regions"]
     ]
     api.show(("region", "zones", "nodes", "up", "copies", "leaders"), regions)
     say("")
-    say(f"Rules: survive {told['survive']}, prefer {told['prefer'] or 'no region'}")
-    for reason in told["unmet"]:
+    say(f"Rules: survive {reply['survive']}, prefer {reply['prefer'] or 'no region'}")
+    for reason in reply["unmet"]:
         say(f"The nodes cannot meet them: {reason}.")
-    if told["misplaced"]:
-        say(f"{told['misplaced']} groups do not meet them yet.")
-    if told["links"]:
+    if reply["misplaced"]:
+        say(f"{reply['misplaced']} groups do not meet them yet.")
+    if reply["links"]:
         say("")
         columns = ("link", "database", "other", "tables", "state", "lag", "rows", "conflicts")
-        api.show(columns, [_link_row(it) for it in told["links"]])
-    for link in told["links"]:
+        api.show(columns, [_link_row(it) for it in reply["links"]])
+    for link in reply["links"]:
         if link["reason"]:
             say(f"{link['name']} is {link['state']}: {link['reason']}")
 

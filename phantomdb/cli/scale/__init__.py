@@ -24,27 +24,27 @@ def scale() -> None:
 @remote
 def plan(api: Remote) -> None:
     """Show the size that each policy asks for now, and why. Changes nothing."""
-    told = json.loads(api.admin.ask("GET", "/v1/scale/plan"))
+    reply = json.loads(api.admin.ask("GET", "/v1/scale/plan"))
     if api.as_json:
-        api.show((), [told])
+        api.show((), [reply])
         return
-    say, nodes = api.output.say, told["nodes"]
-    if told["policies"]:
+    say, nodes = api.output.say, reply["nodes"]
+    if reply["policies"]:
         shown = [
             it | {"now": format_value(it, "value"), "target": format_value(it, "target")}
-            for it in told["policies"]
+            for it in reply["policies"]
         ]
         api.show(("name", "mode", "metric", "now", "target", "wanted", "why"), shown)
         say("")
-    if told["wanted"] == nodes:
-        say(f"The cluster stays at {nodes} node{'s' * (nodes != 1)}: {told['why']}.")
+    if reply["wanted"] == nodes:
+        say(f"The cluster stays at {nodes} node{'s' * (nodes != 1)}: {reply['why']}.")
     else:
-        change = describe_change(nodes, told["wanted"])
-        say(f"Policy {told['policy']} would {change}: {told['why']}.")
-    for it in told["policies"]:
+        change = describe_change(nodes, reply["wanted"])
+        say(f"Policy {reply['policy']} would {change}: {reply['why']}.")
+    for it in reply["policies"]:
         if it["mode"] == "recommend" and it["wanted"] != nodes:
             say(f"Policy {it['name']} only recommends: {describe_change(nodes, it['wanted'])}.")
-    if action := told["action"]:
+    if action := reply["action"]:
         states = {
             "decided": action["waiting"] or "waiting for `phantomdb scale run`",
             "growing": "waiting for the new nodes to join",

@@ -88,10 +88,10 @@ def set_(api: Remote, **fields: object) -> None:
     for name, value in fields.items():
         if isinstance(value, float) and not math.isfinite(value):
             raise UsageError(f"--{name.removesuffix('_s')} must be a finite number, not {value}")
-    told = json.loads(api.admin.ask("PUT", _PATH, fields))
-    if told["min_nodes"] < policies.NODES_MIN:
+    reply = json.loads(api.admin.ask("PUT", _PATH, fields))
+    if reply["min_nodes"] < policies.NODES_MIN:
         click.echo(f"Warning: a cluster never shrinks below {policies.NODES_MIN} nodes.", err=True)
-    _show(api, [told])
+    _show(api, [reply])
 
 
 @policy.command("list", epilog="Example: phantomdb scale policy list")

@@ -56,7 +56,7 @@ class Control:
     def _take(self, peer: int, message: bytes) -> None:
         match messages.decode(message):
             case GroupReport() as report:
-                self._roster.heard_of_groups(self._reports.heard(peer, report))
+                self._roster.on_group_reports(self._reports.heard(peer, report))
             case NodeReport() as report:
                 self._roster.heard(peer, report)
             case HandOver() as wish:

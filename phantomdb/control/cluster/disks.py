@@ -20,7 +20,7 @@ class Disks:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._is_short = False
-        self._told: dict[int, DiskReport] = {}
+        self._reports: dict[int, DiskReport] = {}
 
     def changed(self, disk: DiskChanged) -> None:
         """Record a change in the local disk's free space."""
@@ -41,7 +41,7 @@ class Disks:
 
     def heard(self, node: int, report: DiskReport) -> None:
         """Store another node's report."""
-        self._told[node] = report
+        self._reports[node] = report
 
     def report(self) -> DiskReport:
         """Return a current report of the local disk."""
@@ -58,7 +58,7 @@ class Disks:
 
     def of(self, node: int) -> DiskReport:
         """Return the newest report of a node."""
-        return self.report() if node == self._node.id else self._told.get(node, _UNKNOWN)
+        return self.report() if node == self._node.id else self._reports.get(node, _UNKNOWN)
 
 
 def is_stalled(report: DiskReport) -> bool:

@@ -112,12 +112,12 @@ class Waiting:
     """Logs what a node is waiting for, at once and then every few seconds."""
 
     def __init__(self) -> None:
-        self._said_at = -math.inf
+        self._logged_at = -math.inf
 
     def say(self, missing: Mapping[str, str]) -> None:
         """Log each missing thing with its reason, if that is due."""
-        if trio.current_time() - self._said_at >= SAY_S:
-            self._said_at = trio.current_time()
+        if trio.current_time() - self._logged_at >= SAY_S:
+            self._logged_at = trio.current_time()
             for what, why in missing.items():
                 logger.info("waiting for %s: %s", what, why)
 

@@ -14,7 +14,7 @@ from phantomdb.control.cluster.joining.admission import Admission
 from phantomdb.control.cluster.links import Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.core import Reactor, messages
-from phantomdb.core.events import FirstHeard
+from phantomdb.core.events import FirstMessage
 from phantomdb.core.messages import Hello, MalformedMessage, Message
 from phantomdb.core.messages.membership import Join, NodeListUpdate
 
@@ -43,7 +43,7 @@ class Greetings:
         #: None until the node's core is open.
         self.services: MemberServices | None = None
 
-    def heard(self, first: FirstHeard) -> None:
+    def heard(self, first: FirstMessage) -> None:
         """Handle the first message of a connection."""
         try:
             self._take(first)
@@ -51,7 +51,7 @@ class Greetings:
             logger.warning("%s: %s", first.whence, error)
             self._reactor.close(first.connection)
 
-    def _take(self, first: FirstHeard) -> None:
+    def _take(self, first: FirstMessage) -> None:
         message, services = messages.decode(first.message), self.services
         if not isinstance(message, Hello | Join | NodeListUpdate):
             self._reply(first, self._answer(message))
@@ -65,8 +65,8 @@ class Greetings:
             services.membership.on_update(message)
             self._reply(first, services.membership.message())
 
-    async def _admit(self, admission: Admission, first: FirstHeard, join: Join) -> None:
+    async def _admit(self, admission: Admission, first: FirstMessage, join: Join) -> None:
         self._reply(first, await admission.answer(join, first.certified))
 
-    def _reply(self, first: FirstHeard, answer: Message) -> None:
+    def _reply(self, first: FirstMessage, answer: Message) -> None:
         self._reactor.say_last(first.connection, messages.encode(answer))

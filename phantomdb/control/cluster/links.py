@@ -57,7 +57,7 @@ class _Peer:
     """What is known of the link to a peer."""
 
     #: The address from the peer's last `Hello`.
-    told: Address | None = None
+    advertised: Address | None = None
     #: When its last control message arrived.
     heard_at: float = -math.inf
     #: The `life` of another process that claims to be this peer, and when it first did.
@@ -198,7 +198,7 @@ class Links:
         if hello.stream in link.streams or not is_same:
             return False
         if hello.address:
-            self._peers[hello.node].told = Address.parse(hello.address)
+            self._peers[hello.node].advertised = Address.parse(hello.address)
         self._arriving[hello.link] = link
         self._node.announced[hello.node] = hello.features
         link.streams.add(hello.stream)
@@ -263,14 +263,19 @@ class Links:
         `--join` list has the new addresses.
         """
         entries = {it.id: Address.parse(it.address) for it in self._membership.nodes.entries}
-        newest = [self._peers[number].told, self._where.in_rows(number), entries.get(number)]
+        newest = [self._peers[number].advertised, self._where.in_rows(number), entries.get(number)]
         others = {self._where.own, *(entries[n] for n in entries if n != number)}
         others |= {
-            peer.told for n, peer in self._peers.items() if n != number and peer.told is not None
+            peer.advertised
+            for n, peer in self._peers.items()
+            if n != number and peer.advertised is not None
         }
         listed = [address for address in self._where.join if address not in others]
         # A later node may have been given the address of one that is down.
-        in_use = {self._where.own, *(self._peers[n].told for n in self.connected if n != number)}
+        in_use = {
+            self._where.own,
+            *(self._peers[n].advertised for n in self.connected if n != number),
+        }
         known = [it for it in newest if it is not None and it not in in_use]
         return list(dict.fromkeys([*known, *listed]))
 
@@ -286,9 +291,9 @@ class Links:
                     answer = messages.decode(answered.message)
                     if isinstance(answer, Refusal) and self._may_know_other_nodes(answer):
                         await self._exchange_lists(address)
-                    said = self._checked(answer, number, answered.certified)
+                    checked = self._checked(answer, number, answered.certified)
                     # The peer supplies its identity, but the dialler names the link.
-                    hello = replace(said, link=name, stream=stream)
+                    hello = replace(checked, link=name, stream=stream)
                     if not self._adopt(answered.connection, hello, None):
                         raise LinkRefused("the peer restarted during the handshake")
                 while peer.up is None and name in self._arriving:

@@ -53,7 +53,7 @@ def stored_list(node: Node) -> NodeList:
     """Return the list of nodes that a data directory held when it was opened."""
     if node.stored_nodes:
         return NodeList.decode(node.stored_nodes)
-    form = messages.decode(node.charter) if node.charter else None
+    form = messages.decode(node.bootstrap_record) if node.bootstrap_record else None
     if isinstance(form, Form):
         return NodeList.founding(form)
     entries = tuple(NodeEntry(n, b"", name, at) for n, (name, at) in sorted(node.members.items()))

@@ -89,9 +89,9 @@ class Reports:
                 await trio.sleep(GATHER_S)
                 self._is_due = trio.Event()
                 await self._node.look()
-            told = [messages.encode(self._disks.report()), self._report_groups()]
+            reported = [messages.encode(self._disks.report()), self._report_groups()]
             for peer in connected():
-                for message in filter(None, told):
+                for message in filter(None, reported):
                     self._node.send_control(peer, message)
 
     def _report_groups(self) -> bytes:
@@ -117,7 +117,7 @@ class Reports:
         return groups
 
     def _store(self, new: Reported) -> bool:
-        """Keep a group's report unless it is outdated. Returns whether it is news."""
+        """Keep a group's report unless it is outdated. Returns whether it has changed."""
         old = self.groups.get(new.led.group)
         if old and new.led.term < old.led.term:
             return False
@@ -142,10 +142,10 @@ class Reports:
             if self.groups[it.led.group].leader == peer
         }
         for group in node.status():
-            told = self.groups.get(group.id)
-            if group.leader and (told is None or group.term >= told.led.term):
+            reported = self.groups.get(group.id)
+            if group.leader and (reported is None or group.term >= reported.led.term):
                 found[group.id] = group.leader
-            elif told is None or group.term >= told.led.term:
+            elif reported is None or group.term >= reported.led.term:
                 found.pop(group.id, None)
         return found
 
@@ -154,11 +154,11 @@ class Reports:
 
         On a follower they come from the leader's report, or else cover only the local replica.
         """
-        group, told = self._node.find_group(number), self.groups.get(number)
+        group, reported = self._node.find_group(number), self.groups.get(number)
         if group and group.members:
             return group.term, group.commit, {it.node: it.applied for it in group.members}
-        if told and (group is None or told.led.term >= group.term):
-            return told.led.term, told.led.commit, told.led.applied
+        if reported and (group is None or reported.led.term >= group.term):
+            return reported.led.term, reported.led.commit, reported.led.applied
         return (group.term, group.commit, {self._node.id: group.applied}) if group else (0, 0, {})
 
 

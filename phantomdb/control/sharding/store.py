@@ -42,12 +42,12 @@ class PlacementStore:
     async def refresh(self) -> None:
         """Read the rows at the system group's leader. Raises as `Node.read_rows` does."""
         spans = [RowSpan(REBALANCING, [0]), RowSpan(SHARD_RANGES)]
-        if not self._is_news(*await self._node.read_rows(SYSTEM_GROUP, spans)):
+        if not self._is_newer(*await self._node.read_rows(SYSTEM_GROUP, spans)):
             return
         heads, ranges, rows = await self._node.read_rows(
             SYSTEM_GROUP, [*spans, RowSpan(PLACEMENTS)]
         )
-        if not self._is_news(heads, ranges):
+        if not self._is_newer(heads, ranges):
             return  # A concurrent read was newer.
         stored = {it.group: it for it in (Placement.from_wire(_load(row)) for row in rows)}
         families = {SYSTEM_GROUP: SYSTEM_GROUP}
@@ -62,7 +62,7 @@ class PlacementStore:
             self.version, self.state = heads[0].version, decode(heads[0].value)
         self.on_change()
 
-    def _is_news(self, heads: Sequence[Row], ranges: Sequence[Row]) -> bool:
+    def _is_newer(self, heads: Sequence[Row], ranges: Sequence[Row]) -> bool:
         version = heads[0].version if heads else 0
         return not self.placements or version > self.version or _end(ranges) > self.end
 

@@ -53,7 +53,7 @@ class Welcome(Message):
     cluster: bytes
     node: int
     founders: list[Any]
-    charter: bytes
+    bootstrap_record: bytes
     nodes: bytes
 
     def __post_init__(self) -> None:

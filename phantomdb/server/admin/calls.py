@@ -120,11 +120,11 @@ class Call:
         """Parse a future time with a time zone. Raises `UsageError`."""
         hint = "Write it as 2030-01-31T04:00+01:00."
         try:
-            said = datetime.fromisoformat(text)
-            moment = said.astimezone(UTC)
+            parsed = datetime.fromisoformat(text)
+            moment = parsed.astimezone(UTC)
         except (ValueError, OverflowError) as error:
             raise UsageError(f"{text!r} is not a valid time", hint=hint) from error
-        if said.tzinfo is None:
+        if parsed.tzinfo is None:
             raise UsageError(f"{text} has no time zone", hint=hint)
         if moment <= self.services.node.now():
             raise UsageError(f"{text} is in the past")

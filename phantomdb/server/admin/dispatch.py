@@ -163,7 +163,7 @@ def refusal(error: PhantomError) -> Response:
     """Return the response for an error."""
     status = next((status for cls, status in _STATUSES if isinstance(error, cls)), 503)
     hint = error.hint or (_WITHOUT_QUORUM if isinstance(error, NoLeader) else "")
-    told = {"error": error.message, "hint": hint, "sqlstate": error.sqlstate}
+    body = {"error": error.message, "hint": hint, "sqlstate": error.sqlstate}
     challenge = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
     headers = (challenge,) if isinstance(error, NoLogin) else ()
-    return replace(Response.of(told, status), headers=headers)
+    return replace(Response.of(body, status), headers=headers)

@@ -37,14 +37,14 @@ _UNITS_S = {"": 1, "ms": 0.001, "s": 1, "min": 60, "h": 3_600, "d": 86_400}
 
 def cluster(health: Health) -> Response:
     """Return members and groups, omitting unset keys as Patroni does."""
-    told = asdict(health.cluster())
-    for member in told["members"]:
+    described = asdict(health.cluster())
+    for member in described["members"]:
         lag = "unknown" if member["lag"] is None else member["lag"]
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
     # The first release's name for the cluster's id; `scope` is Patroni's.
-    told["cluster"] = told["scope"]
+    described["cluster"] = described["scope"]
     optional = ("pause", "scheduled_switchover", "hold_age_s")
-    return Response.of({name: it for name, it in told.items() if it or name not in optional})
+    return Response.of({name: it for name, it in described.items() if it or name not in optional})
 
 
 def _metrics(health: Health, request: HttpRequest) -> Response:
@@ -98,7 +98,7 @@ async def _failover(call: Call) -> Response:
 
 async def _hand_over(call: Call, plan: Switchover, how: str) -> Response:
     await call.audit({"from": plan.former.name, "to": plan.candidate.name})
-    await call.services.switcher.carry_out(plan, f"{call.caller.role} has asked for it")
+    await call.services.switcher.switch_over(plan, f"{call.caller.role} has asked for it")
     return Response.saying(f'Successfully {how} over to "{plan.candidate.name}"')
 
 

@@ -28,21 +28,21 @@ from phantomdb.core.events import (
     ControlReceived,
     DiskChanged,
     Distrusted,
-    DoorFull,
     ElectionDue,
     Event,
-    FirstHeard,
+    FirstMessage,
     HttpRequest,
     LeaderLost,
     LinkDown,
     LinkUp,
+    ListenerFull,
     LongLockWait,
     LostLeadership,
     MembersChanged,
     MemberTooFarBehind,
     NetworkChanged,
     Panic,
-    SessionWants,
+    SessionRequest,
     ShardsAllocated,
     SlowStatement,
     SlowStatementsLeftOut,
@@ -62,7 +62,7 @@ logger = logging.getLogger("phantomdb.node.events")
 
 
 class ListenerEvents:
-    """Takes what the listeners tell, in every life of a node."""
+    """Handles the listeners' events, both before and after the node is open."""
 
     def __init__(
         self, listeners: Listeners, greetings: Greetings, stopping: Stopping, admin: AdminApi
@@ -75,12 +75,12 @@ class ListenerEvents:
     def take(self, event: Event) -> None:
         """Take one; nothing here waits."""
         match event:
-            case FirstHeard():
+            case FirstMessage():
                 self._greetings.heard(event)
             case HttpRequest():
                 self._admin.asked(event)
-            case DoorFull() | AcceptFailed():
-                self._listeners.tell(event)
+            case ListenerFull() | AcceptFailed():
+                self._listeners.log_failure(event)
             case Distrusted(address, dialled, why):
                 whence = "to" if dialled else "from"
                 logger.warning("a link %s %s failed: %s", whence, address, why)
@@ -134,7 +134,7 @@ class Events:
     def take(self, event: Event) -> None:
         """Take one; nothing here waits."""
         match event:
-            case SessionWants():
+            case SessionRequest():
                 self._decisions.wanted(event)
             case CommitReplies() | CommitExpired() | LongLockWait():
                 self._transactions.take(event)

@@ -238,8 +238,8 @@ class NodeHealth:
         return DiskSizes(disk.free, disk.total, disk.reserve) if disk.total else None
 
     def _sql_memory(self, node: int) -> SqlMemory | None:
-        told = self._disks.of(node)
-        return SqlMemory(told.sql_held, told.sql_limit) if told.sql_limit else None
+        report = self._disks.of(node)
+        return SqlMemory(report.sql_held, report.sql_limit) if report.sql_limit else None
 
     def _groups(self) -> tuple[GroupHealth, ...]:
         """Return all groups of the cluster, with or without a local replica."""

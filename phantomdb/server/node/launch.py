@@ -27,7 +27,7 @@ from phantomdb.control.cluster.joining.discovery import Discovery, lan_names
 from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.control.cluster.reports import REPORT_S
 from phantomdb.core import Node, Reactor
-from phantomdb.core.events import Event, FirstHeard, HttpRequest
+from phantomdb.core.events import Event, FirstMessage, HttpRequest
 from phantomdb.server.admin.calls import Services
 from phantomdb.server.admin.dispatch import AdminApi
 from phantomdb.server.console.service import Console, NodeFacts
@@ -109,7 +109,7 @@ class Launcher:
             self._settings.limits,
             self._slots,
             self._certificates.security,
-            doors=[[listener.detach() for listener in kind] for kind in listeners.by_kind],
+            listeners=[[listener.detach() for listener in kind] for kind in listeners.by_kind],
         )
         try:
             with self._world.on_terminate() as terminated, self._world.on_request() as asked:
@@ -183,7 +183,7 @@ class Launcher:
             return
         self._is_serving = True
         reactor.open_clients()
-        self._tell()
+        self._publish_state()
         self._say(parts.membership.own, listeners, say_ready)
 
     def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:
@@ -208,15 +208,15 @@ class Launcher:
         """Return this node's name and advertised addresses."""
         settings, network = self._settings, self._world.network
 
-        def told(bound: Address, advertise: Address | None) -> Address:
+        def published(bound: Address, advertise: Address | None) -> Address:
             return advertised(bound, advertise, settings.join, network.is_own, network.host_name)
 
         return Self(
             b"",
             settings.name,
-            told(listeners.peers[0].address, settings.advertise_peer),
-            told(listeners.clients[0].address, settings.advertise_pg),
-            told(listeners.admin.address, settings.advertise_admin),
+            published(listeners.peers[0].address, settings.advertise_peer),
+            published(listeners.clients[0].address, settings.advertise_pg),
+            published(listeners.admin.address, settings.advertise_admin),
         )
 
     def _open_core(self, reactor: Reactor) -> Node:
@@ -238,7 +238,7 @@ class Launcher:
         on_listener_event = reactor.on_event
 
         def on_event(event: Event) -> None:
-            if isinstance(event, FirstHeard | HttpRequest):
+            if isinstance(event, FirstMessage | HttpRequest):
                 on_listener_event(event)
             else:
                 self._backlog.append(event)
@@ -256,15 +256,15 @@ class Launcher:
 
     async def _keep_telling(self) -> None:
         while True:
-            self._tell()
+            self._publish_state()
             await trio.sleep(REPORT_S)
 
-    def _tell(self) -> None:
+    def _publish_state(self) -> None:
         """Publish this node's current state to the reactor and to the other nodes."""
         phase = "serving" if self._is_serving else "starting"
         phase = "stopping" if self._stopping.begun.is_set() else phase
         if parts := self._parts:
-            parts.roster.tell(phase)
+            parts.roster.send_report(phase)
             parts.roster.note_absences()
             parts.event_history.look()
             self._stopping.watch(parts.node)
@@ -309,16 +309,16 @@ class Launcher:
         scope: trio.CancelScope,
     ) -> None:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._hear_of_end, terminated)
+            nursery.start_soon(self._stop_on_signal, terminated)
             await self._stopping.begun.wait()
             nursery.cancel_scope.cancel()
         logger.info("shutdown requested")
-        self._tell()
+        self._publish_state()
         links = self._parts.links if self._parts else None
-        skip = partial(self._hear_of_end, terminated)
+        skip = partial(self._stop_on_signal, terminated)
         await self._stopping.run(reactor, self._node, links, skip=skip)
         scope.cancel()
 
-    async def _hear_of_end(self, terminated: Callable[[], Awaitable[None]]) -> None:
+    async def _stop_on_signal(self, terminated: Callable[[], Awaitable[None]]) -> None:
         await terminated()
         self.stop()

@@ -116,7 +116,7 @@ class Parts:
             node.id,
             lambda: {group.id: group.voters for group in node.status()},
             node.campaign,
-            lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.shuns_leading),
+            lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.is_nofailover),
             network=settings.network,
         )
         self.health = NodeHealth(

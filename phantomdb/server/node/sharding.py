@@ -114,8 +114,8 @@ class ShardServices:
     async def _follow_rows(self, house: Housekeeper) -> None:
         applied = 0
         while True:
-            is_told = await self._rows.sleep(IDLE_S)
-            if is_told or applied != self._node.group(SYSTEM_GROUP).applied:
+            was_woken = await self._rows.sleep(IDLE_S)
+            if was_woken or applied != self._node.group(SYSTEM_GROUP).applied:
                 applied = self._node.group(SYSTEM_GROUP).applied
                 await house.see_to("read the placements of shards", self._store.refresh)
 

@@ -442,5 +442,5 @@ def memory_of(meminfo: str, bounds: Sequence[str]) -> int:
     """
     found = re.search(r"^MemTotal:\s*(\d+) kB$", meminfo, re.MULTILINE)
     machine = int(found[1]) << 10 if found else _MEMORY_UNKNOWN
-    told = [int(bound) for bound in map(str.strip, bounds) if re.fullmatch(r"\d{1,20}", bound)]
-    return min([machine, *(bound for bound in told if bound > 0)])
+    limits = [int(bound) for bound in map(str.strip, bounds) if re.fullmatch(r"\d{1,20}", bound)]
+    return min([machine, *(bound for bound in limits if bound > 0)])

@@ -83,7 +83,7 @@ class Broker:
     def publish_without_waiting(self, channel: bytes, message: bytes) -> None:
         """Deliver a message."""
         self._deliver(channel, message)
-        self._peers.tell("publish", self._send_all_but_last(channel, message))
+        self._peers.notify("publish", self._send_all_but_last(channel, message))
 
     def own_receivers(self, channel: bytes) -> int:
         """Return the number of subscriptions on this node that a message would reach."""
@@ -117,7 +117,7 @@ class Broker:
             for at, start in enumerate(starts)
         ]
         for values in pieces[:-1]:
-            self._peers.tell("publish", values)
+            self._peers.notify("publish", values)
         return pieces[-1]
 
     def _on_piece(self, peer: int, values: Values) -> Values:

@@ -60,9 +60,11 @@ class Maintenance:
     async def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
         written_bytes = self._store.counts.bytes_written + self._resp.counters()["bytes_written"]
-        news, self._reported_bytes = written_bytes - self._reported_bytes, written_bytes
-        self._evictor.add_written(news)
-        self._peers.tell("report", [news, int(self._peers.is_first()), int(self._store.is_full)])
+        new_bytes, self._reported_bytes = written_bytes - self._reported_bytes, written_bytes
+        self._evictor.add_written(new_bytes)
+        self._peers.notify(
+            "report", [new_bytes, int(self._peers.is_first()), int(self._store.is_full)]
+        )
         await self._wait(LIMITED_S)
 
     async def evict(self) -> None:

@@ -44,7 +44,7 @@ class Peers:
         """Whether this node has the lowest ID of those with a listener."""
         return all(peer > self._own for peer in self.serving())
 
-    def tell(self, topic: str, values: Sequence[int | bytes], token: int = 0) -> None:
+    def notify(self, topic: str, values: Sequence[int | bytes], token: int = 0) -> None:
         """Send a request to all linked nodes, without waiting."""
         if linked := self._linked():
             message = messages.encode(CacheRequest(token, topic, list(values)))
@@ -56,7 +56,7 @@ class Peers:
         if not self._linked():
             return []
         with self._calls.start(self.serving()) as call, trio.move_on_after(ANSWER_S):
-            self.tell(topic, values, call.token)
+            self.notify(topic, values, call.token)
             await call.wait()
         for peer in sorted(call.missing):
             self._heard_at.pop(peer, None)

@@ -36,7 +36,7 @@ class Waiters:
     def on_created(self, number: int, key: bytes) -> None:
         """Wake a client on each node, after the commit that created a key."""
         self._wake_first((number, key))
-        self._peers.tell("created", [number, key])
+        self._peers.notify("created", [number, key])
 
     @contextmanager
     def waiting(self, keys: Sequence[Key]) -> Iterator[Waiter]:

@@ -40,7 +40,7 @@ KEEP_LOOK_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What the demo was told; `rows_max` bounds each table, `directory` is kept if it is given."""
+    """The demo's options. `rows_max` bounds each table, `directory` is kept if it is given."""
 
     nodes: int
     load: str

@@ -83,9 +83,9 @@ class CommandProvider:
                 code = self._wait(action, stdin, stdout, stderr)
                 if code:
                     stderr.seek(max(0, stderr.seek(0, os.SEEK_END) - _ERROR_BYTES))
-                    said = " ".join(stderr.read(_ERROR_BYTES).decode(errors="replace").split())
+                    output = " ".join(stderr.read(_ERROR_BYTES).decode(errors="replace").split())
                     ended = f"{self._call(action)} has exited with code {code}"
-                    raise ProviderFailed(f"{ended}: {said}" if said else ended)
+                    raise ProviderFailed(f"{ended}: {output}" if output else ended)
                 stdout.seek(0)
                 return stdout.read(_REPLY_BYTES_MAX)
         except OSError as error:

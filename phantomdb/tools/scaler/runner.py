@@ -53,19 +53,19 @@ class Runner:
         #: The id and stage of the action that is waiting, and the end of that wait.
         self._wait: tuple[tuple[int, str], Deadline] | None = None
         #: The last line on each topic, so that none is repeated.
-        self._said: dict[str, str] = {}
+        self._announced: dict[str, str] = {}
 
     def run(self, sleep: Callable[[float], None]) -> NoReturn:
         """Work until interrupted. Raises only at the start, for a wrong login or address."""
         while True:
             try:
                 self.step()
-                self._tell("trouble", "")
+                self._announce("trouble", "")
             except PhantomError as error:
                 may_pass = error.sqlstate in UNAVAILABLE
                 if self._members is None and (isinstance(error, NotANode) or not may_pass):
                     raise
-                self._tell("trouble", f"Waiting: {error.message}")
+                self._announce("trouble", f"Waiting: {error.message}")
                 self._try_next_node()
             sleep(POLL_S)
 
@@ -76,16 +76,16 @@ class Runner:
         for policy in plan["policies"]:
             name, why = policy["name"], policy["paused"]
             text = f"Policy {name} is paused: {why}. Run `phantomdb scale policy resume {name}`."
-            self._tell(f"policy {name}", text if why else "")
+            self._announce(f"policy {name}", text if why else "")
         action = plan["action"]
         if action is None:
-            self._tell("stage", "")
-            self._tell("action", f"Nodes in the cluster: {plan['nodes']}.")
+            self._announce("stage", "")
+            self._announce("action", f"Nodes in the cluster: {plan['nodes']}.")
             return
         if action["error"]:
             return
         change = f"from {action['from']} to {action['to']} nodes"
-        self._tell("action", f"Policy {action['policy']} scales {change}: {action['why']}.")
+        self._announce("action", f"Policy {action['policy']} scales {change}: {action['why']}.")
         try:
             self._advance(action, plan, members)
         except ProviderFailed as error:
@@ -102,7 +102,7 @@ class Runner:
             case "growing":
                 self._grow(action, plan, members)
             case "draining":
-                self._tell("stage", f"Draining {action['victim']}.")
+                self._announce("stage", f"Draining {action['victim']}.")
             case "removed" if action["victim"] in members.peers:
                 raise ProviderFailed(f"a new node is named {action['victim']}; run `scale cancel`")
             case "removed":
@@ -124,7 +124,7 @@ class Runner:
                 why = refusal.message
             else:
                 return
-        self._tell("stage", f"Waiting: {why}.")
+        self._announce("stage", f"Waiting: {why}.")
         self._report(action, "waiting", message=why)
         self._begin_wait(action, RETRY_S)
 
@@ -160,9 +160,9 @@ class Runner:
         if known and known.cluster != members.cluster:
             raise NotANode(f"{self._admin.address} now belongs to another cluster")
         if known != members or len(self._others) != len(members.peers):
-            told = view.read(self._admin.ask("GET", "/cluster").encode(), self._admin.address)
+            cluster = view.read(self._admin.ask("GET", "/cluster").encode(), self._admin.address)
             self._others = [
-                replace(self._given, address=m.admin) for m in told.members if m.api_url
+                replace(self._given, address=m.admin) for m in cluster.members if m.api_url
             ]
         self._members = members
         if known is None:
@@ -179,7 +179,7 @@ class Runner:
             at = admins.index(self._admin) + 1
         self._admin = admins[at % len(admins)]
 
-    def _tell(self, topic: str, text: str) -> None:
-        if text and self._said.get(topic) != text:
+    def _announce(self, topic: str, text: str) -> None:
+        if text and self._announced.get(topic) != text:
             self._say(text)
-        self._said[topic] = text
+        self._announced[topic] = text

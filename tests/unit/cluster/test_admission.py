@@ -45,7 +45,7 @@ class Founded:
         node = SimpleNamespace(
             id=number,
             cluster=cluster_of(self.form),
-            charter=messages.encode(self.form),
+            bootstrap_record=messages.encode(self.form),
             formation=[(it.node, it.name, it.peer) for it in self.form.listed()],
             stored_nodes=b"",
             announced=self.announced,

@@ -23,7 +23,7 @@ class Core:
 
     id = cluster = 1
     stored_nodes = b""
-    charter: ClassVar = messages.encode(FORM)
+    bootstrap_record: ClassVar = messages.encode(FORM)
 
 
 async def test_a_formed_directory_opens_and_answers_with_its_bootstrap_record() -> None:

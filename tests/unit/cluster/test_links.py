@@ -21,7 +21,7 @@ from phantomdb.control.cluster.links import STREAMS, Links, Where
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.core import FEATURES, messages
-from phantomdb.core.events import FirstHeard, LinkDown, LinkUp
+from phantomdb.core.events import FirstMessage, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
 
 NAME, OTHER = b"a" * 16, b"b" * 16
@@ -108,7 +108,7 @@ class Fixture:
         """Answer the dial that is under way; what it said."""
         token, said = await self.dialled()
         self._connection += 1
-        self.core.tell("answer", token, self._connection, self.certified, messages.encode(answer))
+        self.core.emit("answer", token, self._connection, self.certified, messages.encode(answer))
         await wait_all_tasks_blocked()
         return said
 
@@ -206,14 +206,14 @@ def test_links_follow_the_list_of_nodes(fixture: Fixture) -> None:
 
 
 def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fixture) -> None:
-    early = FirstHeard(8, "127.0.0.1:9", None, messages.encode(hello(1)))
+    early = FirstMessage(8, "127.0.0.1:9", None, messages.encode(hello(1)))
     fixture.greetings.heard(early)
     assert fixture.core.take("close") == [(8,)], "it has no links yet"
     fixture.greetings.services = MemberServices(fixture.links, fixture.membership, None, None)
     fixture.greetings.heard(early)
     assert fixture.adopted() == [(8, 1, 0)]
     for message in (b"", b"GET /", messages.encode(Refusal("TAKEN", ""))):
-        fixture.greetings.heard(FirstHeard(9, "127.0.0.1:9", None, message))
+        fixture.greetings.heard(FirstMessage(9, "127.0.0.1:9", None, message))
         assert fixture.core.take("close") == [(9,)]
 
 
@@ -266,7 +266,7 @@ async def up(fixture: Fixture) -> bytes:
     second = await fixture.answer(hello(3, link=b"of its own"))
     assert (first.link, first.stream, second.stream) == (second.link, 0, 1)
     assert [(peer, at) for _, peer, at in fixture.adopted()] == [(3, 0), (3, 1)]
-    fixture.core.tell("link_up", 3, first.link)
+    fixture.core.emit("link_up", 3, first.link)
     await wait_all_tasks_blocked()
     assert fixture.links.connected == {3}
     return first.link
@@ -278,7 +278,7 @@ async def test_a_link_that_fails_is_dialled_again(
     link = await up(dialling)
     await trio.sleep(1_000)
     assert dialling.core.take("dial") == []
-    dialling.core.tell("link_down", 3, link, "the peer has hung up")
+    dialling.core.emit("link_down", 3, link, "the peer has hung up")
     await trio.sleep(1)
     assert await up(dialling) != link
 
@@ -289,8 +289,8 @@ async def test_nobody_is_dialled_who_has_dialled_meanwhile(
     token, _ = await dialling.dialled()
     for stream in STREAMS:
         assert dialling.greet(hello(3, stream)) is None
-    dialling.core.tell("link_up", 3, NAME)
-    dialling.core.tell("dial_failed", token, "refused")
+    dialling.core.emit("link_up", 3, NAME)
+    dialling.core.emit("dial_failed", token, "refused")
     await trio.sleep(1_000)
     assert dialling.core.take("dial") == []
     assert dialling.links.connected == {3}
@@ -304,7 +304,7 @@ async def test_a_dial_that_comes_to_nothing_is_repeated_ever_more_slowly(
         before = trio.current_time()
         token, _ = await dialling.dialled()
         waits.append(trio.current_time() - before)
-        dialling.core.tell("dial_failed", token, "refused")
+        dialling.core.emit("dial_failed", token, "refused")
         await wait_all_tasks_blocked()
     assert waits[0] < 0.1 < max(waits[1:3]) < 0.5
     assert all(1.4 < wait < 4.6 for wait in waits[7:])
@@ -344,7 +344,7 @@ async def test_a_link_that_does_not_come_up_is_given_up(
 ) -> None:
     first = await dialling.answer(hello(3))
     await dialling.answer(hello(3))
-    dialling.core.tell("link_down", 3, first.link, "it took too long")
+    dialling.core.emit("link_down", 3, first.link, "it took too long")
     await wait_all_tasks_blocked()
     assert len(dialling.core.take("close")) == 2
     await trio.sleep(1)
@@ -383,6 +383,6 @@ async def test_finishing_waits_until_peers_have_hung_up_and_takes_nobody_new(
         assert dialling.core.take("finish_links") == [()]
         assert dialling.greet(hello(1)) is None
         assert len(dialling.core.take("close")) == 1
-        dialling.core.tell("link_down", 3, link, "the peer has hung up")
+        dialling.core.emit("link_down", 3, link, "the peer has hung up")
     await trio.sleep(100)
     assert dialling.core.take("dial") == []

@@ -23,7 +23,7 @@ class Core:
     id = 1
     members: ClassVar = {1: ("n1", "an older address:2"), 2: ("n2", "b:2")}
 
-    stored_nodes = charter = b""
+    stored_nodes = bootstrap_record = b""
 
     def __init__(self) -> None:
         self.rows: list[bytes] = []

@@ -66,7 +66,7 @@ async def test_of_two_one_is_carried_out_and_the_other_takes_nothing_back(
     async def switch(target: int) -> None:
         plan = Switchover(member(1), 1, member(target), {})
         try:
-            await Switcher(node, roster, configured).carry_out(plan, "it was asked for")
+            await Switcher(node, roster, configured).switch_over(plan, "it was asked for")
             done.append(target)
         except NoSwitchover as error:
             refused.append(error.message)

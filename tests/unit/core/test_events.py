@@ -50,14 +50,14 @@ def test_each_event_of_the_core_is_read(encoded: list[object], event: events.Eve
     [
         (("election_due", [2, 1]), events.ElectionDue((2, 1))),
         (("control", 2, b"m"), events.ControlReceived(2, b"m")),
-        (("session", 4, 5, "schema", b"\x82"), events.SessionWants(4, CHANGE)),
+        (("session", 4, 5, "schema", b"\x82"), events.SessionRequest(4, CHANGE)),
         (
             ("first", 7, "1.2.3.4:5", "n2", b"m"),
-            events.FirstHeard(7, "1.2.3.4:5", "n2", b"m"),
+            events.FirstMessage(7, "1.2.3.4:5", "n2", b"m"),
         ),
         (("link_up", 2, b"name"), events.LinkUp(2, b"name")),
         (("link_down", 2, b"name", "why"), events.LinkDown(2, b"name", "why")),
-        (("door_full", 1), events.DoorFull(1)),
+        (("door_full", 1), events.ListenerFull(1)),
         (("accept_failed", 1, "why"), events.AcceptFailed(1, "why")),
         (("clients_gone",), events.ClientsGone()),
         (("slow_turn", 60, "reading"), events.SlowTurn(60, "reading")),

@@ -54,8 +54,8 @@ async def test_answers_find_who_asked_in_any_order(running: Running) -> None:
         nursery.start_soon(ask, "second")
         await wait_all_tasks_blocked()
         [(first,), (second,)] = running.core.take("look")
-        running.core.tell("ended", second, ended("b"))
-        running.core.tell("ended", first, ended("a"))
+        running.core.emit("ended", second, ended("b"))
+        running.core.emit("ended", first, ended("a"))
     assert answers == {"first": "a", "second": "b"}
 
 
@@ -63,7 +63,7 @@ async def test_an_answer_that_is_an_error_is_raised_as_ours(running: Running) ->
     async def answer() -> None:
         await wait_all_tasks_blocked()
         [(token,)] = running.core.take("look")
-        running.core.tell("ended", token, failed("40001", "somebody was first"))
+        running.core.emit("ended", token, failed("40001", "somebody was first"))
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(answer)
@@ -76,9 +76,9 @@ async def test_answers_that_come_late_or_twice_are_nothing(running: Running) -> 
         await running.reactor.ask(running.core.look)
     [(token,)] = running.core.take("look")
     for _ in range(2):
-        running.core.tell("ended", token, ended(1))
-    running.core.tell("ended", 999, ended(1))
-    running.core.tell("clients_gone")
+        running.core.emit("ended", token, ended(1))
+    running.core.emit("ended", 999, ended(1))
+    running.core.emit("clients_gone")
     await wait_all_tasks_blocked()
     assert running.handed == [ClientsGone()], "it goes on"
 
@@ -88,7 +88,7 @@ async def test_who_was_dialled_answers_or_nobody_does(running: Running) -> None:
         await wait_all_tasks_blocked()
         [(token, to, message)] = running.core.take("dial")
         assert (to, message) == ("127.0.0.1:7", b"hello")
-        running.core.tell(*make(token))
+        running.core.emit(*make(token))
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(answer, lambda token: ("answer", token, 5, None, b"welcome"))
@@ -108,7 +108,7 @@ async def test_a_connection_that_nobody_waits_for_any_more_is_closed(running: Ru
     with trio.move_on_after(0):
         await running.reactor.dial(THERE, b"hello")
     [(token, _, _)] = running.core.take("dial")
-    running.core.tell("answer", token, 5, None, b"welcome")
+    running.core.emit("answer", token, 5, None, b"welcome")
     await wait_all_tasks_blocked()
     assert running.core.take("close") == [(5,)]
     # It came in the same moment.
@@ -116,7 +116,7 @@ async def test_a_connection_that_nobody_waits_for_any_more_is_closed(running: Ru
         nursery.start_soon(running.reactor.dial, THERE, b"hello")
         await wait_all_tasks_blocked()
         [(token, _, _)] = running.core.take("dial")
-        running.core.tell("answer", token, 6, None, b"welcome")
+        running.core.emit("answer", token, 6, None, b"welcome")
         nursery.cancel_scope.cancel()
     await wait_all_tasks_blocked()
     assert running.core.take("close") == [(6,)]
@@ -129,7 +129,7 @@ async def test_what_has_ended_the_node_is_raised_and_not_stopped_again(
     sqlstate: str, wanted: type[PhantomError]
 ) -> None:
     running = Running()
-    running.core.tell("clients_gone")
+    running.core.emit("clients_gone")
     running.core.fail(sqlstate, "it is over")
     with pytest.raises(wanted, match="it is over"):
         await running.reactor.run()

@@ -34,7 +34,7 @@ def told() -> Told:
 def listeners(told: Told, clients_gone: trio.Event | None = None) -> ListenerEvents:
     stopping: Any = SimpleNamespace(clients_gone=clients_gone)
     return ListenerEvents(
-        told.who("listeners", "tell"),
+        told.who("listeners", "log_failure"),
         told.who("greetings", "heard"),
         stopping,
         told.who("admin", "asked"),
@@ -67,8 +67,8 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         on_link_changed=lambda _: None,
     )
     disk = events.DiskChanged("none", 1, 20, 5)
-    wants = events.SessionWants(3, PlanWanted(1, b""))
-    first = events.FirstHeard(7, "1.2.3.4:5", None, b"m")
+    wants = events.SessionRequest(3, PlanWanted(1, b""))
+    first = events.FirstMessage(7, "1.2.3.4:5", None, b"m")
     concerned = [
         ("links", events.LinkUp(2, b"n")),
         ("links", events.LinkDown(2, b"n", "why")),
@@ -78,7 +78,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
         ("transactions", events.CommitExpired(4)),
         ("transactions", events.LongLockWait()),
         ("greetings", first),
-        ("listeners", events.DoorFull(1)),
+        ("listeners", events.ListenerFull(1)),
         ("listeners", events.AcceptFailed(1, "why")),
     ]
     for _, event in concerned:

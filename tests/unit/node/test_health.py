@@ -33,7 +33,7 @@ class StubbornNode:
     id = 1
     cluster = 7
     members: ClassVar = {1: ("n1", "127.0.0.1:4"), 2: ("n2", "127.0.0.1:5")}
-    stored_nodes = charter = b""
+    stored_nodes = bootstrap_record = b""
     pending_ms = 0
     sql_held = 3
 
@@ -120,9 +120,11 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
     def lag_after(
         term: int, commit: int, position: int | None = None
     ) -> tuple[int | None, int | None]:
-        told.roster.heard_of_groups([Reported(2, LedGroup(2, term, commit, {}), position=position)])
+        told.roster.on_group_reports(
+            [Reported(2, LedGroup(2, term, commit, {}), position=position)]
+        )
         mock_clock.jump(1)
-        told.roster.tell("serving")
+        told.roster.send_report("serving")
         return told.members()[0].lag, told.members()[0].lag_ms
 
     told.roster.heard(2, replace(REPORT, position=700))
@@ -189,10 +191,10 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
 async def test_a_new_group_does_not_make_a_node_lag() -> None:
     core = StubbornNode()
     roster = Told(core).roster
-    roster.heard_of_groups([Reported(2, LedGroup(2, 5, 8, {}))])
-    roster.tell("serving")
+    roster.on_group_reports([Reported(2, LedGroup(2, 5, 8, {}))])
+    roster.send_report("serving")
     assert roster.own.lag is not None
     groups = [*core.status(), a_group(3, leader=0, term=0, commit=0, applied=0)]
     core.status = lambda: groups
-    roster.tell("serving")
+    roster.send_report("serving")
     assert roster.own.lag is not None

@@ -22,7 +22,7 @@ class Core:
 
     id = 1
     members: ClassVar = {1: ("n1", "p:1"), 2: ("n2", "p:2")}
-    stored_nodes = charter = b""
+    stored_nodes = bootstrap_record = b""
 
     def __init__(self) -> None:
         self.error: PhantomError | None = None

@@ -12,7 +12,7 @@ from trio.testing import wait_all_tasks_blocked
 
 from phantomdb.control.planning.plan import FORMAT
 from phantomdb.control.planning.session.decisions import Decisions
-from phantomdb.core.events import SessionWants
+from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
 
 SESSION = 4
@@ -33,7 +33,7 @@ class Fixture:
 
     def want(self, wanted: Any) -> None:
         """Let a session want something."""
-        self.decisions.wanted(SessionWants(SESSION, wanted))
+        self.decisions.wanted(SessionRequest(SESSION, wanted))
 
     def answers(self) -> list[tuple[int, Any]]:
         """Return (event, outcome) of what was answered since the last time."""
@@ -52,7 +52,7 @@ class Fixture:
     async def _end(self, command: str, outcome: list[object]) -> None:
         await wait_all_tasks_blocked()
         [(token, *_)] = self.core.take(command)
-        self.core.tell("ended", token, cbor2.dumps(outcome))
+        self.core.emit("ended", token, cbor2.dumps(outcome))
         await wait_all_tasks_blocked()
 
 

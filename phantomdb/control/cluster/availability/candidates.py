@@ -52,7 +52,7 @@ def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: 
 
 def as_leader(member: Seen, lag_bytes_max: int) -> Candidate:
     """Return what the spreading of shard leaders needs to know about a member."""
-    is_eligible = member.state == "running" and not member.shuns_leading
+    is_eligible = member.state == "running" and not member.is_nofailover
     return Candidate(member.node, is_eligible, not _objection(member, "", lag_bytes_max))
 
 
@@ -61,7 +61,7 @@ def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:
         return f"{wanted} was asked for"
     if member.state != "running":
         return f"it is {member.state}"
-    if member.shuns_leading:
+    if member.is_nofailover:
         return "it is tagged nofailover"
     if member.lag is None or member.lag.ms > LAG_MS_MAX:
         return "it has not caught up"

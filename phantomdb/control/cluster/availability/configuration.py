@@ -65,10 +65,10 @@ class Configured:
         """Return the latest configuration and its version. Raises as `Node.read_rows` does."""
         [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(CONFIGURATION, [0])])
         if rows and rows[0].version > self._version:
-            said = json.loads(rows[0].value)
+            stored = json.loads(rows[0].value)
             # A newer node may have added fields.
-            names = {it.name for it in fields(Configuration)} & said.keys()
-            self.known = Configuration(**{name: said[name] for name in names})
+            names = {it.name for it in fields(Configuration)} & stored.keys()
+            self.known = Configuration(**{name: stored[name] for name in names})
             self._version = rows[0].version
         return self.known, self._version
 

@@ -100,8 +100,8 @@ class EventHistory:
             before = self._states.get(member.name, "running")
             self._states[member.name] = member.state
             # No primary was there to record the former primary's failure.
-            is_news = member.state != before or (is_new and member.state != "running")
-            if system.leader == own.node and is_news:
+            has_changed = member.state != before or (is_new and member.state != "running")
+            if system.leader == own.node and has_changed:
                 why = _BECAUSE.get(member.state, "it reported this state")
                 self._note("member", member.name, f"is {member.state}", why)
 

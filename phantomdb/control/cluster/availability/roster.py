@@ -56,7 +56,7 @@ class Seen:
         return Usage.from_wire(self.report.usage)
 
     @property
-    def shuns_leading(self) -> bool:
+    def is_nofailover(self) -> bool:
         """Whether the member is tagged `nofailover`."""
         return self.report is not None and self.report.tags.get("nofailover") == "true"
 
@@ -71,27 +71,27 @@ class Roster:
         self._links = links
         self._own = own
         self._absences = Absences()
-        self._told: dict[int, tuple[NodeReport, float]] = {}
+        self._reports: dict[int, tuple[NodeReport, float]] = {}
         self._meters: defaultdict[int, LagMeter] = defaultdict(LagMeter)
         #: The position of each group's leader, as it last reported.
         self._positions: dict[int, int | None] = {}
         #: The groups that were measured for the last report, and when that was.
         self._numbers: set[int] = set()
-        self._told_at = 0.0
+        self._reported_at = 0.0
 
     def linked(self, peer: int) -> None:
         """Forget a member's last report on a new link: it may have restarted or upgraded."""
-        self._told.pop(peer, None)
+        self._reports.pop(peer, None)
 
     def heard(self, peer: int, report: NodeReport) -> None:
         """Store a member's report."""
-        self._told[peer] = (report, trio.current_time())
+        self._reports[peer] = (report, trio.current_time())
 
     def set_usage(self, usage: Usage) -> None:
         """Set the usage that this node reports from now on."""
         self._own = replace(self._own, usage=usage.to_wire())
 
-    def heard_of_groups(self, groups: Sequence[Reported]) -> None:
+    def on_group_reports(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""
         now, terms = trio.current_time(), {group.id: group.term for group in self._node.status()}
         for reported in groups:
@@ -107,10 +107,10 @@ class Roster:
         if self._own.has_caught_up:
             # A new voter was empty or had caught up at the last report.
             for number in numbers - self._numbers:
-                self._meters[number].was_current(self._told_at)
+                self._meters[number].was_current(self._reported_at)
         for number in self._meters.keys() - numbers:
             del self._meters[number]
-        self._numbers, self._told_at = numbers, now
+        self._numbers, self._reported_at = numbers, now
         for group in groups:
             if group.leader == own:
                 self._meters[group.id].heard(group.applied, now)
@@ -120,12 +120,12 @@ class Roster:
         behind = [
             (it, self._positions.get(it.id)) for it in groups if self._meters[it.id].is_behind
         ]
-        if any(told is None for _, told in behind):
+        if any(reported is None for _, reported in behind):
             # An older release reports one position for all groups, and every node has them all.
-            return max([0, *(report.position - position for report, _ in self._told.values())])
-        return sum(max(0, (told or 0) - group.position) for group, told in behind)
+            return max([0, *(report.position - position for report, _ in self._reports.values())])
+        return sum(max(0, (reported or 0) - group.position) for group, reported in behind)
 
-    def tell(self, phase: str) -> None:
+    def send_report(self, phase: str) -> None:
         """Measure this node's lag, and send its report to the others."""
         now = trio.current_time()
         groups = self._measured(now)
@@ -164,7 +164,7 @@ class Roster:
     def member(self, number: int) -> Seen:
         """Return the member with that number. A removed one is unreachable."""
         now, is_own = trio.current_time(), number == self._node.id
-        report, heard_at = (self._own, now) if is_own else self._told.get(number, (None, now))
+        report, heard_at = (self._own, now) if is_own else self._reports.get(number, (None, now))
         phase, disk = report.phase if report else "serving", self._disks.of(number)
         if not is_own and number not in self._links.connected:
             state = "stopped" if phase == "stopping" else "unreachable"

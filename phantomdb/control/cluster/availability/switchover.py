@@ -81,11 +81,11 @@ class Switcher:
 
     def transfer_target(self) -> int:
         """Return the member that should get this node's groups, or 0 if any will do."""
-        is_open = not any(member.shuns_leading for member in self._roster.members())
+        is_open = not any(member.is_nofailover for member in self._roster.members())
         chosen = None if is_open else self._choose(self._node.id, "").chosen
         return chosen.node if chosen else 0
 
-    async def carry_out(self, plan: Switchover, why: str) -> None:
+    async def switch_over(self, plan: Switchover, why: str) -> None:
         """Return once the target leads groups 1 and 2. If cancelled, it may lead either.
 
         Raises `NoSwitchover` if another member is elected first, `UnknownOutcome` on a timeout, and
@@ -146,10 +146,10 @@ class Switcher:
             return
         if SYSTEM_GROUP in led and self._is_due(known.scheduled):
             await self._keep_schedule()
-        elif led and own.shuns_leading and (target := self.transfer_target()):
+        elif led and own.is_nofailover and (target := self.transfer_target()):
             if SYSTEM_GROUP in led:
                 plan = self.plan(leader=own.name, candidate="")
-                await self.carry_out(plan, f"{own.name} is tagged nofailover")
+                await self.switch_over(plan, f"{own.name} is tagged nofailover")
             else:
                 await self._node.leave(led[0], target)
 
@@ -171,4 +171,4 @@ class Switcher:
             await self._decisions.append(entry, [taken])
         else:
             await self._node.write_rows(SYSTEM_GROUP, [taken])
-            await self.carry_out(plan, f"it was scheduled for {due['at']}")
+            await self.switch_over(plan, f"it was scheduled for {due['at']}")

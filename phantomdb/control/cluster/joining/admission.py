@@ -121,7 +121,7 @@ class Admission:
             node.cluster.to_bytes(8, "big"),
             next(it.id for it in nodes.live.values() if it.uuid == join.uuid),
             [list(founder) for founder in node.formation],
-            node.charter,
+            node.bootstrap_record,
             nodes.encode(),
         )
 

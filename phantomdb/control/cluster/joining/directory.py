@@ -81,7 +81,7 @@ class Joining:
         else:
             await self._check_cluster(node, own)
         self._search = None
-        self._bootstrap_record = node.charter
+        self._bootstrap_record = node.bootstrap_record
         return node
 
     def answer(self, message: Message) -> Message:
@@ -122,7 +122,7 @@ class Joining:
                 cluster_of(form),
                 number,
                 [(it.id, it.name, it.address) for it in voters],
-                charter=messages.encode(form),
+                bootstrap_record=messages.encode(form),
                 peers=nodes.for_core() if len(voters) < len(nodes.entries) else None,
             )
             logger.info("formed cluster %016x as node %d", cluster_of(form), number)
@@ -153,7 +153,7 @@ class Joining:
             cluster,
             welcome.node,
             welcome.founders,
-            charter=welcome.charter,
+            bootstrap_record=welcome.bootstrap_record,
             peers=nodes.for_core(),
         )
         logger.info("joined cluster %016x as node %d", cluster, welcome.node)

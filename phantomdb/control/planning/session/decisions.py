@@ -19,7 +19,7 @@ from phantomdb.control.planning.plan import Query
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.core import Node
-from phantomdb.core.events import SessionWants
+from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import CallWanted, PlanWanted, PrefixesChanged, SchemaWanted
 
 logger = logging.getLogger("phantomdb.session.decisions")
@@ -57,7 +57,7 @@ class Decisions:
         self._nursery = nursery
         self._numbers = ObjectNumbers(node)
 
-    def wanted(self, event: SessionWants) -> None:
+    def wanted(self, event: SessionRequest) -> None:
         """Decide, or begin to."""
         match event.wanted:
             case PlanWanted(number, query):

@@ -23,11 +23,11 @@ class PrimaryRegion:
         self._backoff = Backoff()
 
     async def step(self) -> None:
-        """Switch over if that is due. Raises as `Switcher.carry_out` does."""
+        """Switch over if that is due. Raises as `Switcher.switch_over` does."""
         plan = self._plan()
         if self._backoff.admit([plan.candidate.node] if plan else [], trio.current_time()) and plan:
             region = self._survey.store.state.policy.prefer
-            await self._switcher.carry_out(plan, f"leaders belong in {region}")
+            await self._switcher.switch_over(plan, f"leaders belong in {region}")
 
     def _plan(self) -> Switchover | None:
         survey, preferred = self._survey, self._survey.preferred_nodes()

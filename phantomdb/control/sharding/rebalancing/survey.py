@@ -110,7 +110,7 @@ class Survey:
             is_up = seen.state in ("running", "starting")
             condition = Condition.UP if is_up else Condition.UNAVAILABLE
         return Host(
-            entry.id, entry.name, condition, is_reachable, not seen.shuns_leading, entry.labels
+            entry.id, entry.name, condition, is_reachable, not seen.is_nofailover, entry.labels
         )
 
     def preferred_nodes(self) -> set[int]:

@@ -35,18 +35,18 @@ def check_reachable(settings: NodeSettings) -> None:
 
 def advertised(
     bound: Address,
-    told: Address | None,
+    option: Address | None,
     join: Sequence[Address],
     is_own: Callable[[str], bool],
     host_name: Callable[[], str],
 ) -> Address:
     """Return the address to advertise for a listener on `bound`.
 
-    `told` is the `--advertise-..` option. `is_own` tests whether a host is this machine, and
+    `option` is the `--advertise-..` option. `is_own` tests whether a host is this machine, and
     `host_name` returns this machine's name.
     """
-    if told is not None:
-        return Address(told.host, told.port or bound.port)
+    if option is not None:
+        return Address(option.host, option.port or bound.port)
     if not is_any(bound.host):
         return bound
     same_port = [address for address in join if address.port == bound.port]

@@ -32,7 +32,7 @@ class Certificates:
         """Load the files. Raises `UsageError` if they are unreadable or invalid."""
         self._settings = settings
         #: The last logged problem with the files.
-        self._said = ""
+        self._logged_reason = ""
         self._files = self._read()
         self.security = self._made(self._files)
         own = self.own
@@ -62,13 +62,13 @@ class Certificates:
             files = self._read()
             if files == self._files:
                 return
-            self._files = files  # What is wrong with them is said once.
+            self._files = files  # So an error in them is logged only once.
             made = self._made(files)
         except UsageError as error:
-            self._say_unread(error.message)
+            self._warn_unreadable(error.message)
             return
         if made.own is not None and self.own is not None and made.own.name != self.own.name:
-            self._say_unread(f"node.crt is the certificate of {made.own.name} now")
+            self._warn_unreadable(f"node.crt is the certificate of {made.own.name} now")
             return
         self.security = made
         reactor.secure(made)
@@ -89,9 +89,9 @@ class Certificates:
                 logger.warning("the certificate expires soon: %s", self._shown())
             await trio.sleep(LOOK_S)
 
-    def _say_unread(self, why: str) -> None:
-        if why != self._said:
-            self._said = why
+    def _warn_unreadable(self, why: str) -> None:
+        if why != self._logged_reason:
+            self._logged_reason = why
             logger.warning("cannot reload certificates, keeping the old ones: %s", why)
 
     def _read(self) -> Files | None:

@@ -16,7 +16,7 @@ from typing import Self
 from phantomdb.base.errors import InUse, UsageError
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Listener, World
-from phantomdb.core.events import AcceptFailed, DoorFull
+from phantomdb.core.events import AcceptFailed, ListenerFull
 
 logger = logging.getLogger("phantomdb.node.listeners.listening")
 
@@ -75,10 +75,10 @@ class Listeners:
         for listener in chain(*self.by_kind):
             listener.close()
 
-    def tell(self, event: DoorFull | AcceptFailed) -> None:
+    def log_failure(self, event: ListenerFull | AcceptFailed) -> None:
         """Log a listener's problem."""
-        name = [*chain(*self.by_kind)][event.door].name
-        if isinstance(event, DoorFull):
+        name = [*chain(*self.by_kind)][event.listener].name
+        if isinstance(event, ListenerFull):
             logger.warning("%s is at its connection limit: new connections wait", name)
         else:
             logger.warning("%s: accept: %s", name, event.why)

@@ -22,9 +22,9 @@ class ClockLog:
     def __init__(self) -> None:
         self._waits_since: float | None = None
 
-    def changed(self, news: ClockChanged) -> None:
+    def changed(self, event: ClockChanged) -> None:
         """Log one event."""
-        what, ms = news.what, news.ms
+        what, ms = event.what, event.ms
         if what in {"starts", "asks", "waits"}:
             self._waits_since = trio.current_time()
         if what == "starts":

@@ -136,11 +136,11 @@ class QueryExecutor:
             self._metrics.counts["node_failures"] += len(waiting)
             call.node, call.sqlstate = (waiting or [call.node])[0], _TIMED_OUT
             call.error = SearchError(503, "timeout_exception", "the request has timed out")
-        told = (
+        failures = (
             f"[{self._shards.name_of(n)}] {it or 'no answer in time'}"
             for n, it in call.history.items()
         )
-        reason = f"[{call.index}][{call.shard}]: {'; '.join(told) or call.error.reason}"
+        reason = f"[{call.index}][{call.shard}]: {'; '.join(failures) or call.error.reason}"
         call.error = SearchError(call.error.status, call.error.kind, reason)
 
     async def _run_one(self, call: ShardCall, deadline: float) -> None:
