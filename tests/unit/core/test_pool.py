@@ -5,8 +5,6 @@ import trio
 
 from phantomdb.core.sql.pool import Pool
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
-
 
 class Session:
     in_transaction = is_closed = False
@@ -30,7 +28,8 @@ async def borrow(pool):
         return session
 
 
-async def test_a_session_is_reused_unless_its_transaction_is_open():
+async def test_a_session_is_reused_unless_its_transaction_is_open(autojump_clock):
+    del autojump_clock
     pool = Pool(Node(), "alice", lock_timeout_ms=7)
     first = await borrow(pool)
     assert first.text == "SET lock_timeout = 7"
@@ -41,7 +40,8 @@ async def test_a_session_is_reused_unless_its_transaction_is_open():
     assert await borrow(pool) is not first
 
 
-async def test_an_idle_session_is_closed_at_its_age():
+async def test_an_idle_session_is_closed_at_its_age(autojump_clock):
+    del autojump_clock
     pool = Pool(Node(), "alice", age_s=10)
     session = await borrow(pool)
     for is_old in (False, True):
@@ -50,7 +50,8 @@ async def test_an_idle_session_is_closed_at_its_age():
         assert session.is_closed == pool.is_empty == is_old
 
 
-async def test_a_session_that_returns_to_a_closed_pool_is_closed():
+async def test_a_session_that_returns_to_a_closed_pool_is_closed(autojump_clock):
+    del autojump_clock
     pool = Pool(Node(), "alice")
     async with pool.session() as session:
         pool.close()
@@ -59,7 +60,8 @@ async def test_a_session_that_returns_to_a_closed_pool_is_closed():
     assert session.is_closed
 
 
-async def test_pools_share_their_slots_and_a_failure_frees_its_slot():
+async def test_pools_share_their_slots_and_a_failure_frees_its_slot(autojump_clock):
+    del autojump_clock
     slots = trio.Semaphore(1)
     alice, nobody = Pool(Node(), "alice", slots=slots), Pool(Node(), "nobody", slots=slots)
     async with alice.session():

@@ -1,11 +1,8 @@
 """Answers reach the call with their token, which ends once no peer is missing."""
 
-import pytest
 import trio
 
 from phantomdb.core.rpc import Calls
-
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 
 
 async def has_ended(call):
@@ -14,7 +11,8 @@ async def has_ended(call):
     return not scope.cancelled_caught
 
 
-async def test_a_call_waits_for_its_own_peers_and_takes_only_its_own_token():
+async def test_a_call_waits_for_its_own_peers_and_takes_only_its_own_token(autojump_clock):
+    del autojump_clock
     calls = Calls(first_token=7)
     with calls.start([2, 3]) as call, calls.start([2]) as other:
         assert (call.token, other.token) == (7, 8)
@@ -27,7 +25,8 @@ async def test_a_call_waits_for_its_own_peers_and_takes_only_its_own_token():
     assert list(call.answers.items()) == [(2, "two"), (4, "four"), (3, "three")]
 
 
-async def test_a_disconnect_wakes_the_calls_to_that_peer_without_an_answer():
+async def test_a_disconnect_wakes_the_calls_to_that_peer_without_an_answer(autojump_clock):
+    del autojump_clock
     calls = Calls(first_token=1)
     with calls.start([2]) as lost, calls.start([3]) as other, trio.fail_after(10):
         async with trio.open_nursery() as nursery:
@@ -38,7 +37,8 @@ async def test_a_disconnect_wakes_the_calls_to_that_peer_without_an_answer():
         assert not await has_ended(other)
 
 
-async def test_a_late_answer_is_ignored():
+async def test_a_late_answer_is_ignored(autojump_clock):
+    del autojump_clock
     calls = Calls(first_token=1)
     with calls.start([2]) as call:
         assert not await has_ended(call)

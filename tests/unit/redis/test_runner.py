@@ -47,20 +47,22 @@ def a_write():
     return Job("incr", Access.WRITE, [(0, b"key")], run)
 
 
-@pytest.mark.usefixtures("autojump_clock")
 @pytest.mark.parametrize(
     ("sqlstate", "code"),
     [("40003", b"UNKNOWN"), ("57014", b"UNKNOWN"), ("XX000", b"UNKNOWN"), ("53100", b"MISCONF")],
 )
-async def test_a_commit_that_may_have_happened_is_reported_and_not_repeated(sqlstate, code):
+async def test_a_commit_that_may_have_happened_is_reported_and_not_repeated(
+    sqlstate, code, autojump_clock
+):
+    del autojump_clock
     database, jobs = Database("40001", "40P01", sqlstate), [a_write(), a_write()]
     await database.runner.run("", jobs)
     assert [job.reply.text.split()[0] for job in jobs] == [code, code]
     assert database.commits == 3
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_jobs_that_wait_for_one_key_share_a_commit():
+async def test_jobs_that_wait_for_one_key_share_a_commit(autojump_clock):
+    del autojump_clock
     database, jobs = Database(), [a_write() for _ in range(50)]
     async with trio.open_nursery() as nursery:
         for job in jobs:
@@ -76,8 +78,8 @@ def an_overrun(attempts):
     return Job("sunion", Access.WRITE, [(0, b"key")], run)
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it():
+async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it(autojump_clock):
+    del autojump_clock
     database, attempts = Database(), []
     jobs = [a_write(), a_write(), an_overrun(attempts), a_write()]
     async with trio.open_nursery() as nursery:
@@ -88,15 +90,16 @@ async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it
     assert ([job.reply for job in jobs], len(attempts), database.commits) == ([1] * 3, 1, 2)
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_the_jobs_of_a_client_stop_before_the_one_that_spends_their_budget():
+async def test_the_jobs_of_a_client_stop_before_the_one_that_spends_their_budget(autojump_clock):
+    del autojump_clock
     database, jobs = Database(), [a_write(), an_overrun([]), a_write()]
     assert await database.runner.run("", jobs) == 1
     assert (jobs[0].reply, jobs[2].reply, database.commits) == (1, None, 1)
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_an_interrupted_commit_has_an_unknown_outcome():
+async def test_an_interrupted_commit_has_an_unknown_outcome(autojump_clock):
+    del autojump_clock
+
     async def interrupted(_statements):
         raise OverBudget
 

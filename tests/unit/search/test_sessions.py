@@ -8,8 +8,6 @@ import trio
 from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
-
 
 class Database:
     """A node and its session, whose statements fail with the given SQLSTATEs."""
@@ -30,7 +28,8 @@ class Database:
         return "done"
 
 
-async def test_a_conflict_is_retried_after_growing_pauses():
+async def test_a_conflict_is_retried_after_growing_pauses(autojump_clock):
+    del autojump_clock
     database = Database("40001", "40P01")
     assert await database.sessions.execute("", "UPDATE") == "done"
     first, second, third = database.times
@@ -38,7 +37,8 @@ async def test_a_conflict_is_retried_after_growing_pauses():
 
 
 @pytest.mark.parametrize(("sqlstate", "attempts"), [("40003", 1), ("40001", ATTEMPTS + 1)])
-async def test_only_conflicts_are_retried_and_not_for_ever(sqlstate, attempts):
+async def test_only_conflicts_are_retried_and_not_for_ever(sqlstate, attempts, autojump_clock):
+    del autojump_clock
     database = Database(*[sqlstate] * 100)
     with pytest.raises(PhantomError):
         await database.sessions.execute("", "UPDATE")
