@@ -1,6 +1,7 @@
 //! Search in one shard: documents are indexed by their mapping, and requests return hits and aggregation states.
 //!
-//! Requests and replies are JSON. `phantomdb/search` compiles the former, and merges the latter across shards.
+//! Requests and replies are JSON. `phantomdb/server/search` compiles the former, and merges the
+//! latter across shards.
 //!
 //! ```text
 //! mapping  the fields of an index, and their values in a document     request    what a shard is asked

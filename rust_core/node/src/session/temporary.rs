@@ -4,7 +4,8 @@
 //!   never adopts old tables, and the cleanup knows which node to ask.
 //! - The schema lasts as long as its session. If it is dropped earlier because the cluster gave the node up,
 //!   the session is terminated before it can run anything else.
-//! - The control plane drops orphaned temporary schemas (`phantomdb/cluster/orphaned_schemas.py`).
+//! - The control plane drops orphaned temporary schemas
+//!   (`phantomdb/control/cluster/orphaned_schemas.py`).
 
 use minicbor::Encoder;
 use phantom_base::{Error, Severity, sqlstate};

@@ -1,4 +1,5 @@
-//! Routes the events of Redis and search clients to the serving process (`phantomdb/serving`).
+//! Routes the events of Redis and search clients to the serving process
+//! (`phantomdb/server/node/serving`).
 //!
 //! That child process runs the Python half of both protocols. Its events bypass the control plane,
 //! so neither can delay the other. It also gets the completions of its own commands, and the peer

@@ -2,7 +2,8 @@
 //!
 //! The arguments may be bind parameters, so a call is checked when it runs: `resolve` turns it into the tables
 //! that change and the steps that copy their rows. The control plane then chooses the shards
-//! (`phantomdb/sharding/colocation.py`) and makes the descriptors (`phantomdb/catalog/distribution`).
+//! (`phantomdb/control/sharding/colocation.py`) and makes the descriptors
+//! (`phantomdb/control/catalog/distribution`).
 //!
 //! A table whose rows move gets empty storage. Its old rows are a hidden table with the old distribution until
 //! the steps have copied and dropped them, all in the caller's transaction.

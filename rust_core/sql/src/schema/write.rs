@@ -1,4 +1,4 @@
-//! Encodes schema changes as CBOR for the control plane (`phantomdb/catalog/changes.py`).
+//! Encodes schema changes as CBOR for the control plane (`phantomdb/control/catalog/changes.py`).
 
 use std::convert::Infallible;
 

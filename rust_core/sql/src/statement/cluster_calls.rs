@@ -1,8 +1,9 @@
 //! Functions that the control plane runs: Citus's functions for moving shards, and ALTER SYSTEM.
 //!
 //! A function's result is the system relation of the same name. The session sends the call to the control
-//! plane (`phantomdb/cluster/rebalancing/functions.py`), and then runs its query over the rows of the answer.
-//! Arguments and rows travel as text, and a table as its OID. A call is no part of its transaction.
+//! plane (`phantomdb/control/sharding/rebalancing/functions.py`), and then runs its query over the
+//! rows of the answer. Arguments and rows travel as text, and a table as its OID. A call is no part
+//! of its transaction.
 
 use std::ops::RangeInclusive;
 

@@ -1,7 +1,7 @@
 //! Where rows are: set `n` is Raft group `n + 1`, and a node has replicas of any subset of the groups.
 //!
 //! Sets 0 and 1 exist from the start. The control plane allocates further ones for shards, records them in
-//! `SHARD_RANGES`, and decides which nodes hold them (`phantomdb/sharding`).
+//! `SHARD_RANGES`, and decides which nodes hold them (`phantomdb/control/sharding`).
 
 use minicbor::Encoder;
 use phantom_base::sync::Ordering;

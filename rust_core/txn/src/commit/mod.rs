@@ -1,8 +1,9 @@
 //! Commits across groups, as far as Rust takes part: it sends the Prepare requests, which carry
 //! rows, collects the replies, and carries out the commands that the ledger permits.
 //!
-//! The decisions are made by `phantomdb/transactions/coordinator.py`, for commits of this node's
-//! clients and for the recovery of others. Python sees groups and the kinds of their replies.
+//! The decisions are made by `phantomdb/control/transactions/coordinator.py`, for commits of this
+//! node's clients and for the recovery of others. Python sees groups and the kinds of their
+//! replies.
 //!
 //! ```text
 //! event     ["commit", number, origin, is strict, [participant..], [[group, reply]..]]

@@ -1,8 +1,9 @@
 //! A Redis connection, RESP2 or RESP3, as a sans-IO state machine.
 //!
-//! The control plane implements every command (`phantomdb/caching`). This module parses frames,
-//! keeps replies in order, and answers the most frequent commands itself, in their plain forms: the
-//! *shortcut*. It runs them as SQL through a `Store`, so routing, failover and privileges are SQL's.
+//! The control plane implements every command (`phantomdb/server/redis`). This module parses
+//! frames, keeps replies in order, and answers the most frequent commands itself, in their plain
+//! forms: the *shortcut*. It runs them as SQL through a `Store`, so routing, failover and
+//! privileges are SQL's.
 //!
 //! - Commands take effect in the order of their arrival. Consecutive reads, or consecutive SETs,
 //!   may share one statement, which is atomic.

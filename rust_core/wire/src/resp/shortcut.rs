@@ -1,7 +1,7 @@
 //! The commands that the shortcut answers, their statements, and their replies.
 //!
 //! A command qualifies only in a plain and valid form, so that the control plane alone holds
-//! Redis's rules for arguments. The statements assume the table of `phantomdb/caching`.
+//! Redis's rules for arguments. The statements assume the table of `phantomdb/server/redis`.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

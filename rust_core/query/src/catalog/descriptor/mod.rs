@@ -2,7 +2,7 @@
 //!
 //! The form is an array, its fields in the order of the struct, led by a format number; a newer
 //! node may append fields, which an older one skips. Python reads the same bytes
-//! (`phantomdb/catalog/descriptors.py`).
+//! (`phantomdb/control/catalog/descriptors.py`).
 
 mod hnsw;
 mod prefixes;

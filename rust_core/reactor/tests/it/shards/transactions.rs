@@ -1,4 +1,5 @@
-//! A stand-in for `phantomdb/transactions`: the commit coordinator and the deadlock detector.
+//! A stand-in for `phantomdb/control/transactions`: the commit coordinator and the deadlock
+//! detector.
 
 use minicbor::Decoder;
 use phantom_base::{GroupId, Map, Nanos, Set};

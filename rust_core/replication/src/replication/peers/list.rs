@@ -1,8 +1,8 @@
 //! The core's copy of the list of nodes, which decides whom this node may link to.
 //!
-//! The control plane owns the list (`phantomdb/cluster/nodes.py`), and passes on each committed
-//! version. The newest one is kept in a slot of the log. A directory without that slot has never
-//! seen a change, so its formation is the list.
+//! The control plane owns the list (`phantomdb/control/cluster/nodes.py`), and passes on each
+//! committed version. The newest one is kept in a slot of the log. A directory without that slot
+//! has never seen a change, so its formation is the list.
 //!
 //! ```text
 //! peers   CBOR [version, [[node, name, features]..], the control plane's record]

@@ -1,4 +1,4 @@
-//! Lock waits, as the deadlock detector in `phantomdb/transactions/deadlock.py` sees them.
+//! Lock waits, as the deadlock detector in `phantomdb/control/transactions/deadlock.py` sees them.
 
 use phantom_base::{Nanos, Set, mark};
 use phantom_replication::entry::TxnId;
