@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use phantom_types::TypeId;
+use phantom_types::{TypeId, always_quoted};
 
 use crate::needs::Need;
 use crate::settings::Encoding;
@@ -126,8 +126,8 @@ impl Copy {
         let CopyWith::Table { name: (schema, table), columns, filter, .. } = &self.with else {
             panic!("COPY TO inserts nothing");
         };
-        let names: Vec<String> = columns.iter().map(|(name, _)| quoted(name)).collect();
-        let mut text = format!("INSERT INTO {}.{}", quoted(schema), quoted(table));
+        let names: Vec<String> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
+        let mut text = format!("INSERT INTO {}.{}", always_quoted(schema), always_quoted(table));
         let names = names.join(",");
         let source = if filter.is_some() { "SELECT * FROM (VALUES" } else { "VALUES" };
         let _ = write!(text, " ({names}) OVERRIDING SYSTEM VALUE {source} ");
@@ -141,15 +141,10 @@ impl Copy {
             text.push(')');
         }
         if let Some(filter) = filter {
-            let _ = write!(text, ") AS {} ({names}) WHERE {filter}", quoted(table));
+            let _ = write!(text, ") AS {} ({names}) WHERE {filter}", always_quoted(table));
         }
         text
     }
-}
-
-/// Quotes an identifier unconditionally.
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 #[cfg(test)]

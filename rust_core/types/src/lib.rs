@@ -1,7 +1,7 @@
 //! PostgreSQL's types: values, formats, operators, casts, row and key codecs.
 //!
-//! - `datum` is one value, and `batch` holds columns of values; both support NULL. An `array` is a
-//!   value that holds such a column.
+//! - `value` has single values (`datum`), columns of values (`batch`), and arrays, which are values
+//!   that hold such a column. All support NULL.
 //! - `format` turns values into PostgreSQL's text and binary forms and back; what a session can set
 //!   (`DateStyle`, `TimeZone`, `extra_float_digits`) is an argument, never a global.
 //! - `catalog` lists types, procedures, operators and casts under PostgreSQL's OIDs; the binder
@@ -24,40 +24,43 @@
 )]
 
 mod account;
-mod array;
-pub mod batch;
 pub mod catalog;
 pub mod codec;
+mod context;
 mod datetime;
-pub mod datum;
+mod float;
 pub mod format;
 pub mod functions;
 mod json;
 pub mod kernel;
+mod keywords;
+mod lexical;
 mod meter;
 pub mod numeric;
-mod registered;
+mod quoting;
 mod sequences;
 mod spill;
 mod type_id;
+pub mod value;
 pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
-pub use array::{Array, Dimension};
-pub use batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};
-pub use datetime::Interval;
-pub use datum::{Datum, ValueRef};
-pub use format::{BytesOutput, DateOrder, DateOutput, IntervalOutput, SessionFormat, TimeZone};
+pub use context::dictionary::{
+    Definition, Dictionary, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
+    Securable, Sizes, TEMPORARY, is_temporary, support_functions, with_type_names,
+};
+pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat};
+pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use functions::names::system::size_pretty;
-pub use kernel::{Argument, Draws, EvalContext, Kernel, Reach};
+pub use kernel::{Argument, Kernel};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
-pub use registered::{
-    Definition, Dictionary, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
-    Securable, Sizes, TEMPORARY, is_temporary, quoted, support_functions, with_type_names,
-};
+pub use quoting::{always_quoted, quoted};
 pub use sequences::{
     Notification, SequenceBounds, SequenceNews, SequenceValues, has_used_up_values,
 };
 pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};
+pub use value::array::{Array, Dimension};
+pub use value::batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};
+pub use value::datum::{Datum, ValueRef};

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, Set, sqlstate};
 
-use crate::EvalContext;
-
 /// A range of sequence values reserved for one evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SequenceValues {
@@ -220,22 +218,6 @@ impl Sequences {
     pub fn set(&self, sequence: u32, value: i64, is_called: bool) {
         self.news.borrow_mut().set.push((sequence, value, is_called));
     }
-}
-
-/// Looks a sequence's bounds up in the catalog.
-///
-/// # Errors
-/// `42809` if the relation is not a sequence.
-pub(crate) fn bounds(cx: &EvalContext, oid: u32) -> Result<SequenceBounds> {
-    let names = &cx.format.names;
-    names.sequence(oid).ok_or_else(|| {
-        if let Some(name) = names.name_of(oid) {
-            let message = format!("\"{name}\" is not a sequence");
-            return Error::new(sqlstate::WRONG_OBJECT_TYPE, message);
-        }
-        let message = format!("could not open relation with OID {oid}");
-        Error::new(sqlstate::UNDEFINED_TABLE, message)
-    })
 }
 
 #[cfg(test)]

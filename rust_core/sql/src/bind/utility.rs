@@ -6,7 +6,7 @@ use pg_query::protobuf::{
     self, DiscardMode, ReindexObjectType, TransactionStmtKind, VariableSetKind,
 };
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::TypeId;
+use phantom_types::{TypeId, quoted};
 
 use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::statement::{
@@ -143,7 +143,7 @@ pub(super) fn setting_words(set: &protobuf::VariableSetStmt, name: &str) -> Resu
         let is_number = matches!(node, Some(Node::AConst(constant))
             if !matches!(constant.val, Some(Val::Sval(_))));
         let is_name = name == "search_path" && !is_number;
-        words.push(if is_name { crate::settings::quoted(&word) } else { word });
+        words.push(if is_name { quoted(&word) } else { word });
     }
     let is_list = matches!(name, "search_path" | "datestyle" | "temp_tablespaces");
     if words.len() > 1 && !is_list && !crate::settings::is_foreign(name) {

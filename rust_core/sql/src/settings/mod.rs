@@ -31,7 +31,6 @@ pub(crate) use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, SETTINGS, find};
 use modes::{Course, Modes};
 pub use networks::{LOGIN_FROM, Networks};
-pub(crate) use path::quoted;
 use path::{Path, Temporary};
 use value::{date_style, printed};
 

@@ -33,7 +33,10 @@ macro_rules! merged {
     }};
 }
 
+mod array_casts;
 mod casts;
+mod dictionary;
+mod introspection;
 mod operators;
 mod polymorphic;
 mod procedures;

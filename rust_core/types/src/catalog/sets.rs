@@ -5,8 +5,7 @@ use crate::TypeId as T;
 use crate::functions::arrays::TEXT_TO_ARRAY;
 use crate::functions::json::{records, rows as json};
 use crate::functions::regex;
-use crate::functions::sets::{self, RowsFn};
-use crate::registered::keywords::KEYWORDS;
+use crate::functions::sets::{self, KEYWORDS, RowsFn};
 
 /// A row of `pg_proc` with `proretset`.
 #[derive(Clone, Copy, Debug)]

@@ -14,7 +14,7 @@
 use phantom_base::bytes::Reader;
 
 use super::value::{fixed_width, read_fixed, read_variable, write_fixed, write_variable};
-use crate::array::{Array, DIMENSIONS_MAX, Dimension, count};
+use crate::value::array::{Array, DIMENSIONS_MAX, Dimension, count};
 use crate::{Column, TypeId};
 
 const HAS_NULLS: u8 = 0x80;

@@ -34,9 +34,9 @@
 use phantom_base::{Error, Result, sqlstate};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::datum::unpadded;
 use crate::json::{Json, View};
-use crate::{Array, Datum, Numeric, TypeId, ValueRef};
+use crate::value::datum::unpadded;
+use crate::{Array, Column, Datum, Numeric, Selection, TypeId, ValueRef};
 
 /// The version of this format, for descriptors.
 pub const FORMAT: u8 = 1;
@@ -230,7 +230,7 @@ fn json_len(key: &[u8]) -> Option<usize> {
 }
 
 /// Hashes the value's key with the previous hash as `seed`. `bytes` is an empty scratch buffer.
-pub(crate) fn mix<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
+fn mix<'a>(value: impl Into<ValueRef<'a>>, seed: u64, bytes: &mut Vec<u8>) -> u64 {
     encode_column(value, bytes);
     xxh3_64_with_seed(bytes, seed)
 }
@@ -356,6 +356,28 @@ fn encode_numeric(value: &Numeric, out: &mut Vec<u8>) {
     if negative {
         for byte in &mut out[start..] {
             *byte = !*byte;
+        }
+    }
+}
+
+impl Datum {
+    /// A hash that equal values share, whatever their width or display scale. It is the same in
+    /// every process and version, because the slots of distributed tables depend on it.
+    pub fn hash(&self) -> u64 {
+        hash(self)
+    }
+}
+
+impl Column {
+    /// Mixes each selected row into its entry of `hashes`. Starting from 0, one column gives
+    /// `Datum::hash`, and several columns in turn hash as a tuple. Equal values, including NULLs,
+    /// hash equally.
+    pub fn hash_rows(&self, selection: Selection<'_>, hashes: &mut [u64]) {
+        assert_eq!(hashes.len(), self.len(), "a hash for each row");
+        let mut bytes = Vec::with_capacity(32);
+        for row in selection.iter() {
+            bytes.clear();
+            hashes[row] = mix(self.value(row), hashes[row], &mut bytes);
         }
     }
 }

@@ -84,7 +84,7 @@ impl Civil {
 }
 
 /// Monday is 1, Sunday 7.
-pub(super) fn iso_day_of_week(days: i64) -> i32 {
+pub(crate) fn iso_day_of_week(days: i64) -> i32 {
     // 2000-01-01 was a Saturday.
     (days + 5).rem_euclid(7) as i32 + 1
 }
@@ -151,7 +151,7 @@ pub(crate) fn instant_of_local(civil: &Civil, zone: &TimeZone) -> Option<i64> {
 pub(crate) fn civil_of_instant(
     micros: i64,
     zone: &TimeZone,
-) -> (Civil, crate::format::LocalOffset) {
+) -> (Civil, crate::datetime::LocalOffset) {
     let offset = zone.offset_at(micros);
     // At the ends of the range the local time may lie a little beyond it.
     let local = micros.saturating_add(i64::from(offset.seconds) * MICROS_PER_SECOND);

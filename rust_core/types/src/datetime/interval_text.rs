@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::calendar::{MICROS_PER_DAY, MICROS_PER_SECOND};
-use super::interval::{DAYS_PER_MONTH, Interval, MONTHS_PER_YEAR, field, interval_typmod};
+use super::interval::{DAYS_PER_MONTH, Interval, MONTHS_PER_YEAR};
 use super::parts::Unit;
 use super::tokens::{Shape, cut};
 use crate::IntervalOutput;
-use crate::format::TO_STRING;
+use crate::lexical::TO_STRING;
+use crate::type_id::interval::{field, interval_typmod};
 
 const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
 const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;

@@ -13,18 +13,17 @@ mod interval_text;
 mod iso;
 mod parse;
 mod parts;
-mod print;
+mod style;
 mod tokens;
+mod zone;
 
 pub(crate) use calendar::{
     Civil, DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
     MICROS_PER_DAY, civil_of_instant, date_in_range, days_of_civil, days_of_month,
-    instant_in_range, instant_of_civil, instant_of_local,
+    instant_in_range, instant_of_civil, instant_of_local, iso_day_of_week,
 };
 pub use interval::Interval;
-pub(crate) use interval::{
-    interval_fields, interval_typmod, out_of_range as interval_out_of_range, pack_interval,
-};
+pub(crate) use interval::out_of_range as interval_out_of_range;
 pub(crate) use interval_parts::{
     bin, interval_part, interval_part_numeric, time_part, time_part_numeric, truncate_interval,
 };
@@ -35,7 +34,8 @@ pub(crate) use parse::{
 pub(crate) use parts::{
     date_part_as_timestamp, date_part_numeric, instant_part, instant_part_numeric, truncate,
 };
-pub(crate) use print::{write_date, write_instant, write_time_of_day, write_timestamp};
+pub use style::{DateOrder, DateOutput, IntervalOutput};
+pub use zone::{LocalOffset, TimeZone};
 
 /// Rounds an instant or a time to the precision `typmod`. Halves round away from 2000-01-01, or
 /// from midnight.

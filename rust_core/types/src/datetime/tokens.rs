@@ -141,7 +141,7 @@ impl Cutter<'_> {
 }
 
 fn is_blank(byte: u8) -> bool {
-    crate::format::is_space(char::from(byte))
+    crate::lexical::is_space(char::from(byte))
 }
 
 /// The meaning of a word in a date.

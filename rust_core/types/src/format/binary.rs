@@ -6,15 +6,18 @@
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};
 
+use super::array;
 use super::text::{read_text, validate_utf8, write_text};
 use crate::datetime::{
     DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
     MICROS_PER_DAY, date_in_range, fit_instant, instant_in_range,
 };
-use crate::functions::cast::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
+use crate::format::characters::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
 use crate::json::{self, Json};
-use crate::{Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef};
-use crate::{array, vector};
+use crate::lexical::too_short;
+use crate::{
+    Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef, vector,
+};
 
 /// Appends a value's bytes as a client gets them, without a length; NULL has none.
 pub fn send<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut Vec<u8>) {
@@ -186,11 +189,6 @@ fn read_characters(ty: TypeId, typmod: i32, text: &str) -> Result<Datum> {
     }
     let fitted = if ty == TypeId::VARCHAR { fit_varchar(text, typmod, false)? } else { text };
     Ok(Datum::text(fitted))
-}
-
-/// PostgreSQL's error for a message that ends inside a value.
-pub(crate) fn too_short() -> Error {
-    Error::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
 }
 
 fn check_date(days: i32) -> Result<i32> {

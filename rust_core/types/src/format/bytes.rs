@@ -4,10 +4,9 @@ use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::BytesOutput;
-use super::TO_STRING;
-use super::text::invalid_input;
 use crate::TypeId;
+use crate::context::BytesOutput;
+use crate::lexical::{TO_STRING, invalid_input};
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 

@@ -5,19 +5,19 @@ use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::TO_STRING;
+use super::array;
 use super::bytes::{parse_bytes, parse_lsn, parse_uuid, write_bytes, write_lsn, write_uuid};
-use super::float::{parse_real, write_real};
-use super::{is_space, parse_float, write_float};
-use crate::array;
+use crate::context::dictionary;
 use crate::datetime::{
     Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
-    write_date, write_instant, write_interval, write_time_of_day, write_timestamp,
+    write_interval,
 };
-use crate::functions::cast::{fit_bpchar, fit_varchar, truncate_name};
+use crate::float::{parse_float, parse_real, write_float, write_real};
+use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
+use crate::format::datetime::{write_date, write_instant, write_time_of_day, write_timestamp};
 use crate::json::{self, Json};
-use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef};
-use crate::{registered, vector};
+use crate::lexical::{TO_STRING, invalid_input, is_space};
+use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, vector};
 
 /// Appends a value's text; NULL has none.
 pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut String) {
@@ -34,7 +34,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
             out.push_str(value);
         }
         ValueRef::Jsonb(value) => json::write_text(Json::new(value), out),
-        ValueRef::Registered(ty, oid) => registered::write((ty, oid), &format.names, out),
+        ValueRef::Registered(ty, oid) => dictionary::write((ty, oid), &format.names, out),
         ValueRef::Bytes(value) => write_bytes(value, format.bytea_output, out),
         ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
@@ -104,7 +104,7 @@ pub fn read_literal(
         }
         TypeId::JSONB => Datum::Jsonb(json::parse(text)?.into()),
         _ if ty.is_registered() => {
-            let number = registered::read(ty, text, &cx.format.names)?;
+            let number = dictionary::read(ty, text, &cx.format.names)?;
             // The name may later refer to a different relation or user-defined type.
             let is_users = ty == TypeId::REGTYPE && number >= FIRST_USER_OID;
             asked.set(asked.get() || ty == TypeId::REGCLASS || is_users);
@@ -148,13 +148,6 @@ pub fn validate_utf8(bytes: &[u8]) -> Result<&str> {
         sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
         format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")),
     ))
-}
-
-pub(super) fn invalid_input(ty: TypeId, text: &str) -> Error {
-    Error::new(
-        sqlstate::INVALID_TEXT_REPRESENTATION,
-        format!("invalid input syntax for type {}: \"{text}\"", ty.sql_name()),
-    )
 }
 
 fn parse_bool(text: &str) -> Result<bool> {

@@ -1,7 +1,5 @@
 //! Casts that are procedures, between numbers, booleans and texts.
 
-use std::borrow::Cow;
-
 use phantom_base::{Error, Result, sqlstate};
 
 use super::lanes::{
@@ -9,13 +7,12 @@ use super::lanes::{
 };
 use super::out_of_range;
 use super::text::too_large;
-use crate::datum::unpadded;
-use crate::format::{parse_real, write_char};
+use crate::float::parse_real;
+use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
+use crate::format::write_char;
 use crate::type_id::{LENGTH_MAX, varchar_typmod};
+use crate::value::datum::unpadded;
 use crate::{Datum, Kernel, Numeric};
-
-/// The maximum length of a `name`, in bytes.
-pub(crate) const NAME_BYTES_MAX: usize = 63;
 
 unary! {
     I2TOI4(Int2) -> Int4 = |a| Ok(a.into());
@@ -110,54 +107,10 @@ pub(crate) const BPCHAR: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Padded(fitted.into()))
 });
 
-/// Pads or truncates to `character(n)`. Fails with 22001 if the text is too long, unless
-/// `explicit`.
-pub(crate) fn fit_bpchar(text: &str, typmod: i32, explicit: bool) -> Result<Cow<'_, str>> {
-    let Some(length) = varchar_typmod(typmod) else { return Ok(text.into()) };
-    let Some((cut, _)) = text.char_indices().nth(length) else {
-        let missing = length - text.chars().count();
-        return Ok(if missing == 0 {
-            text.into()
-        } else {
-            (text.to_owned() + &" ".repeat(missing)).into()
-        });
-    };
-    if !explicit && text[cut..].bytes().any(|byte| byte != b' ') {
-        return Err(too_long("character", length));
-    }
-    Ok(text[..cut].into())
-}
-
-fn too_long(type_name: &str, length_max: usize) -> Error {
-    Error::new(
-        sqlstate::STRING_DATA_RIGHT_TRUNCATION,
-        format!("value too long for type {type_name}({length_max})"),
-    )
-}
-
 fn shown_char(value: u8) -> String {
     let mut out = String::new();
     write_char(value, &mut out);
     out
-}
-
-/// Truncates to `varchar(n)`. Fails with 22001 if the text is too long, unless `explicit`.
-pub(crate) fn fit_varchar(text: &str, typmod: i32, explicit: bool) -> Result<&str> {
-    let Some(length_max) = varchar_typmod(typmod) else { return Ok(text) };
-    let Some((cut, _)) = text.char_indices().nth(length_max) else { return Ok(text) };
-    if !explicit && text[cut..].bytes().any(|byte| byte != b' ') {
-        return Err(too_long("character varying", length_max));
-    }
-    Ok(&text[..cut])
-}
-
-/// Truncates a text to the length of a `name`.
-pub(crate) fn truncate_name(text: &str) -> &str {
-    let mut end = text.len().min(NAME_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
 }
 
 /// Narrows a float8 to a float4. Fails with 22003 on overflow or underflow.

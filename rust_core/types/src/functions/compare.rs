@@ -10,7 +10,8 @@ use super::lanes::{
     Span, Text, Time, Timestamp, TimestampTz, Uuid, binary, by_row, map2,
 };
 use crate::Kernel;
-use crate::datum::{compare_floats, unpadded};
+use crate::float::compare_floats;
+use crate::value::datum::unpadded;
 
 macro_rules! six {
     ($form:ident: $a:ident, $b:ident, |$x:ident, $y:ident| $order:expr,

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::{Datum, EvalContext, Kernel, Notification, SequenceBounds, sequences};
+use crate::{Datum, EvalContext, Kernel, Notification, SequenceBounds};
 
 pub(crate) const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
 pub(crate) const STATEMENT_TIMESTAMP: Kernel =
@@ -44,7 +44,7 @@ pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
 /// `setval(sequence, value[, is_called])`. The caller that runs the statement applies the change.
 pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, oid), Datum::Int8(value), rest @ ..] => {
-        let SequenceBounds { name, min, max } = sequences::bounds(cx, *oid)?;
+        let SequenceBounds { name, min, max } = bounds(cx, *oid)?;
         if !(min..=max).contains(value) {
             let message = format!(
                 "setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})"
@@ -73,3 +73,19 @@ fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
 pub(crate) const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Float8((cx.draws.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
 });
+
+/// Looks a sequence's bounds up in the catalog.
+///
+/// # Errors
+/// `42809` if the relation is not a sequence.
+fn bounds(cx: &EvalContext, oid: u32) -> Result<SequenceBounds> {
+    let names = &cx.format.names;
+    names.sequence(oid).ok_or_else(|| {
+        if let Some(name) = names.name_of(oid) {
+            let message = format!("\"{name}\" is not a sequence");
+            return Error::new(sqlstate::WRONG_OBJECT_TYPE, message);
+        }
+        let message = format!("could not open relation with OID {oid}");
+        Error::new(sqlstate::UNDEFINED_TABLE, message)
+    })
+}

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{Json, View};
-use crate::format::TO_STRING;
+use crate::lexical::TO_STRING;
 
 /// Appends a text in quotation marks.
 pub(crate) fn write_quoted(text: &str, out: &mut String) {

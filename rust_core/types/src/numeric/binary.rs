@@ -60,7 +60,7 @@ impl Numeric {
                 format!("invalid {what} in external \"numeric\" value"),
             )
         };
-        let short = |_| crate::format::binary::too_short();
+        let short = |_| crate::lexical::too_short();
         let count = reader.u16_be().map_err(short)?;
         let weight = reader.i16_be().map_err(short)?;
         let sign = reader.u16_be().map_err(short)?;

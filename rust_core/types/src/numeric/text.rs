@@ -20,7 +20,7 @@ impl Numeric {
                 format!("invalid input syntax for type numeric: \"{text}\""),
             )
         };
-        let trimmed = text.trim_matches(crate::format::is_space);
+        let trimmed = text.trim_matches(crate::lexical::is_space);
         let (negative, unsigned) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
             Some(b'+') => (false, &trimmed[1..]),
@@ -104,7 +104,7 @@ impl fmt::Display for Numeric {
 
 /// Parses a signed exponent, with leading spaces as C's `strtol` allows. Large values saturate.
 fn exponent(text: &str) -> Option<i64> {
-    let text = text.trim_start_matches(crate::format::is_space);
+    let text = text.trim_start_matches(crate::lexical::is_space);
     let (negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
         b'+' => (false, &text[1..]),

@@ -12,8 +12,8 @@ use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{DIMENSIONS_MAX, bad_data, check_dimensions, check_element, check_typmod};
-use crate::format::binary::too_short;
-use crate::format::{is_space, parse_real, write_real};
+use crate::float::{parse_real, write_real};
+use crate::lexical::{is_space, too_short};
 
 /// Reads the text form. Fails with 22P02 or 22003, or if the dimensions or elements are invalid.
 pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Arc<[f32]>> {

@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::datum::compare_floats;
+use crate::float::compare_floats;
 
 /// The most dimensions of a vector.
-pub const DIMENSIONS_MAX: usize = 16_000;
+pub const DIMENSIONS_MAX: usize = crate::type_id::VECTOR_DIMENSIONS_MAX;
 
 /// The OID of `bit`. No value has that type here, but pgvector's clients fail unless they can look it up.
 pub const BIT_OID: u32 = 1560;
@@ -86,16 +86,6 @@ pub fn computed(elements: impl Iterator<Item = f32>) -> Result<Arc<[f32]>> {
         return Ok(vector);
     }
     Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
-}
-
-/// The modifier of `vector(dimensions)`. Fails with 22023.
-pub(crate) fn pack_typmod(dimensions: i32) -> Result<i32> {
-    let why = match usize::try_from(dimensions) {
-        Ok(1..=DIMENSIONS_MAX) => return Ok(dimensions),
-        Ok(0) | Err(_) => "must be at least 1".to_owned(),
-        Ok(_) => format!("cannot exceed {DIMENSIONS_MAX}"),
-    };
-    Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("dimensions for type vector {why}")))
 }
 
 /// Orders vectors element by element, then the shorter first.

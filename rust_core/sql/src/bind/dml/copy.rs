@@ -6,13 +6,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::ExprKind;
 use phantom_query::catalog::Table;
-use phantom_types::{Right, TypeId};
+use phantom_types::{Right, TypeId, always_quoted};
 
 use crate::bind::ddl::citus;
 use crate::bind::ddl::default::text_of;
 use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
-use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header, quoted};
+use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
 use crate::needs::Need;
 use crate::settings::Encoding;
 use crate::statement::Body;
@@ -123,8 +123,10 @@ impl Binder<'_> {
                         Need { of: table.oid, rights: Right::Insert as u16, any: false, by: None };
                     CopyWith::Table { name, columns, need, filter }
                 } else {
-                    let columns: Vec<_> = columns.iter().map(|(name, _)| quoted(name)).collect();
-                    let (columns, from) = (columns.join(","), (quoted(&name.0), quoted(&name.1)));
+                    let columns: Vec<_> =
+                        columns.iter().map(|(name, _)| always_quoted(name)).collect();
+                    let (columns, from) =
+                        (columns.join(","), (always_quoted(&name.0), always_quoted(&name.1)));
                     CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
                 }
             }

@@ -3,8 +3,8 @@
 use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
 use crate::catalog::Volatility::{Immutable, Stable};
-use crate::functions::arrays::percentile;
-use crate::functions::arrays::{self, build};
+use crate::catalog::array_casts;
+use crate::functions::arrays::{self, build, percentile};
 
 const ARRAYS: &[T] = &[T::ANYARRAY, T::ANYARRAY];
 const VECTORS: &[T] = &[T::OIDVECTOR, T::OIDVECTOR];
@@ -61,8 +61,8 @@ pub(super) const ROWS: &[Procedure] = &[
     variadic(loose(9021, "", (&[T::ANYARRAY], T::ANYARRAY), (Immutable, build::OF_ARRAYS)), T::ANYARRAY),
     variadic(immutable(9022, "", &[T::ANYARRAY, T::INT4], T::ANYELEMENT, build::SUBSCRIPT), T::INT4),
     variadic(immutable(9023, "", &[T::ANYARRAY, T::INT4], T::ANYARRAY, build::SLICE), T::INT4),
-    stable(9024, "", &[T::ANYARRAY], T::ANYCOMPATIBLEARRAY, build::CAST),
-    immutable(9025, "", &[T::ANYARRAY, T::INT4, T::BOOL], T::ANYARRAY, build::LIMIT),
+    stable(9024, "", &[T::ANYARRAY], T::ANYCOMPATIBLEARRAY, array_casts::CAST),
+    immutable(9025, "", &[T::ANYARRAY, T::INT4, T::BOOL], T::ANYARRAY, array_casts::LIMIT),
     loose(9600, "percentile_cont of an array", (&[T::FLOAT8, T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::CONTINUOUS)),
     loose(9601, "percentile_cont of an array", (&[T::FLOAT8_ARRAY, T::ANYARRAY], T::ANYARRAY), (Immutable, percentile::CONTINUOUS)),
     loose(9602, "percentile_disc of an array", (&[T::FLOAT8, T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::DISCRETE)),

@@ -2,6 +2,7 @@
 
 use super::{Procedure, Volatility, immutable, loose, stable, volatile};
 use crate::TypeId as T;
+use crate::catalog::introspection;
 use crate::functions::names::system;
 
 /// By OID.
@@ -32,13 +33,13 @@ pub(super) const ROWS: &[Procedure] = &[
     loose(2078, "set_config", (&[T::TEXT, T::TEXT, T::BOOL], T::TEXT), (Volatility::Volatile, system::SETTING)),
     stable(2079, "pg_table_is_visible", &[T::OID], T::BOOL, system::TABLE_IS_VISIBLE),
     stable(2080, "pg_type_is_visible", &[T::OID], T::BOOL, system::TYPE_IS_VISIBLE),
-    stable(2081, "pg_function_is_visible", &[T::OID], T::BOOL, system::FUNCTION_IS_VISIBLE),
-    stable(2082, "pg_operator_is_visible", &[T::OID], T::BOOL, system::OPERATOR_IS_VISIBLE),
+    stable(2081, "pg_function_is_visible", &[T::OID], T::BOOL, introspection::FUNCTION_IS_VISIBLE),
+    stable(2082, "pg_operator_is_visible", &[T::OID], T::BOOL, introspection::OPERATOR_IS_VISIBLE),
     stable(2083, "pg_opclass_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     stable(2093, "pg_conversion_is_visible", &[T::OID], T::BOOL, system::SYSTEMS_IS_VISIBLE),
     volatile(2096, "pg_terminate_backend", &[T::INT4, T::INT8], T::BOOL, system::END_SESSION),
-    stable(2162, "pg_get_function_arguments", &[T::OID], T::TEXT, system::FUNCTION_ARGUMENTS),
-    stable(2165, "pg_get_function_result", &[T::OID], T::TEXT, system::FUNCTION_RESULT),
+    stable(2162, "pg_get_function_arguments", &[T::OID], T::TEXT, introspection::FUNCTION_ARGUMENTS),
+    stable(2165, "pg_get_function_result", &[T::OID], T::TEXT, introspection::FUNCTION_RESULT),
     volatile(2168, "pg_database_size", &[T::NAME], T::INT8, system::DATABASE_SIZE),
     volatile(2171, "pg_cancel_backend", &[T::INT4], T::BOOL, system::CANCEL_SESSION),
     stable(2181, "has_sequence_privilege", &[T::NAME, T::TEXT, T::TEXT], T::BOOL, system::HAS_SEQUENCE_PRIVILEGE),
@@ -47,7 +48,7 @@ pub(super) const ROWS: &[Procedure] = &[
     stable(2184, "has_sequence_privilege", &[T::OID, T::OID, T::TEXT], T::BOOL, system::HAS_SEQUENCE_PRIVILEGE),
     stable(2185, "has_sequence_privilege", &[T::TEXT, T::TEXT], T::BOOL, system::HAS_SEQUENCE_PRIVILEGE),
     stable(2186, "has_sequence_privilege", &[T::OID, T::TEXT], T::BOOL, system::HAS_SEQUENCE_PRIVILEGE),
-    stable(2232, "pg_get_function_identity_arguments", &[T::OID], T::TEXT, system::FUNCTION_ARGUMENTS),
+    stable(2232, "pg_get_function_identity_arguments", &[T::OID], T::TEXT, introspection::FUNCTION_ARGUMENTS),
     stable(2250, "has_database_privilege", &[T::NAME, T::TEXT, T::TEXT], T::BOOL, system::HAS_DATABASE_PRIVILEGE),
     stable(2251, "has_database_privilege", &[T::NAME, T::OID, T::TEXT], T::BOOL, system::HAS_DATABASE_PRIVILEGE),
     stable(2252, "has_database_privilege", &[T::OID, T::TEXT, T::TEXT], T::BOOL, system::HAS_DATABASE_PRIVILEGE),

@@ -6,8 +6,8 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{array, given, made};
-use crate::array::{Array, Dimension, count};
 use crate::functions::lanes::{Int4, Kind};
+use crate::value::array::{Array, Dimension, count};
 use crate::{Column, Datum, Kernel, Meter};
 
 fn wrong(message: &str) -> Error {

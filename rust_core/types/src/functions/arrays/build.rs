@@ -7,12 +7,11 @@ use std::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{array, given, is_same, made};
-use crate::array::{Array, DIMENSIONS_MAX, Dimension, count, too_deep};
-use crate::catalog::{self, CastHow};
-use crate::functions::lanes::{Bool, Int4, Kind};
-use crate::{Argument, Column, Datum, EvalContext, Kernel, NO_TYPMOD, Selection, TypeId, format};
+use crate::functions::lanes::{Int4, Kind};
+use crate::value::array::{Array, DIMENSIONS_MAX, Dimension, count, too_deep};
+use crate::{Column, Datum, Kernel, TypeId};
 
-fn element_of(ty: TypeId) -> TypeId {
+pub(crate) fn element_of(ty: TypeId) -> TypeId {
     ty.element().expect("the procedure returns an array")
 }
 
@@ -179,65 +178,6 @@ pub(crate) const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
     let elements = Column::constant(element_of(ty), &arguments[0], elements);
     Array::new(ty, dimensions, elements).map(made)
 });
-
-/// `array_cast(array)`: applies an explicit cast to each element.
-pub(crate) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
-    let whole = given(&arguments[0]);
-    let (from, to) = (whole.elements().ty(), element_of(ty));
-    if from == to {
-        return Ok(made(whole.relabel(ty)));
-    }
-    let elements = match catalog::cast(from, to).map(|cast| cast.how) {
-        Some(CastHow::Binary) => return Ok(made(whole.relabel(ty))),
-        Some(CastHow::Function(oid)) => converted(oid, whole.elements(), to, &[], cx)?,
-        None => {
-            let mut elements = Column::with_capacity(to, whole.len());
-            let mut text = String::new();
-            for row in 0..whole.len() {
-                let value = whole.elements().value(row);
-                if value.is_null() {
-                    elements.push_null();
-                    continue;
-                }
-                text.clear();
-                format::write_text(value, &cx.format, &mut text);
-                elements.push(&format::read_text(to, NO_TYPMOD, &text, cx)?);
-            }
-            elements
-        }
-    };
-    Array::new(ty, whole.dimensions().to_vec(), elements.relabel(to)).map(made)
-});
-
-/// `array_cast(array, typmod, explicit)`: applies the type modifier to each element.
-pub(crate) const LIMIT: Kernel = Kernel::typed(|ty, arguments, cx| {
-    let whole = given(&arguments[0]);
-    let element = element_of(ty);
-    let Some(CastHow::Function(oid)) = catalog::cast(element, element).map(|cast| cast.how) else {
-        return Ok(arguments[0].clone());
-    };
-    let (typmod, explicit) = (Int4::of(&arguments[1]), Bool::of(&arguments[2]));
-    let options = [Datum::Int4(typmod), Datum::Bool(explicit)];
-    let elements = converted(oid, whole.elements(), element, &options, cx)?;
-    Array::new(ty, whole.dimensions().to_vec(), elements.relabel(element)).map(made)
-});
-
-/// Applies a cast's procedure to each element, with as many of the options as it takes. Some
-/// procedures serve several target types, so the target is passed too.
-fn converted(
-    oid: u32,
-    elements: &Column,
-    to: TypeId,
-    options: &[Datum],
-    cx: &EvalContext,
-) -> Result<Column> {
-    let procedure = catalog::procedure(oid).expect("a cast's procedure is there");
-    let options = options.iter().take(procedure.args.len() - 1).map(Argument::Constant);
-    let arguments: Vec<Argument<'_>> =
-        std::iter::once(Argument::Column(elements)).chain(options).collect();
-    let returns = if to.is_registered() { to } else { procedure.ret };
-    procedure.evaluate_as(returns, &arguments, Selection::All(elements.len()), cx)
-}
 
 /// `array[i, ..]`
 pub(crate) const SUBSCRIPT: Kernel = Kernel::scalar(|arguments, _| {

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::array::{Array, Dimension};
 use crate::functions::lanes::{Int4, Kind, Text};
+use crate::value::array::{Array, Dimension};
 use crate::{Column, Datum, EvalContext, Kernel, Meter, TypeId, format};
 
 /// An array argument; `None` for NULL.
@@ -24,11 +24,11 @@ pub(super) fn array(datum: &Datum) -> Option<&Arc<Array>> {
     }
 }
 
-pub(super) fn given(datum: &Datum) -> &Arc<Array> {
+pub(crate) fn given(datum: &Datum) -> &Arc<Array> {
     array(datum).expect("a strict kernel has no NULL")
 }
 
-pub(super) fn made(array: Array) -> Datum {
+pub(crate) fn made(array: Array) -> Datum {
     Datum::Array(array.into())
 }
 

@@ -6,12 +6,9 @@ pub(crate) mod uuid_ossp;
 use std::sync::OnceLock;
 
 use super::digest::Algorithm;
-use crate::{EvalContext, catalog};
+use crate::EvalContext;
 
-/// The schema whose existence records that a database has `pgcrypto`.
-pub const PGCRYPTO_MARKER: &str = "pg_pgcrypto";
-/// The same for `uuid-ossp`.
-pub const UUID_OSSP_MARKER: &str = "pg_uuid_ossp";
+pub use crate::context::dictionary::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();
 
@@ -29,27 +26,4 @@ fn fill_random(out: &mut [u8], cx: &EvalContext) {
         let bytes = Algorithm::Sha256.digest(&[&key, nonce.as_flattened()]);
         block.copy_from_slice(&bytes[..block.len()]);
     }
-}
-
-/// Puts `public.` before the calls in an expression that go to functions of an installed extension.
-pub(crate) fn qualify_calls(text: &str, is_installed: impl Fn(&str) -> bool) -> String {
-    let marker = |name| match catalog::procedures_named(name).next()?.oid {
-        9560..=9569 => Some(UUID_OSSP_MARKER),
-        9570..=9574 => Some(PGCRYPTO_MARKER),
-        _ => None,
-    };
-    let (mut qualified, mut quote) = (String::with_capacity(text.len()), None);
-    for word in text.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != '.') {
-        if quote.is_none() && word.strip_suffix('(').and_then(marker).is_some_and(&is_installed) {
-            qualified += "public.";
-        }
-        qualified += word;
-        let last = word.chars().next_back().filter(|last| ['\'', '"'].contains(last));
-        if quote.is_none() {
-            quote = last;
-        } else if quote == last {
-            quote = None;
-        }
-    }
-    qualified
 }

@@ -10,9 +10,10 @@ pub(crate) mod subscripts;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::array::Array;
+use crate::float::parse_real;
 use crate::functions::lanes::{Bool, Int2, Int4, Int8, Kind, Text};
 use crate::json::{self, Change, Json, Token, Tokens, View};
+use crate::value::array::Array;
 use crate::{DateOutput, Datum, EvalContext, Kernel, Numeric, SessionFormat, ValueRef, format};
 
 fn jsonb(datum: &Datum) -> Json<'_> {
@@ -385,7 +386,7 @@ pub(crate) const JSONB_INT8: Kernel = Kernel::scalar(|arguments, _| {
     number(&arguments[0], "bigint")?.to_i64("bigint").map(Int8::datum)
 });
 pub(crate) const JSONB_FLOAT4: Kernel = Kernel::scalar(|arguments, _| {
-    format::parse_real(&number(&arguments[0], "real")?.to_string()).map(Datum::Float4)
+    parse_real(&number(&arguments[0], "real")?.to_string()).map(Datum::Float4)
 });
 pub(crate) const JSONB_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
     number(&arguments[0], "double precision")?.to_f64().map(Datum::Float8)

@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{Parts, invalid, json_text, parts, text_part, write, write_name};
-use crate::array::DIMENSIONS_MAX;
 use crate::functions::sets::{Rows, RowsFn, Whole};
+use crate::value::array::DIMENSIONS_MAX;
 use crate::{Batch, Datum, EvalContext, Kernel, TypeId, format, json};
 
 /// Builds a row's object from alternating field names and values.

@@ -8,10 +8,10 @@ use phantom_base::{Error, Result};
 
 use super::lanes::{Int4, Kind, Oid, Text};
 use super::out_of_range;
-use crate::registered::{is_missing, read};
+use crate::context::dictionary::{is_missing, read};
 use crate::{Datum, Kernel, TypeId};
 
-fn oid_of(datum: &Datum) -> Result<u32> {
+pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
     match datum {
         Datum::Registered(_, oid) | Datum::Oid(oid) => Ok(*oid),
         Datum::Int2(value) => Ok(i32::from(*value).cast_unsigned()),

@@ -4,13 +4,11 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::oid_of;
+use crate::context::dictionary::{Part, Right, Securable, Sizes, is_temporary, read};
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
-use crate::registered::{Part, Right, Securable, Sizes, is_temporary, read};
-use crate::{
-    Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId, catalog,
-};
+use crate::{Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId};
 
-fn known(is_known: bool) -> Datum {
+pub(crate) fn known(is_known: bool) -> Datum {
     if is_known { Datum::Bool(true) } else { Datum::Null }
 }
 
@@ -26,15 +24,6 @@ pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
         None => Datum::Bool(true),
     })
 });
-pub(crate) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, _| {
-    let oid = oid_of(&arguments[0])?;
-    Ok(match catalog::set_procedure(oid) {
-        Some(row) => Datum::Bool(row.schema() == "pg_catalog"),
-        None => known(catalog::procedure(oid).is_some()),
-    })
-});
-pub(crate) const OPERATOR_IS_VISIBLE: Kernel =
-    Kernel::scalar(|arguments, _| Ok(known(catalog::operator(oid_of(&arguments[0])?).is_some())));
 /// Visibility for kinds of objects that users cannot create, so that only built-in ones exist.
 pub(crate) const SYSTEMS_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(oid_of(&arguments[0])? < FIRST_USER_OID)));
@@ -427,36 +416,6 @@ pub(crate) const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx|
     };
     let held = cx.format.names.rights(role, Securable::Database(oid));
     has_one(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
-});
-
-/// `pg_get_function_arguments(oid)`
-pub(crate) const FUNCTION_ARGUMENTS: Kernel = Kernel::scalar(|arguments, _| {
-    let oid = oid_of(&arguments[0])?;
-    if let Some(row) = catalog::set_procedure(oid) {
-        let taken = row.args.iter().map(|ty| ty.sql_name().to_owned());
-        let named = row.columns.iter().filter(|(name, _)| !name.is_empty());
-        let made = named.map(|(name, ty)| format!("OUT {name} {}", ty.sql_name()));
-        return Ok(Datum::text(&taken.chain(made).collect::<Vec<_>>().join(", ")));
-    }
-    let Some(row) = catalog::procedure(oid) else { return Ok(Datum::Null) };
-    let last = row.args.len().saturating_sub(1);
-    let shown = row.args.iter().enumerate().map(|(at, ty)| {
-        let repeats = row.variadic.is_some() && at == last;
-        format!("{}{}", if repeats { "VARIADIC " } else { "" }, ty.sql_name())
-    });
-    Ok(Datum::text(&shown.collect::<Vec<_>>().join(", ")))
-});
-
-/// `pg_get_function_result(oid)`
-pub(crate) const FUNCTION_RESULT: Kernel = Kernel::scalar(|arguments, _| {
-    let oid = oid_of(&arguments[0])?;
-    if let Some(row) = catalog::set_procedure(oid) {
-        return Ok(Datum::text(&match row.columns {
-            [(_, ty)] => format!("SETOF {}", ty.sql_name()),
-            _ => "SETOF record".to_owned(),
-        }));
-    }
-    Ok(catalog::procedure(oid).map_or(Datum::Null, |row| Datum::text(row.ret.sql_name())))
 });
 
 /// `pg_get_serial_sequence(text, text)`

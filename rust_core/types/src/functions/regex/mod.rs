@@ -10,7 +10,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::lanes::{Int4, Kind, Text};
 use super::sets::{RowsFn, Whole};
-use crate::array::Array;
+use crate::value::array::Array;
 use crate::{Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
 use pattern::{Found, Pattern};
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};

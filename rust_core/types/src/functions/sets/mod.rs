@@ -7,6 +7,7 @@ use std::ops::Range;
 use phantom_base::Result;
 
 use crate::functions::arrays;
+use crate::keywords::{CATEGORIES, LABELS_WITH_AS};
 use crate::{Batch, Column, Datum, EvalContext, Kernel, TypeId};
 pub(crate) use series::{
     GENERATE_SERIES, GENERATE_SERIES_NUMERIC, GENERATE_SERIES_TIMESTAMP,
@@ -106,6 +107,23 @@ pub(crate) const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
                 if dimensions.len() == 1 { array.elements().datum(at) } else { Datum::Null };
             rows.push_row(&[element, Datum::Int4(place)]);
         }
+    }
+    Ok(Whole::of(rows.into_columns()))
+};
+
+/// `pg_get_keywords()`
+pub(crate) const KEYWORDS: RowsFn = |types, _, _| {
+    let mut all = Vec::new();
+    for (code, meaning, words) in CATEGORIES {
+        all.extend(words.split_whitespace().map(|word| (word, code, meaning)));
+    }
+    all.sort_unstable();
+    let mut rows = Batch::with_types(types);
+    for (word, code, meaning) in all {
+        let is_bare = !LABELS_WITH_AS.contains(&format!(" {word} "));
+        let label = if is_bare { "can be bare label" } else { "requires AS" };
+        let [word, meaning, label] = [word, meaning, label].map(Datum::text);
+        rows.push_row(&[word, Datum::Char(code), Datum::Bool(is_bare), meaning, label]);
     }
     Ok(Whole::of(rows.into_columns()))
 };

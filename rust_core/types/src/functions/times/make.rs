@@ -97,6 +97,6 @@ fn time_of(hour: i32, minute: i32, seconds: f64) -> Result<i64> {
 /// C's `%02g`.
 fn shown_seconds(seconds: f64) -> String {
     let mut shown = String::new();
-    crate::format::write_short_float(seconds, &mut shown);
+    crate::float::write_short_float(seconds, &mut shown);
     if shown.len() < 2 { format!("0{shown}") } else { shown }
 }

@@ -10,7 +10,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{ResTarget, SelectStmt};
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Array, Column, Datum, SessionFormat, TypeId, format, quoted};
+use phantom_types::{Array, Column, Datum, SessionFormat, TypeId, always_quoted, format, quoted};
 
 use super::notes::{Literal, Notes, Reference, Source};
 use super::tokens::Editor;
@@ -132,7 +132,7 @@ impl<'a> Printer<'a> {
             let Some(tokens) = self.editor.name_at(*location, *parts) else { continue };
             // The binder also binds short texts of its own, whose locations mean nothing here.
             let written = self.editor.word(tokens.end - 1);
-            if written != reference.name && written != crate::copy::quoted(&reference.name) {
+            if written != reference.name && written != always_quoted(&reference.name) {
                 continue;
             }
             let (text, name) = self.reference(reference);

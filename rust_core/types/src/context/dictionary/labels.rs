@@ -1,0 +1,176 @@
+//! The names of user-defined enum types and their labels.
+//!
+//! A value is a *position*, a number that increases with label order. Comparing and storing values
+//! thus needs no catalog, and renaming a label changes no row. Stored expressions refer to types
+//! and labels by number, and are shown with the current names (`with_type_names`).
+
+use std::sync::Arc;
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::{Dictionary, Relations};
+use crate::quoting::quoted;
+use crate::{KEPT_SCHEMA, TypeId, vector};
+
+/// The PostgreSQL routine that an error for an unknown enum label names.
+pub const ENUM_IN: &str = "enum_in";
+
+/// A label of an enumerated type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Label {
+    /// Its OID in `pg_enum`; never reused.
+    pub oid: u32,
+    /// The number that represents the label in values.
+    pub position: u32,
+    /// Its text.
+    pub text: String,
+}
+
+impl Dictionary {
+    /// All labels of an enumerated type, in their order; none for any other type.
+    pub fn labels(&self, ty: TypeId) -> Arc<[Label]> {
+        let relations = self.relations.as_ref();
+        relations.and_then(|relations| relations.labels(ty.0)).unwrap_or_default()
+    }
+
+    /// Resolves the name of an enum type, or of its array type, which has a leading underscore.
+    fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
+        let relations = self.relations.as_ref()?;
+        let find = |schema: &str| {
+            let array = || relations.enumeration(schema, name.strip_prefix('_')?).map(|of| of + 1);
+            relations.enumeration(schema, name).or_else(array).map(TypeId)
+        };
+        match (schema, &self.path) {
+            (Some(schema), _) => find(schema),
+            (None, Some(path)) => path.iter().find_map(|schema| find(schema)),
+            (None, None) => find("public"),
+        }
+    }
+
+    /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
+    pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
+        let (_, name) = self.relations.as_ref()?.enumeration_name(ty.0)?;
+        Some(self.type_of_user(None, &name) == Some(ty))
+    }
+
+    /// Whether the extension `vector` is in a schema outside the search path, as it is for `pg_dump`.
+    pub fn hides_extension(&self) -> bool {
+        self.hides(vector::EXTENSION_MARKER)
+    }
+
+    /// Whether the extension that the schema `marker` records is installed outside the search path.
+    pub(super) fn hides(&self, marker: &str) -> bool {
+        self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
+            && self.schema("public").and(self.schema(marker)).is_some()
+    }
+
+    /// A type's name in messages and `format_type`; `None` if the type does not exist.
+    pub fn type_name(&self, ty: TypeId, typmod: i32) -> Option<String> {
+        if ty.has_vectors() && self.hides_extension() {
+            return Some(format!("public.{}", ty.format(typmod)));
+        }
+        let Some(of) = ty.enumeration() else { return Some(ty.format(typmod)) };
+        let (schema, name) = self.relations.as_ref()?.enumeration_name(of.0)?;
+        let is_visible = self.type_of_user(None, &name) == Some(of);
+        let schema = if is_visible { String::new() } else { quoted(&schema) + "." };
+        let array = if ty.is_array() { "[]" } else { "" };
+        Some(format!("{schema}{}{array}", quoted(&name)))
+    }
+}
+
+/// The type that a text names, as `regtype` reads it.
+pub(super) fn read_type(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
+    let built_in = TypeId::from_sql_name(text);
+    // A user's type named `vector` may be older than the built-in one, so it comes first.
+    if built_in.is_some_and(|ty| !ty.has_vectors()) {
+        return built_in;
+    }
+    let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
+    let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.has_vectors());
+    read_type_of_user(text, dictionary).or_else(of_extension)
+}
+
+fn read_type_of_user(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
+    let element = text.trim_end().strip_suffix("[]");
+    let names = super::read::names(element.unwrap_or(text)).ok()?;
+    let ty = match names.as_slice() {
+        [name] => dictionary.type_of_user(None, name)?,
+        [schema, name] => dictionary.type_of_user(Some(schema), name)?,
+        _ => return None,
+    };
+    if element.is_some() { ty.array() } else { Some(ty) }
+}
+
+/// The position of a label.
+///
+/// # Errors
+/// `22P02` if the type has no such label.
+pub(super) fn read_label(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
+    let labels = dictionary.labels(ty);
+    let found = labels.iter().find(|label| label.text == text);
+    found.map(|label| label.position).ok_or_else(|| {
+        let name = dictionary.type_name(ty, -1).unwrap_or_else(|| ty.to_string());
+        let message = format!("invalid input value for enum {name}: \"{text}\"");
+        Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_routine(ENUM_IN)
+    })
+}
+
+/// The text of a label; `None` if the catalog lacks it.
+pub(super) fn label(ty: TypeId, position: u32, dictionary: &Dictionary) -> Option<String> {
+    let labels = dictionary.labels(ty);
+    let at = labels.binary_search_by_key(&position, |label| label.position).ok()?;
+    labels.get(at).map(|label| label.text.clone())
+}
+
+/// Replaces the numbers of user-defined types and labels in a stored expression with their names.
+/// `name` supplies the type names.
+pub fn with_type_names(
+    text: &str,
+    relations: &dyn Relations,
+    name: &dyn Fn(TypeId) -> Option<String>,
+) -> String {
+    let cast = format!("::{KEPT_SCHEMA}.\"");
+    let mut shown = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(&cast) {
+        let (number, after) = after.split_once('"').unwrap_or((after, ""));
+        let ty = number.parse().ok().map(TypeId).filter(|ty| ty.is_enum());
+        let called = ty.and_then(|ty| Some((ty, name(ty)?)));
+        let Some((ty, called)) = called else {
+            shown.extend([before, &cast, number, "\""]);
+            rest = after;
+            continue;
+        };
+        // A constant holds label positions between its quotes.
+        let constant = before.strip_suffix('\'').and_then(|text| text.rsplit_once('\''));
+        match constant {
+            Some((head, positions)) => {
+                let labels = relations.labels(ty.0).unwrap_or_default();
+                shown.extend([head, "'", &with_labels(positions, &labels), "'"]);
+            }
+            None => shown += before,
+        }
+        shown.extend(["::", &called]);
+        rest = after;
+    }
+    shown + rest
+}
+
+/// Replaces a position, or an array of positions, with the labels.
+fn with_labels(positions: &str, labels: &[Label]) -> String {
+    let is_array = positions.contains('{');
+    // Explicit bounds may precede the braces.
+    let (bounds, positions) = positions.split_at(positions.find('{').unwrap_or(0));
+    let mut shown = bounds.to_owned();
+    for word in positions.split_inclusive(|c: char| !c.is_ascii_digit()) {
+        let digits = word.trim_end_matches(|c: char| !c.is_ascii_digit());
+        let label = labels.iter().find(|label| digits.parse() == Ok(label.position));
+        match label {
+            Some(label) if is_array => shown += &crate::quoting::element_text(&label.text),
+            Some(label) => shown += &label.text,
+            None => shown += digits,
+        }
+        shown += &word[digits.len()..];
+    }
+    shown.replace('\'', "''")
+}

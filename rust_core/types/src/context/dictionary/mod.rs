@@ -1,0 +1,575 @@
+//! OID alias types such as `regclass`, which are read and printed as catalog names. Enum labels,
+//! which are positions, work the same way.
+//!
+//! Types and functions are resolved here, and relations through the `Relations` in the session's
+//! format. An OID without a name is printed as a number.
+
+pub(crate) mod extensions;
+mod labels;
+mod read;
+mod right;
+
+use std::sync::Arc;
+
+use phantom_base::{Error, Result};
+
+use crate::quoting::quoted;
+use crate::{Datum, EvalContext, SequenceBounds, TypeId};
+pub use labels::{ENUM_IN, Label, with_type_names};
+pub(crate) use read::{is_missing, read};
+pub use right::Right;
+
+/// The schemas that every database has.
+pub const SCHEMAS: [(u32, &str); 4] =
+    [(11, "pg_catalog"), (99, "pg_toast"), (2200, "public"), (13_207, "information_schema")];
+/// A session's alias for its temporary schema, and the prefix of that schema's real name.
+pub const TEMPORARY: &str = "pg_temp";
+/// The OID of the bootstrap superuser.
+const FIRST_ROLE: u32 = 10;
+/// The roles that every cluster has.
+pub const ROLES: [(u32, &str); 13] = [
+    (10, "postgres"),
+    (3373, "pg_monitor"),
+    (3374, "pg_read_all_settings"),
+    (3375, "pg_read_all_stats"),
+    (3377, "pg_stat_scan_tables"),
+    (4200, "pg_signal_backend"),
+    (4544, "pg_checkpoint"),
+    (4569, "pg_read_server_files"),
+    (4570, "pg_write_server_files"),
+    (4571, "pg_execute_server_program"),
+    (6171, "pg_database_owner"),
+    (6181, "pg_read_all_data"),
+    (6182, "pg_write_all_data"),
+];
+
+/// The support functions, such as the I/O functions of types: `name=oid`, sorted by name.
+const SUPPORT: &str = include_str!("support.txt");
+/// The types of PostgreSQL 15 that are absent here, which `regtype` still names. The first name of an OID is printed.
+const ABSENT_TYPES: &str = include_str!("absent_types.txt");
+
+/// Whether this is the name of a temporary schema.
+pub fn is_temporary(schema: &str) -> bool {
+    schema.strip_prefix(TEMPORARY).is_some_and(|rest| rest.starts_with('_'))
+}
+
+/// The rows of a relation, in the row codec.
+pub type EncodedRows = Arc<[Vec<u8>]>;
+
+/// An object whose SQL definition can be printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Definition {
+    /// A constraint.
+    Constraint {
+        /// Its OID.
+        oid: u32,
+        /// Whether to omit redundant parentheses.
+        brief: bool,
+    },
+    /// An index.
+    Index {
+        /// Its OID.
+        oid: u32,
+        /// Whether to omit schemas that are in the search path.
+        brief: bool,
+    },
+    /// A view: its query.
+    View(u32),
+    /// A column of an index.
+    IndexColumn {
+        /// The index's OID.
+        oid: u32,
+        /// The column number, from 1.
+        column: u16,
+        /// Whether to omit redundant parentheses.
+        brief: bool,
+    },
+}
+
+/// An object that has privileges, by OID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Securable {
+    /// A table or a sequence.
+    Relation(u32),
+    /// A schema.
+    Schema(u32),
+    /// A database.
+    Database(u32),
+}
+
+/// The catalog look-ups that expressions need.
+pub trait Relations: Send + Sync {
+    /// The OID of a schema.
+    fn schema(&self, name: &str) -> Option<u32>;
+
+    /// The name of a schema.
+    fn schema_name(&self, oid: u32) -> Option<String>;
+
+    /// The OID of a database.
+    fn database_named(&self, name: &str) -> Option<u32>;
+
+    /// The OID of a role.
+    fn role(&self, name: &str) -> Option<u32>;
+
+    /// The name of a role.
+    fn role_name(&self, oid: u32) -> Option<String>;
+
+    /// Whether a role is a superuser.
+    fn is_superuser(&self, role: u32) -> bool;
+
+    /// Whether `role` may SET ROLE to `other`.
+    fn may_become(&self, role: u32, other: u32) -> bool;
+
+    /// Whether `role` has the privileges of `other`.
+    fn acts_for(&self, role: u32, other: u32) -> bool;
+
+    /// A role's privileges and grant options on an object, as bitmasks of `Right`; `None` if the
+    /// object does not exist.
+    fn rights(&self, role: u32, of: Securable) -> Option<(u16, u16)>;
+
+    /// The OID of a relation.
+    fn oid(&self, schema: &str, name: &str) -> Option<u32>;
+
+    /// The schema and the name of a relation.
+    fn name(&self, oid: u32) -> Option<(String, String)>;
+
+    /// The SQL word for a relation's kind, such as "table".
+    fn kind(&self, oid: u32) -> &'static str;
+
+    /// An object's SQL definition, with names qualified for the search path of `names`.
+    fn definition(&self, of: Definition, names: &Dictionary) -> Option<String>;
+
+    /// Whether a relation has a column of that name.
+    fn has_column(&self, table: u32, column: &str) -> bool;
+
+    /// The OID of the sequence that a column owns.
+    fn sequence_of(&self, table: u32, column: &str) -> Option<u32>;
+
+    /// The COMMENT ON text of an object. `class` optionally names its system catalog, and `column`
+    /// is 0 unless the object is a column.
+    fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String>;
+
+    /// The OID of an enumerated type.
+    fn enumeration(&self, schema: &str, name: &str) -> Option<u32>;
+
+    /// The schema and the name of an enumerated type.
+    fn enumeration_name(&self, oid: u32) -> Option<(String, String)>;
+
+    /// The labels of an enumerated type, by their positions.
+    fn labels(&self, oid: u32) -> Option<Arc<[Label]>>;
+
+    /// A stored index expression of a table without redundant parentheses; `None` for any other
+    /// text.
+    fn brief(&self, table: u32, text: &str) -> Option<String>;
+
+    /// A sequence's name and bounds; `None` if `oid` is not a sequence.
+    fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
+
+    /// The rows of a system catalog, as seen by a session with the temporary schema `temporary` and
+    /// the role `asker`, where `None` is a superuser.
+    ///
+    /// # Errors
+    /// `54000` for a row that is too long.
+    fn rows(&self, oid: u32, temporary: Option<&str>, asker: Option<u32>) -> Result<EncodedRows>;
+
+    /// The id of the shard of a table that holds a distribution value; `None` if there is no such shard.
+    ///
+    /// # Errors
+    /// For a value that the distribution column cannot have.
+    fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>>;
+
+    /// A snapshot of the catalog; `None` if this one is already immutable.
+    fn fixed(&self) -> Option<Arc<dyn Relations>>;
+}
+
+/// The part of a relation to measure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// Its rows, or the entries of an index.
+    Own,
+    /// The entries of all its indexes.
+    Indexes,
+}
+
+/// Estimates storage sizes on this node.
+pub trait Sizes: Send + Sync {
+    /// The bytes of a part of a relation; `None` if no relation has that OID.
+    fn relation(&self, oid: u32, part: Part) -> Option<u64>;
+
+    /// The bytes of the whole database.
+    fn database(&self) -> u64;
+}
+
+/// The names of the built-in procedures. Their code depends on this module, so the table that lists
+/// them is passed in.
+pub(crate) trait ProcedureNames: Sync {
+    /// The name of a procedure; `None` if it has none or does not exist.
+    fn name(&self, oid: u32) -> Option<&'static str>;
+
+    /// The OIDs of all overloads of a name, in ascending order.
+    fn oids(&self, name: &str) -> Vec<u32>;
+}
+
+/// A session's view of the catalog. The default has no catalog and resolves no relations.
+#[derive(Clone)]
+pub struct Dictionary {
+    procedures: &'static dyn ProcedureNames,
+    relations: Option<Arc<dyn Relations>>,
+    /// The search path, after the system schemas; `None` means just `public`.
+    path: Option<Arc<[String]>>,
+    /// The rows of dynamic system views, by relation OID, valid for one statement.
+    live: Vec<(u32, EncodedRows)>,
+    /// The source of relation sizes, if available.
+    sizes: Option<Arc<dyn Sizes>>,
+    /// The current role; `None` for a superuser.
+    role: Option<u32>,
+    /// The OID of the current database; `None` for the initial database.
+    database: Option<u32>,
+}
+
+impl Dictionary {
+    /// A view with the default search path, role and database.
+    pub(crate) fn new(
+        procedures: &'static dyn ProcedureNames,
+        relations: Option<Arc<dyn Relations>>,
+    ) -> Self {
+        Self {
+            procedures,
+            relations,
+            path: None,
+            live: Vec::new(),
+            sizes: None,
+            role: None,
+            database: None,
+        }
+    }
+
+    /// Adds a source of relation sizes.
+    #[must_use]
+    pub fn measured(self, sizes: Arc<dyn Sizes>) -> Self {
+        Self { sizes: Some(sizes), ..self }
+    }
+
+    pub(crate) fn sizes(&self) -> Option<&dyn Sizes> {
+        self.sizes.as_deref()
+    }
+
+    /// The approximate size of a table's rows in bytes, if sizes are available.
+    pub fn size_bytes(&self, table: u32) -> Option<u64> {
+        self.sizes()?.relation(table, Part::Own)
+    }
+
+    /// Adds the current rows of a dynamic system view.
+    #[must_use]
+    pub fn with_rows(mut self, relation: u32, rows: EncodedRows) -> Self {
+        self.live.push((relation, rows));
+        self
+    }
+
+    /// Sets the search path.
+    #[must_use]
+    pub fn along(self, path: Option<Arc<[String]>>) -> Self {
+        Self { path, ..self }
+    }
+
+    /// Sets the current role; `None` is a superuser.
+    #[must_use]
+    pub fn asked_by(self, role: Option<u32>) -> Self {
+        Self { role, ..self }
+    }
+
+    /// Sets the current database; `None` is the initial database.
+    #[must_use]
+    pub fn in_database(self, database: Option<u32>) -> Self {
+        Self { database, ..self }
+    }
+
+    /// The OID of the current database; `None` for the initial database.
+    pub fn database(&self) -> Option<u32> {
+        self.database
+    }
+
+    /// The current role; `None` for a superuser.
+    pub fn asker(&self) -> Option<u32> {
+        self.role
+    }
+
+    /// The SQL word for a relation's kind, such as "table".
+    pub fn kind(&self, oid: u32) -> &'static str {
+        self.relations.as_ref().map_or("table", |relations| relations.kind(oid))
+    }
+
+    /// A relation's schema and name, unquoted.
+    pub fn whole_name(&self, oid: u32) -> Option<(String, String)> {
+        self.relations.as_ref()?.name(oid)
+    }
+
+    /// The privileges and grant options of `role`, or else of the current role, on an object.
+    pub fn rights(&self, role: Option<u32>, of: Securable) -> Option<(u16, u16)> {
+        if matches!(of, Securable::Schema(oid) if oid == self.temporary_oid() && oid != 0) {
+            return Some((Right::OF_SCHEMAS, 0)); // Whoever the session runs as.
+        }
+        let role = role.or(self.role).unwrap_or(FIRST_ROLE);
+        self.relations.as_ref()?.rights(role, of)
+    }
+
+    /// The session's temporary schema, if it has one.
+    pub fn temporary(&self) -> Option<&str> {
+        let mut path = self.path.iter().flat_map(|path| path.iter());
+        path.find(|schema| is_temporary(schema)).map(String::as_str)
+    }
+
+    /// The OID of the session's temporary schema; 0 if it has none.
+    pub(crate) fn temporary_oid(&self) -> u32 {
+        self.temporary().and_then(|schema| self.schema(schema)).unwrap_or_default()
+    }
+
+    /// Resolves the alias `pg_temp` to the session's temporary schema. Other names are unchanged.
+    fn meant<'a>(&'a self, schema: &'a str) -> &'a str {
+        let own = self.temporary().filter(|own| schema == TEMPORARY && self.schema(own).is_some());
+        own.unwrap_or(schema)
+    }
+
+    /// The OID of a relation, by qualified name.
+    pub fn oid(&self, schema: &str, name: &str) -> Option<u32> {
+        self.relation(Some(schema), name)
+    }
+
+    /// The search path, after the system schemas; `None` means just `public`.
+    pub fn path(&self) -> Option<&Arc<[String]>> {
+        self.path.as_ref().filter(|path| {
+            let mut existing = path.iter().filter(|name| self.schema(name).is_some());
+            !(existing.next().is_some_and(|name| name == "public") && existing.next().is_none())
+        })
+    }
+
+    /// The OID of a schema.
+    pub fn schema(&self, name: &str) -> Option<u32> {
+        self.relations.as_ref()?.schema(name)
+    }
+
+    /// The name of a schema.
+    pub(crate) fn schema_name(&self, oid: u32) -> Option<String> {
+        self.relations.as_ref()?.schema_name(oid)
+    }
+
+    /// The OID of a database.
+    pub fn database_named(&self, name: &str) -> Option<u32> {
+        self.relations.as_ref()?.database_named(name)
+    }
+
+    /// The OID of a role.
+    pub fn role(&self, name: &str) -> Option<u32> {
+        match &self.relations {
+            Some(relations) => relations.role(name),
+            None => ROLES.iter().find(|(_, known)| *known == name).map(|(oid, _)| *oid),
+        }
+    }
+
+    /// The name of a role.
+    pub(crate) fn role_name(&self, oid: u32) -> Option<String> {
+        self.relations.as_ref()?.role_name(oid)
+    }
+
+    /// Whether a role is a superuser.
+    pub fn is_superuser(&self, role: u32) -> bool {
+        let relations = self.relations.as_ref();
+        relations.map_or(role == FIRST_ROLE, |relations| relations.is_superuser(role))
+    }
+
+    /// Whether `role` may SET ROLE to `other`.
+    pub fn may_become(&self, role: u32, other: u32) -> bool {
+        self.relations.as_ref().is_some_and(|relations| relations.may_become(role, other))
+    }
+
+    /// Whether `role` has the privileges of `other`.
+    pub(crate) fn acts_for(&self, role: u32, other: u32) -> bool {
+        self.relations.as_ref().is_some_and(|relations| relations.acts_for(role, other))
+    }
+
+    /// A stored index expression of a table without redundant parentheses.
+    pub(crate) fn brief(&self, table: u32, text: &str) -> Option<String> {
+        self.relations.as_ref()?.brief(table, text)
+    }
+
+    /// Replaces the numbers of sequences, user-defined types and labels in a stored expression with
+    /// their names.
+    pub fn named(&self, text: &str) -> String {
+        const END: &str = "'::regclass";
+        let name = |ty| self.type_name(ty, -1);
+        let text = extensions::qualify_calls(text, self.procedures, |marker| self.hides(marker));
+        let text = &match &self.relations {
+            Some(relations) => with_type_names(&text, &**relations, &name),
+            None => text,
+        };
+        let mut named = String::new();
+        let mut rest = text.as_str();
+        while let Some((before, after)) = rest.split_once(END) {
+            let digits = before.len() - before.trim_end_matches(|c: char| c.is_ascii_digit()).len();
+            let (head, oid) = before.split_at(before.len() - digits);
+            let name = oid.parse().ok().filter(|_| head.ends_with('\''));
+            match name.and_then(|oid| self.relation_name(oid)) {
+                Some(name) => named += &(head.to_owned() + &name.replace('\'', "''")),
+                None => named += before,
+            }
+            named += END;
+            rest = after;
+        }
+        named + rest
+    }
+
+    fn relation(&self, schema: Option<&str>, name: &str) -> Option<u32> {
+        let relations = self.relations.as_ref()?;
+        if let Some(schema) = schema {
+            return relations.oid(schema, name);
+        }
+        let found = relations.oid("pg_catalog", name);
+        found.or_else(|| match &self.path {
+            Some(path) => path.iter().find_map(|schema| relations.oid(schema, name)),
+            None => relations.oid("public", name),
+        })
+    }
+
+    /// A relation's quoted name, qualified unless it is visible in the search path.
+    pub fn relation_name(&self, oid: u32) -> Option<String> {
+        let (schema, name) = self.relations.as_ref()?.name(oid)?;
+        let is_visible = self.relation(None, &name) == Some(oid);
+        let name = quoted(&name);
+        Some(if is_visible { name } else { format!("{}.{name}", quoted(&schema)) })
+    }
+
+    /// Whether the relation's unqualified name resolves to it; `None` if it does not exist.
+    pub(crate) fn is_visible(&self, oid: u32) -> Option<bool> {
+        let (_, name) = self.relations.as_ref()?.name(oid)?;
+        Some(self.relation(None, &name) == Some(oid))
+    }
+
+    /// An object's SQL definition.
+    pub(crate) fn definition(&self, of: Definition) -> Option<String> {
+        self.relations.as_ref()?.definition(of, self)
+    }
+
+    /// Whether a relation has a column of that name.
+    pub(crate) fn has_column(&self, table: u32, column: &str) -> bool {
+        self.relations.as_ref().is_some_and(|relations| relations.has_column(table, column))
+    }
+
+    /// The COMMENT ON text of an object.
+    pub(crate) fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String> {
+        self.relations.as_ref()?.comment(class, oid, column)
+    }
+
+    /// A sequence's name and bounds; `None` if `oid` is not a sequence.
+    pub fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
+        self.relations.as_ref()?.sequence(oid)
+    }
+
+    /// A relation's unqualified, unquoted name.
+    pub fn name_of(&self, oid: u32) -> Option<String> {
+        self.relations.as_ref()?.name(oid).map(|(_, name)| name)
+    }
+
+    /// The qualified name of the sequence that a column owns.
+    pub(crate) fn sequence_of(&self, table: u32, column: &str) -> Option<String> {
+        let relations = self.relations.as_ref()?;
+        let (schema, name) = relations.name(relations.sequence_of(table, column)?)?;
+        Some(format!("{}.{}", quoted(&schema), quoted(&name)))
+    }
+
+    /// The rows of a system catalog or view.
+    ///
+    /// # Errors
+    /// Those of `Relations::rows`; `XX000` where there is no catalog.
+    pub fn rows(&self, oid: u32) -> Result<EncodedRows> {
+        if let Some((_, rows)) = self.live.iter().find(|(relation, _)| *relation == oid) {
+            return Ok(Arc::clone(rows));
+        }
+        let relations = self.relations.as_ref();
+        let relations = relations.ok_or_else(|| Error::internal("no catalog is at hand"))?;
+        relations.rows(oid, self.temporary(), self.role)
+    }
+
+    /// See `Relations::shard_id`.
+    pub(crate) fn shard_id(
+        &self,
+        table: u32,
+        value: &Datum,
+        eval: &EvalContext,
+    ) -> Result<Option<i64>> {
+        self.relations.as_ref().map_or(Ok(None), |relations| relations.shard_id(table, value, eval))
+    }
+
+    /// A snapshot that later catalog changes do not affect.
+    #[must_use]
+    pub fn fixed(&self) -> Self {
+        let fixed = self.relations.as_ref().and_then(|relations| relations.fixed());
+        let fixed = fixed.map(|fixed| Self { relations: Some(fixed), ..self.clone() });
+        fixed.unwrap_or_else(|| self.clone())
+    }
+}
+
+impl std::fmt::Debug for Dictionary {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if self.relations.is_some() { "relations" } else { "no relations" })
+    }
+}
+
+impl PartialEq for Dictionary {
+    /// Always equal: sessions are compared by their settings, not by the shared catalog.
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// Appends the name of an OID or of an enum label.
+pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut String) {
+    let name = match ty {
+        _ if ty.is_enum() => labels::label(ty, oid, dictionary),
+        _ if oid == 0 => Some("-".to_owned()),
+        TypeId::REGCLASS => dictionary.relation_name(oid),
+        TypeId::REGTYPE => {
+            TypeId::from_oid(oid).and_then(|ty| dictionary.type_name(ty, -1)).or_else(|| {
+                numbered(ABSENT_TYPES)
+                    .find(|(_, known)| *known == oid)
+                    .map(|(name, _)| name.replace('~', " "))
+            })
+        }
+        TypeId::REGPROC => function_name(oid, dictionary.procedures),
+        TypeId::REGNAMESPACE => dictionary.schema_name(oid).map(|name| quoted(&name)),
+        _ => dictionary.role_name(oid).map(|name| quoted(&name)),
+    };
+    out.push_str(&name.unwrap_or_else(|| oid.to_string()));
+}
+
+/// The names and OIDs of the support functions, such as the input functions of types.
+pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
+    numbered(SUPPORT)
+}
+
+/// The entries of a list of `name=oid`, in which `~` stands for a blank.
+fn numbered(list: &'static str) -> impl Iterator<Item = (&'static str, u32)> {
+    let all = list.split_whitespace().filter_map(|word| word.split_once('='));
+    all.filter_map(|(name, oid)| Some((name, oid.parse().ok()?)))
+}
+
+/// The OID of a support function.
+pub(crate) fn support(name: &str) -> Option<u32> {
+    support_functions().find(|(known, _)| *known == name).map(|(_, oid)| oid)
+}
+
+/// The OID of a PostgreSQL type that is not supported here.
+fn absent_type(name: &str) -> Option<u32> {
+    let name = name.trim().to_ascii_lowercase().replace(' ', "~");
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
+    numbered(ABSENT_TYPES).find(|(known, _)| *known == name).map(|(_, oid)| oid)
+}
+
+/// A function's name, qualified if it is overloaded.
+fn function_name(oid: u32, procedures: &dyn ProcedureNames) -> Option<String> {
+    if let Some((name, _)) = support_functions().find(|(_, known)| *known == oid) {
+        return Some(name.to_owned());
+    }
+    let name = procedures.name(oid)?;
+    let is_only = procedures.oids(name).len() == 1;
+    Some(if is_only { quoted(name) } else { format!("pg_catalog.{}", quoted(name)) })
+}

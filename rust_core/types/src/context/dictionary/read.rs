@@ -1,0 +1,127 @@
+//! Resolves names to OIDs: `'public.t'::regclass`, `'int4[]'::regtype`.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::labels::{read_label, read_type};
+use super::{Dictionary, ProcedureNames, support};
+use crate::TypeId;
+
+/// Resolves a name to an OID of the alias type `ty`.
+///
+/// # Errors
+/// PostgreSQL's error for that kind of object: `42P01`, `42704`, `42883`, `3F000` or `22P02`.
+/// `42602` for invalid name syntax.
+pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
+    if ty.is_enum() {
+        return read_label(ty, text, dictionary);
+    }
+    if text == "-" {
+        return Ok(0);
+    }
+    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return text.parse().map_err(|_| {
+            let message = format!("value \"{text}\" is out of range for type oid");
+            Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
+        });
+    }
+    if ty == TypeId::REGTYPE {
+        let found = read_type(text, dictionary).map(|ty| ty.0).or_else(|| super::absent_type(text));
+        return found.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "type", text));
+    }
+    let names = names(text)?;
+    let shown = names.join(".");
+    let (schema, name) = match names.as_slice() {
+        [name] => (None, name.as_str()),
+        [schema, name] => (Some(dictionary.meant(schema)), name.as_str()),
+        [_, _, _] => return Err(Error::unsupported(format!("a database in the name \"{shown}\""))),
+        _ => {
+            let message = format!("improper qualified name (too many dotted names): {shown}");
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        }
+    };
+    if let Some(schema) = schema
+        && dictionary.schema(schema).is_none()
+    {
+        return Err(missing(sqlstate::INVALID_SCHEMA_NAME, "schema", schema));
+    }
+    match ty {
+        TypeId::REGCLASS => dictionary
+            .relation(schema, name)
+            .ok_or_else(|| missing(sqlstate::UNDEFINED_TABLE, "relation", &shown)),
+        TypeId::REGPROC => function(name, &shown, dictionary.procedures),
+        TypeId::REGNAMESPACE => dictionary
+            .schema(name)
+            .ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &shown)),
+        _ => {
+            dictionary.role(name).ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "role", &shown))
+        }
+    }
+}
+
+/// Whether an error reports a missing object, for which the `to_reg..` functions return NULL.
+pub(crate) fn is_missing(error: &Error) -> bool {
+    [
+        sqlstate::UNDEFINED_OBJECT,
+        sqlstate::UNDEFINED_TABLE,
+        sqlstate::UNDEFINED_FUNCTION,
+        sqlstate::AMBIGUOUS_FUNCTION,
+        sqlstate::INVALID_SCHEMA_NAME,
+    ]
+    .contains(&error.sqlstate)
+}
+
+fn missing(code: phantom_base::SqlState, what: &str, name: &str) -> Error {
+    Error::new(code, format!("{what} \"{name}\" does not exist"))
+}
+
+fn function(name: &str, shown: &str, procedures: &dyn ProcedureNames) -> Result<u32> {
+    if let Some(oid) = support(name) {
+        return Ok(oid);
+    }
+    match *procedures.oids(name) {
+        [] => Err(missing(sqlstate::UNDEFINED_FUNCTION, "function", shown)),
+        [oid] => Ok(oid),
+        _ => {
+            let message = format!("more than one function named \"{shown}\"");
+            Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message))
+        }
+    }
+}
+
+/// Splits a qualified name at its dots, and folds unquoted parts to lower case.
+pub(super) fn names(text: &str) -> Result<Vec<String>> {
+    let invalid = || Error::new(sqlstate::INVALID_NAME, "invalid name syntax");
+    let mut names = Vec::new();
+    let mut rest = text.trim();
+    loop {
+        let mut name = String::new();
+        if let Some(quoted) = rest.strip_prefix('"') {
+            rest = quoted;
+            loop {
+                let end = rest.find('"').ok_or_else(invalid)?;
+                name.push_str(&rest[..end]);
+                rest = &rest[end + 1..];
+                match rest.strip_prefix('"') {
+                    Some(after) => (rest, ()) = (after, name.push('"')),
+                    None => break,
+                }
+            }
+        } else {
+            // As in PostgreSQL, an unquoted name extends to the next dot or space.
+            let end = rest.find(|c: char| c == '.' || c.is_ascii_whitespace());
+            let end = end.unwrap_or(rest.len());
+            name = rest[..end].to_ascii_lowercase();
+            rest = &rest[end..];
+        }
+        if name.is_empty() {
+            return Err(invalid());
+        }
+        names.push(name);
+        rest = rest.trim_start();
+        match rest.strip_prefix('.') {
+            Some(after) => rest = after.trim_start(),
+            None if rest.is_empty() => return Ok(names),
+            None => return Err(invalid()),
+        }
+    }
+}

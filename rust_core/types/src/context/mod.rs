@@ -1,0 +1,175 @@
+//! The state that expressions can read: the time of the statement, the settings of the session, and its
+//! view of the catalog (`dictionary`).
+
+pub(crate) mod dictionary;
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+
+use phantom_base::{Map, Random, SecureRandom, Set};
+
+use crate::sequences::{SequenceNews, SequenceValues, Sequences};
+use crate::vector::SearchSettings;
+use crate::{DateOrder, DateOutput, Dictionary, IntervalOutput, Meter, TimeZone};
+
+/// The statement's state that expressions can read.
+#[derive(Clone, Debug)]
+pub struct EvalContext {
+    /// `now()`: microseconds since 2000-01-01 UTC.
+    pub transaction_time: i64,
+    /// `statement_timestamp()`: microseconds since 2000-01-01 UTC.
+    pub statement_time: i64,
+    /// The session's formatting settings.
+    pub format: Arc<SessionFormat>,
+    /// `current_database()`
+    pub database: Arc<str>,
+    /// `version()`
+    pub server_version: Arc<str>,
+    /// The evaluation's budget of work and memory.
+    pub meter: Meter,
+    /// The state that volatile functions use.
+    pub draws: Draws,
+}
+
+/// The random numbers of one evaluation, and the sequence values reserved for it. A clone yields
+/// the same ones again.
+#[derive(Clone, Debug)]
+pub struct Draws {
+    random: RefCell<SecureRandom>,
+    pub(crate) sequences: Sequences,
+    /// The sessions that can be signalled; `None` if signalling is unavailable.
+    sessions: Option<Arc<Reach>>,
+    /// `phantom.clock()`: the cluster's time in Unix milliseconds.
+    pub(crate) clock_ms: Option<i64>,
+    /// `phantom.row_version()`: set while a point plan returns a stored row.
+    pub(crate) row_version: Cell<Option<i64>>,
+}
+
+/// The sessions that an evaluation can signal.
+#[derive(Debug, Default)]
+pub struct Reach {
+    /// The pids that sessions of this node can have.
+    pub own: std::ops::Range<u32>,
+    /// The pids in `own` that are in use. Sessions on other nodes are not known here.
+    pub live: Set<u32>,
+    /// For each session that waits for a lock, the sessions that block it.
+    pub blocking: Map<u32, Vec<u32>>,
+    /// The pids that the current role may signal; `None` means all.
+    pub permitted: Option<Set<u32>>,
+}
+
+impl Reach {
+    /// Whether there is such a session, as far as this node knows.
+    pub fn has(&self, pid: u32) -> bool {
+        self.live.contains(&pid) || pid >= self.own.end - self.own.start && !self.own.contains(&pid)
+    }
+}
+
+impl Draws {
+    /// Seeds an evaluation's own generator, whose output reveals nothing about `source`.
+    pub fn of(source: &mut SecureRandom) -> Self {
+        Self { random: RefCell::new(SecureRandom::drawn(source)), ..Self::default() }
+    }
+
+    /// Sets the cluster's time, in Unix milliseconds.
+    #[must_use]
+    pub fn at(self, clock_ms: u64) -> Self {
+        Self { clock_ms: Some(clock_ms.cast_signed()), ..self }
+    }
+
+    /// Sets the version of the row that is being returned.
+    pub fn set_row_version(&self, version: Option<u64>) {
+        self.row_version.set(version.map(u64::cast_signed));
+    }
+
+    /// Sets the sessions that the evaluation can signal.
+    #[must_use]
+    pub fn reaching(self, sessions: Option<Arc<Reach>>) -> Self {
+        Self { sessions, ..self }
+    }
+
+    /// Whether the session exists and the current role may not signal it.
+    pub(crate) fn is_barred_from(&self, pid: u32) -> bool {
+        let permits = |reach: &Reach| reach.permitted.as_ref().is_none_or(|all| all.contains(&pid));
+        self.sessions.as_ref().is_some_and(|reach| reach.has(pid) && !permits(reach))
+    }
+
+    /// Records a signal, and returns whether the session exists. `None` if signalling is
+    /// unavailable.
+    pub(crate) fn signal(&self, pid: u32, ends: bool) -> Option<bool> {
+        let is_there = self.sessions.as_ref()?.has(pid);
+        self.sequences.signal(pid, ends);
+        Some(is_there)
+    }
+
+    /// The sessions that block `pid`; `None` if session information is unavailable.
+    pub(crate) fn blocking(&self, pid: u32) -> Option<&[u32]> {
+        let sessions = self.sessions.as_ref()?;
+        Some(sessions.blocking.get(&pid).map_or(&[], Vec::as_slice))
+    }
+
+    /// Adds reserved sequence values.
+    pub fn add(&self, values: Vec<SequenceValues>) {
+        self.sequences.add(values);
+    }
+
+    /// The reserved sequence values that were not used.
+    pub fn unused(&self) -> Vec<SequenceValues> {
+        self.sequences.unused()
+    }
+
+    /// The next 64 random bits.
+    pub fn next_u64(&self) -> u64 {
+        self.random.borrow_mut().next_u64()
+    }
+
+    /// The side effects recorded so far.
+    pub fn news(&self) -> SequenceNews {
+        self.sequences.news()
+    }
+
+    /// The sequence values drawn, counting all reserved ones as drawn.
+    pub fn news_if_used_up(&self) -> SequenceNews {
+        self.sequences.news_if_used_up()
+    }
+}
+
+impl Default for Draws {
+    /// Uses a fixed seed, for evaluations that need no random numbers.
+    fn default() -> Self {
+        let random = RefCell::new(SecureRandom::new([0; 32]));
+        let (sequences, row_version) = (Sequences::default(), Cell::default());
+        Self { random, sequences, sessions: None, clock_ms: None, row_version }
+    }
+}
+
+/// The session settings that affect the input and output of values.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SessionFormat {
+    /// First word of `DateStyle`.
+    pub date_output: DateOutput,
+    /// Second word of `DateStyle`.
+    pub date_order: DateOrder,
+    /// `TimeZone`
+    pub time_zone: TimeZone,
+    /// `extra_float_digits`, -15 to 3; above 0 is the shortest text that reads back equal.
+    pub extra_float_digits: i32,
+    /// `IntervalStyle`
+    pub interval_output: IntervalOutput,
+    /// `bytea_output`
+    pub bytea_output: BytesOutput,
+    /// The vector search settings. They are kept here so that they reach every node that runs the
+    /// statement.
+    pub hnsw: SearchSettings,
+    /// The catalog view that resolves OIDs to names.
+    pub names: Dictionary,
+}
+
+/// How bytes are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BytesOutput {
+    /// `\\x00ff`
+    Hex,
+    /// Printable characters as they are, other bytes as `\\377`.
+    Escape,
+}

@@ -1,0 +1,116 @@
+//! Functions that format text: words, quoting, `format`, `to_char`.
+
+pub(crate) mod amount;
+pub(crate) mod datetime;
+mod printf;
+pub(crate) mod reading;
+mod template;
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
+use crate::quoting::quoted;
+use crate::{Datum, EvalContext, Kernel, format as forms};
+pub(crate) use printf::TEXT_FORMAT;
+
+by_row! {
+    INITCAP(Text) -> Text = |text| Ok(initcap(text));
+    ASCII(Text) -> Int4 = |text| Ok(text.chars().next().map_or(0, |c| u32::from(c) as i32));
+    CHR(Int4) -> Text = |code| chr(code);
+    TO_HEX32(Int4) -> Text = |value| Ok(format!("{value:x}"));
+    TO_HEX64(Int8) -> Text = |value| Ok(format!("{value:x}"));
+    TEXT_BIT_LENGTH(Text) -> Int4 = |text| Ok(text.len() as i32 * 8);
+    BYTEA_BIT_LENGTH(Bytes) -> Int4 = |bytes| Ok(bytes.len() as i32 * 8);
+    STARTS_WITH(Text, Text) -> Bool = |text, start| Ok(text.starts_with(start));
+    QUOTE_IDENT(Text) -> Text = |name| Ok(quoted(name));
+    QUOTE_LITERAL(Text) -> Text = |text| Ok(literal(text));
+}
+
+/// Converts the first letter of each word to upper case, and the others to lower case.
+fn initcap(text: &str) -> String {
+    let mut is_inside = false;
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        let mut buffer = [0; 4];
+        let one: &str = c.encode_utf8(&mut buffer);
+        out.push_str(&if is_inside { super::lower(one) } else { super::upper(one) });
+        is_inside = c.is_alphanumeric();
+    }
+    out
+}
+
+fn chr(code: i32) -> Result<String> {
+    let limit = |message| Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+    match u32::try_from(code) {
+        Err(_) => {
+            let message = "character number must be positive";
+            Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+        }
+        Ok(0) => limit("null character not permitted".to_owned()),
+        Ok(code @ 0x11_0000..) => {
+            limit(format!("requested character too large for encoding: {code}"))
+        }
+        Ok(code) => match char::from_u32(code) {
+            Some(c) => Ok(c.to_string()),
+            None => limit(format!("requested character not valid for encoding: {code}")),
+        },
+    }
+}
+
+/// Quotes a text as an SQL literal.
+fn literal(text: &str) -> String {
+    let has_backslash = text.contains('\\');
+    let mut out = String::from(if has_backslash { "E'" } else { "'" });
+    for c in text.chars() {
+        if matches!(c, '\'' | '\\') {
+            out.push(c);
+        }
+        out.push(c);
+    }
+    out.push('\'');
+    out
+}
+
+fn printed(value: &Datum, cx: &EvalContext) -> String {
+    let mut text = String::new();
+    forms::write_text(value, &cx.format, &mut text);
+    text
+}
+
+/// `quote_literal(anyelement)`
+pub(crate) const QUOTE_ANY: Kernel =
+    Kernel::scalar(|arguments, cx| Ok(Datum::text(&literal(&printed(&arguments[0], cx)))));
+
+/// `quote_nullable`: the word NULL for NULL.
+pub(crate) const QUOTE_NULLABLE: Kernel = Kernel::scalar(|arguments, cx| {
+    Ok(match &arguments[0] {
+        Datum::Null => Datum::text("NULL"),
+        value => Datum::text(&literal(&printed(value, cx))),
+    })
+});
+
+/// `translate(text, from, to)`: replaces each character of `from` with the corresponding one of
+/// `to`, or deletes it if there is none.
+pub(crate) const TRANSLATE: Kernel = Kernel::scalar(|arguments, cx| {
+    let text = Text::of(&arguments[0]);
+    let from: Vec<char> = Text::of(&arguments[1]).chars().collect();
+    let to: Vec<char> = Text::of(&arguments[2]).chars().collect();
+    cx.meter.spend(text.len().saturating_mul(from.len()))?;
+    let translated = text.chars().filter_map(|c| match from.iter().position(|known| *known == c) {
+        None => Some(c),
+        Some(at) => to.get(at).copied(),
+    });
+    Ok(Datum::text(&translated.collect::<String>()))
+});
+
+/// `concat_ws(separator, values ..)`, NULLs left out.
+pub(crate) const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
+    let [separator, values @ ..] = arguments else { return Ok(Datum::Null) };
+    if separator.is_null() {
+        return Ok(Datum::Null);
+    }
+    cx.meter.afford(arguments.iter().map(Datum::heap_bytes).sum())?;
+    let values = values.iter().filter(|value| !value.is_null());
+    let texts: Vec<String> = values.map(|value| printed(value, cx)).collect();
+    Ok(Datum::text(&texts.join(Text::of(separator))))
+});
