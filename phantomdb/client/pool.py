@@ -5,9 +5,12 @@ New connections try the nodes in order, and a node that has failed moves to the 
 A frozen node keeps its sockets open and never answers, so no server-side timeout can help. A
 watchdog thread shuts down the socket of a borrowed connection when its deadline passes, or when its
 node no longer accepts connections. The blocked call then fails as it does for any lost connection.
+The server does not notice a closed socket during a statement, so at a deadline it also gets a
+cancel request.
 """
 
 import atexit
+import select
 import socket
 import threading
 import time
@@ -16,7 +19,8 @@ from contextlib import contextmanager, suppress
 from typing import NamedTuple, NoReturn
 
 import psycopg
-from psycopg.pq import TransactionStatus
+from psycopg.pq import PollingStatus, TransactionStatus
+from psycopg.pq.abc import PGcancelConn
 from psycopg.rows import TupleRow, tuple_row
 from psycopg_pool import ConnectionPool
 
@@ -31,6 +35,8 @@ PROBE_AFTER_S = 2.0
 DRAIN_S = 1.0
 #: Bounds the exponential backoff of psycopg's pool, so that an outage is not followed by a pause.
 RECONNECT_S = 1.0
+#: How long a cancel request may take, in seconds. It can delay the program's exit by as much.
+CANCEL_S = 5.0
 
 
 class Connection(psycopg.Connection[TupleRow]):
@@ -42,11 +48,23 @@ class Connection(psycopg.Connection[TupleRow]):
     #: A duplicate of the socket, for other threads: libpq may close its descriptor at any time.
     _duplicate: socket.socket | None = None
     _duplicate_lock = threading.Lock()
+    #: An unsent cancel request, which stays valid after the connection is closed.
+    _cancel_request: PGcancelConn | None = None
 
     def attach(self, node: Host | None) -> None:
         """Prepare a new connection for the watchdog."""
         self.node = node
         self._duplicate = socket.socket(fileno=socket.dup(self.fileno()))
+        if psycopg.capabilities.has_cancel_safe():
+            self._cancel_request = self.pgconn.cancel_conn()
+
+    def expire(self) -> None:
+        """Sever the connection, and cancel its statement in the background. For the watchdog."""
+        self.sever()
+        request, self._cancel_request = self._cancel_request, None
+        if request is not None:
+            with suppress(RuntimeError):  # No thread can start while the interpreter exits.
+                threading.Thread(target=_send_cancel, args=(request,), daemon=False).start()
 
     def sever(self) -> None:
         """Make the current and all later statements fail. Any thread may call this."""
@@ -153,7 +171,7 @@ class Pool:
             with self._lock:
                 for connection, loan in self._loans.items():
                     if now >= loan.deadline:
-                        connection.sever()
+                        connection.expire()
                     if now >= min(loan.since + PROBE_AFTER_S, loan.deadline):
                         slow.add(connection.node)
             # With a single node there is nowhere else to go.
@@ -177,6 +195,22 @@ class Pool:
         except psycopg.Error:
             pass  # A refusal is an answer, and connections to a dead node fail by themselves.
         self._closed.wait(PROBE_AFTER_S)
+
+
+def _send_cancel(request: PGcancelConn) -> None:
+    """Send a cancel request. `cancel_safe` cannot be used, as it needs an open connection."""
+    end = time.monotonic() + CANCEL_S
+    events = {PollingStatus.READING: select.POLLIN, PollingStatus.WRITING: select.POLLOUT}
+    with suppress(psycopg.Error):
+        request.start()
+        status = PollingStatus.WRITING
+        while status in events:
+            waiting = select.poll()
+            waiting.register(request.socket, events[status])
+            if not waiting.poll(max(0.0, end - time.monotonic()) * 1_000):
+                break
+            status = PollingStatus(request.poll())
+    request.finish()
 
 
 def _roll_back(connection: Connection) -> None:

@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 
 import psycopg
 import pytest
-from kit.applications import CommitCutter, dsn_of
+from kit.applications import CommitCutter, dsn_of, eventually
 from kit.cluster import ROWS_GROUP, leader_of
 
 import phantomdb
@@ -142,6 +142,23 @@ def test_the_deadline_interrupts_a_statement_that_waits(db):
             db.run(add, deadline_s=0.3)
 
     db.run(hold_lock)
+    assert tally(db) == 1
+
+
+def test_the_deadline_cancels_the_statement_on_the_server(db):
+    with db.pool.borrow(math.inf) as watcher, psycopg.connect(watcher.info.dsn) as other:
+        with db.pool.borrow(math.inf) as connection, ThreadPoolExecutor(1) as threads:
+            connection.execute("BEGIN")
+            add(connection)
+            sleeping = threads.submit(connection.execute, "SELECT pg_sleep(600)")
+            active = "SELECT FROM pg_stat_activity WHERE pid = %s AND query LIKE '%%pg_sleep%%'"
+            pid = connection.info.backend_pid
+            eventually(lambda: watcher.execute(active, [pid]).rowcount)
+            with db.pool._lock:  # The deadline passes now, whatever the machine's load.
+                db.pool._loans[connection] = db.pool._loans[connection]._replace(deadline=0)
+            assert isinstance(sleeping.exception(), psycopg.OperationalError)
+        other.execute("SET lock_timeout = '60s'")
+        add(other)
     assert tally(db) == 1
 
 
