@@ -249,6 +249,27 @@ def abort(*, id_or_key: str, dsn: str, as_json: bool, force: bool) -> None:
         _operate(dsn, id_or_key, functools.partial(operations.abort, force=force), as_json=as_json)
 
 
+@saga.command(epilog="Example: phantomdb saga prune --days 30")
+@_DSN
+@_JSON
+@click.option(
+    "--days",
+    type=click.FloatRange(0, 3_650),
+    required=True,
+    help="Keep the sagas that finished within so many days.",
+)
+@click.option("--name", help="Only sagas of this name.")
+def prune(*, dsn: str, as_json: bool, days: float, name: str | None) -> None:
+    """Delete old sagas that are done or compensated, with their history. This frees their keys."""
+    if math.isnan(days):
+        raise click.UsageError("--days must be a number")
+    with _errors(), _connect(dsn) as client:
+        from phantomdb.sagas import operations
+
+        count = operations.prune(client, days * 86_400, name)
+    click.echo(json.dumps({"deleted": count}) if as_json else f"Finished sagas deleted: {count:,}")
+
+
 def _operate(dsn: str, id_or_key: str, decide: "Decision", *, as_json: bool) -> None:
     from phantomdb.sagas.operations import apply_decision
 

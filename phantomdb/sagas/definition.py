@@ -70,7 +70,7 @@ class Step:
     ) -> None:
         self.saga_id = saga_id
         self.name = name
-        #: Starts at 1 and counts failures. An attempt that a crash interrupted is not counted.
+        #: Starts at 1 and counts failures. A worker's death counts only if the step was isolated.
         self.attempt = attempt
         #: The same for all attempts of this step in this saga, and for its compensation.
         self.key = f"{saga_id}/{name}"
@@ -108,17 +108,28 @@ class Saga:
     """A named, versioned sequence of steps.
 
     Change `version` whenever the list of steps changes. If `deadline_s` passes before the pivot
-    has begun, the saga is compensated.
+    has begun, the saga is compensated. Workers delete a saga `keep_s` after it has finished, which
+    frees its key; by default it stays.
     """
 
-    def __init__(self, name: str, *, version: int = 1, deadline_s: float | None = None) -> None:
+    def __init__(
+        self,
+        name: str,
+        *,
+        version: int = 1,
+        deadline_s: float | None = None,
+        keep_s: float | None = None,
+    ) -> None:
         _check_name(name, "saga")
         if type(version) is not int or not 1 <= version <= _VERSION_MAX:
             raise ValueError(f"version must be an integer from 1 to 2**31 - 1, not {version!r}")
         if deadline_s is not None and not 0 < deadline_s <= SECONDS_MAX:
             raise ValueError(f"deadline_s must be positive, up to ten years, not {deadline_s!r}")
+        if keep_s is not None and not 0 < keep_s <= SECONDS_MAX:
+            raise ValueError(f"keep_s must be positive, up to ten years, not {keep_s!r}")
         self.name = name
         self.version = version
+        self.keep_s = keep_s
         self.deadline_s = deadline_s
         self.steps: list[Definition] = []
 

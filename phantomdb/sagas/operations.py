@@ -5,13 +5,14 @@ import uuid
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 import psycopg
 from psycopg.rows import dict_row
 
 from phantomdb.client.pool import Connection
-from phantomdb.client.transactions import Client, execute
+from phantomdb.client.transactions import DEADLINE_S, Call, Client, execute
 from phantomdb.sagas import machine, store
 from phantomdb.sagas.errors import NoSuchSaga, SagaError
 from phantomdb.sagas.machine import OPEN, Progress
@@ -59,6 +60,17 @@ def show(client: Client, id_or_key: str) -> Row:
         return _summary(saga) | {"input": json.loads(saga["input"]), "history": history}
 
     return client.run(fetch, isolation="repeatable read").value or {}
+
+
+def prune(client: Client, age_s: float, name: str | None = None) -> int:
+    """Delete the sagas that finished at least `age_s` ago, in batches, and return their number."""
+    total, begin = 0, store.begin(idle_s=DEADLINE_S)
+    after: uuid.UUID | None = uuid.UUID(int=0)
+    while after is not None:
+        batch = partial(store.prune, after=after, age_s=age_s, name=name, version=None)
+        count, after = Call(client.pool, batch, begin, DEADLINE_S, is_idempotent=True).result()
+        total += count
+    return total
 
 
 def retry(record: Record) -> tuple[Progress, Event]:

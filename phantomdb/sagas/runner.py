@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
 import psycopg
@@ -24,6 +24,7 @@ from phantomdb.client.errors import OutcomeUnknown
 from phantomdb.client.pool import Connection, Pool
 from phantomdb.client.transactions import Call, check_open, execute, is_transient
 from phantomdb.sagas import machine, payload, store
+from phantomdb.sagas.crashes import Crashes, WorkerLost
 from phantomdb.sagas.definition import Refused, Saga, Step
 from phantomdb.sagas.machine import OPEN, Progress
 from phantomdb.sagas.store import Event, Fenced, Record
@@ -36,6 +37,8 @@ ERROR_CHARACTERS_MAX = 2_000
 JITTER = 0.2
 #: The pause before an interrupted step runs again, in seconds.
 INTERRUPTED_S = 0.1
+#: The pause of a suspect whose worker is running another one, in seconds.
+SUSPECT_S = 0.5
 #: Conflicts are no failures of a step, but an endless series of them should be visible.
 RETRIES_PER_WARNING = 20
 
@@ -50,6 +53,8 @@ class Context:
     worker: str
     lease_s: float
     stopping: threading.Event
+    #: Held by the runner whose step is isolated.
+    isolation: threading.Lock = field(default_factory=threading.Lock)
 
 
 class _Move(NamedTuple):
@@ -76,6 +81,9 @@ class Runner:
         self._saga = saga
         self._record = record
         self._results: dict[str, str] = {}
+        self._lost_worker = record.lost_worker
+        self._crashes = Crashes()
+        self._holds_isolation = False
         #: Whether this runner marked the current step as begun and has not called it yet.
         self._is_first = False
         self._begin = store.begin(context.lease_s)
@@ -87,14 +95,17 @@ class Runner:
         """Advance the saga for as long as this claim lasts."""
         if self._record.revision:
             self._reload()
-        while self._record.worker is not None:
-            try:
-                self._advance()
-            except (Fenced, OutcomeUnknown):
-                self._reload()
-            except _Interrupted:
-                self._context.stopping.wait(INTERRUPTED_S)
-                self._reload()
+        try:
+            while self._record.worker is not None:
+                try:
+                    self._advance()
+                except (Fenced, OutcomeUnknown):
+                    self._reload()
+                except _Interrupted:
+                    self._context.stopping.wait(INTERRUPTED_S)
+                    self._reload()
+        finally:
+            self._end_isolation()
 
     def ping(self) -> None:
         """Reset the idle timeout of a slow step's transaction. Called from another thread."""
@@ -114,18 +125,24 @@ class Runner:
     def _advance(self) -> None:
         record = self._record
         steps, progress = record.steps, record.progress
+        is_suspect = self._crashes.is_suspect(steps[progress.position].name)
+        if not is_suspect:
+            self._end_isolation()
         if steps != self._saga.shapes:
             error = (
                 f"the steps of {record.name!r} version {record.version} have changed since this "
                 "saga started; restore them, and give the new steps a new version"
             )
             self._write(_Move(machine.stick(progress, error), Event("failed", error=error)))
+        elif self._lost_worker is not None:
+            self._record_interruption()
         elif self._context.stopping.is_set() and not self._is_first:
-            self._call(lambda connection: store.release(connection, record))
-            self._record = replace(record, worker=None)
+            self._release()
         elif self._left_s(progress) <= 0:
             error = "the saga's deadline has passed"
             self._write(_Move(machine.go_back(steps, progress, error), Event("expired")))
+        elif is_suspect and not (self._holds_isolation and self._crashes.is_isolated):
+            self._isolate()
         elif _must_begin(record, progress):
             self._write(_Move(machine.begin(progress), None))
         else:
@@ -137,6 +154,31 @@ class Runner:
                     self._run_in_transaction()
             except _StepFailed as failed:
                 self._write(self._after_failure(failed.__cause__ or failed, is_first=is_first))
+
+    def _record_interruption(self) -> None:
+        error = f"worker {self._lost_worker} died, froze or lost the cluster"
+        self._lost_worker = None
+        if self._crashes.is_isolated:
+            self._write(self._after_failure(WorkerLost(error), is_first=False))
+        else:
+            self._write(_Move(self._record.progress, Event("interrupted", error=error)))
+
+    def _isolate(self) -> None:
+        """Become this worker's one suspect, or else leave the saga to any worker."""
+        if self._holds_isolation or self._context.isolation.acquire(blocking=False):
+            self._holds_isolation = True
+            self._write(_Move(self._record.progress, Event("isolated")))
+        else:
+            self._release(SUSPECT_S)
+
+    def _end_isolation(self) -> None:
+        if self._holds_isolation:
+            self._holds_isolation = False
+            self._context.isolation.release()
+
+    def _release(self, pause_s: float = 0) -> None:
+        self._call(lambda connection: store.release(connection, self._record, pause_s))
+        self._record = replace(self._record, worker=None)
 
     def _run_external(self) -> None:
         lent: list[Connection] = []
@@ -253,10 +295,12 @@ class Runner:
     def _apply(self, move: _Move) -> None:
         """Bring the copy in memory up to a committed transition."""
         record, after = self._record, move.after
-        if move.event is not None and move.event.result_json is not None:
-            self._results[record.steps[record.progress.position].name] = move.event.result_json
+        if move.event is not None:
+            name = record.steps[record.progress.position].name
+            self._note(name, move.event.kind, move.event.result_json)
         is_held = after.state in OPEN and move.pause_s is None
-        self._is_first = is_held and after.begun and not after.failures
+        # If the progress is unchanged, it was an earlier worker that began the step.
+        self._is_first = is_held and after.begun and not after.failures and after != record.progress
         self._record = replace(
             record,
             progress=after,
@@ -267,6 +311,12 @@ class Runner:
             level = logging.ERROR if after.state == "stuck" else logging.INFO
             self._log(level, f"{after.state}: {after.error}")
 
+    def _note(self, step: str, event: str, result_json: str | None) -> None:
+        """Take an entry of the history into account."""
+        self._crashes = self._crashes.after(step, event)
+        if result_json is not None:
+            self._results[step] = result_json
+
     def _reload(self) -> None:
         saga_id, epoch = self._record.saga_id, self._record.epoch
         self._is_first = False
@@ -276,7 +326,9 @@ class Runner:
             self._record = replace(self._record, worker=None)
         else:
             self._record = found
-            self._results = self._call(lambda connection: store.results(connection, saga_id))
+            self._results, self._crashes = {}, Crashes()
+            for entry in self._call(lambda connection: store.history(connection, saga_id)):
+                self._note(*entry)
 
     def _call(self, function: Callable[[Connection], T], begin: str | None = None) -> T:
         return Call(self._context.pool, function, begin, None, is_idempotent=True).result()

@@ -9,7 +9,7 @@ import json
 import math
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Literal, NamedTuple
 from uuid import UUID
@@ -27,6 +27,8 @@ _COLUMNS = """
     state, position, failures, begun, stuck_in, error
 """
 _IS_KNOWN = "name || '/' || version::text = ANY(%(known)s::text[])"
+#: Sagas that one transaction of `prune` examines.
+PRUNE_ROWS = 500
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +46,24 @@ class Record:
     #: The deadline as a value of `time.monotonic`.
     deadline: float | None
     progress: Progress
+    #: Set by `claim`: the previous worker, if its lease has expired.
+    lost_worker: str | None = None
 
 
 class Event(NamedTuple):
     """An entry of a saga's history, about the step at its current position."""
 
     kind: Literal[
-        "done", "compensated", "failed", "refused", "expired", "retried", "skipped", "aborted"
+        "done",
+        "compensated",
+        "failed",
+        "refused",
+        "expired",
+        "retried",
+        "skipped",
+        "aborted",
+        "interrupted",
+        "isolated",
     ]
     result_json: str | None = None
     error: str | None = None
@@ -100,20 +113,20 @@ def claim(
     """In a transaction, take up to `count` due sagas, oldest first, other than those `running`."""
     # Two statements, because `UPDATE .. WHERE id IN (SELECT ..)` would scan the whole table.
     sql = f"""
-        SELECT id FROM phantom_saga.saga
+        SELECT id, worker FROM phantom_saga.saga
         WHERE wake_at <= now() AND {_IS_KNOWN} AND id <> ALL(%(running)s::uuid[])
         ORDER BY wake_at LIMIT %(count)s FOR UPDATE SKIP LOCKED
     """
     parameters = {"known": _labels(sagas), "running": list(running), "count": count}
-    due = [saga_id for (saga_id,) in execute(connection, sql, parameters)]
+    due: dict[UUID, str | None] = dict(execute(connection, sql, parameters).fetchall())
     if not due:
         return []
     sql = f"""
         UPDATE phantom_saga.saga SET epoch = epoch + 1, worker = %s, wake_at = now() + %s
         WHERE id = ANY(%s) RETURNING {_COLUMNS}
     """
-    rows = execute(connection, sql, [worker, timedelta(seconds=lease_s), due])
-    return [_record(row) for row in rows]
+    rows = execute(connection, sql, [worker, timedelta(seconds=lease_s), list(due)])
+    return [replace(record, lost_worker=due[record.saga_id]) for record in map(_record, rows)]
 
 
 def unknown_versions(connection: Connection, sagas: Sequence[Saga]) -> list[TupleRow]:
@@ -136,13 +149,13 @@ def renew(connection: Connection, record: Record, lease_s: float) -> None:
     execute(connection, sql, [timedelta(seconds=lease_s), record.saga_id, record.epoch])
 
 
-def release(connection: Connection, record: Record) -> None:
-    """Give up a claim, so that another worker takes the saga at once."""
+def release(connection: Connection, record: Record, pause_s: float = 0) -> None:
+    """Give up a claim, so that any worker can take the saga after `pause_s`."""
     sql = """
-        UPDATE phantom_saga.saga SET worker = NULL, wake_at = now()
+        UPDATE phantom_saga.saga SET worker = NULL, wake_at = now() + %s
         WHERE id = %s AND epoch = %s AND worker IS NOT NULL
     """
-    execute(connection, sql, [record.saga_id, record.epoch])
+    execute(connection, sql, [timedelta(seconds=pause_s), record.saga_id, record.epoch])
 
 
 def lock(connection: Connection, saga_id: UUID) -> Record | None:
@@ -159,6 +172,37 @@ def results(connection: Connection, saga_id: UUID) -> dict[str, str]:
         WHERE saga_id = %s AND result IS NOT NULL ORDER BY revision
     """
     return dict(execute(connection, sql, [saga_id]).fetchall())
+
+
+def history(connection: Connection, saga_id: UUID) -> list[TupleRow]:
+    """Return the step, the event and the result of each entry of a saga's history, oldest first."""
+    sql = "SELECT name, event, result FROM phantom_saga.step WHERE saga_id = %s ORDER BY revision"
+    return execute(connection, sql, [saga_id]).fetchall()
+
+
+def prune(
+    connection: Connection, after: UUID, *, age_s: float, name: str | None, version: int | None
+) -> tuple[int, UUID | None]:
+    """In a transaction, delete the old finished sagas among the next ids, with their history.
+
+    Returns their number, and the id after which to continue. The first call passes the nil UUID.
+    """
+    is_old = """
+        state IN ('done', 'compensated') AND updated_at <= now() - %(age)s
+        AND name = coalesce(%(name)s, name) AND version = coalesce(%(version)s, version)
+    """
+    parameters = {"age": timedelta(seconds=age_s), "name": name, "version": version}
+    sql = f"""
+        SELECT id, {is_old} FROM phantom_saga.saga
+        WHERE id > %(after)s ORDER BY id LIMIT {PRUNE_ROWS}
+    """
+    rows = execute(connection, sql, parameters | {"after": after}).fetchall()
+    if ids := [saga_id for saga_id, is_due in rows if is_due]:
+        # The condition is repeated, because a key may have been freed and used again meanwhile.
+        sql = f"DELETE FROM phantom_saga.saga WHERE id = ANY(%(ids)s) AND {is_old} RETURNING id"
+        ids = [saga_id for (saga_id,) in execute(connection, sql, parameters | {"ids": ids})]
+        execute(connection, "DELETE FROM phantom_saga.step WHERE saga_id = ANY(%s::uuid[])", [ids])
+    return len(ids), rows[-1][0] if len(rows) == PRUNE_ROWS else None
 
 
 def transition(

@@ -38,6 +38,10 @@ RENEWALS = 3
 STATEMENT_S = 15.0
 #: Between two checks for versions that this worker does not have, in seconds.
 VERSIONS_S = 10.0
+#: Searches for expired sagas in the time of one `keep_s`. Each reads the whole table.
+PRUNINGS = 10
+#: The least pause between two such searches, in seconds.
+PRUNE_MIN_S = 10.0
 
 _log = logging.getLogger("phantomdb.sagas")
 
@@ -70,6 +74,9 @@ class Worker:
         """
         async with trio.open_nursery() as background:
             background.start_soon(self._report_unknown_versions)
+            for saga in self._sagas.values():
+                if saga.keep_s is not None:
+                    background.start_soon(self._prune, saga, saga.keep_s)
             async with trio.open_nursery() as sagas:
                 await self._poll(sagas)
             background.cancel_scope.cancel()
@@ -131,6 +138,16 @@ class Worker:
                     text = "unknown version %d of saga %r: %d waiting for a worker that defines it"
                     _log.warning(text, version, name, count)
             await trio.sleep(VERSIONS_S)
+
+    async def _prune(self, saga: Saga, keep_s: float) -> None:
+        prune = partial(store.prune, age_s=keep_s, name=saga.name, version=saga.version)
+        begin = store.begin(self._context.lease_s)
+        while True:
+            after: UUID | None = UUID(int=0)
+            while after is not None:
+                batch = await self._try("delete expired sagas", partial(prune, after=after), begin)
+                after = batch[1] if batch else None
+            await trio.sleep(max(keep_s / PRUNINGS, PRUNE_MIN_S))
 
     async def _try(
         self, what: str, statement: Callable[[Connection], T], begin: str | None = None

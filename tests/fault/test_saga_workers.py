@@ -2,6 +2,7 @@
 
 import json
 import random
+import runpy
 import signal
 import subprocess
 import sys
@@ -18,15 +19,35 @@ from kit.traced_saga import STEPS, traced
 import phantomdb
 
 LEASE_S = 1
-#: Makes a worker kill itself at its first transition: `_store` ends before COMMIT, `_apply` after.
+#: Makes a worker kill itself when a step ends: `_store` returns before COMMIT, `_apply` after.
+#: Its deaths never count as attempts.
 CRASHING = """
 import os, sys
 sys.path.append({kit!r})
 from traced_saga import traced
+from phantomdb.sagas import crashes
 from phantomdb.sagas.runner import Runner
 
+crashes.INTERRUPTIONS_MAX = 100
 original = Runner.{method}
-Runner.{method} = lambda *arguments: (original(*arguments), os.kill(os.getpid(), 9))
+
+def crash(*arguments):
+    original(*arguments)
+    if getattr(arguments[-1].event, "kind", None) != "interrupted":
+        os.kill(os.getpid(), 9)
+
+Runner.{method} = crash
+"""
+KILLER = """
+import os, time, phantomdb
+job = phantomdb.Saga("job")
+
+@job.step(external=True, retry=phantomdb.Retry(attempts=2))
+def work(step):
+    if step.input == "bad":
+        time.sleep(0.2)
+        os._exit(1)
+    time.sleep(1)
 """
 
 
@@ -173,9 +194,33 @@ def test_a_worker_is_killed_before_and_after_every_transition(one_node, tmp_path
             with start_worker(dsn, tmp_path / "w.log", module=module) as worker:
                 assert worker.process.wait(60) == -signal.SIGKILL
             revision += method == "_apply"
-            assert db.read("SELECT revision FROM phantom_saga.saga") == [(revision,)]
+            sql = "SELECT count(*) FROM phantom_saga.step WHERE event = 'interrupted'"
+            assert db.read(f"SELECT revision - ({sql}) FROM phantom_saga.saga") == [(revision,)]
     assert revision == 4 + 2 + 5, "steps, failed attempts and compensations"
     check(db, tmp_path, [plan])
+
+
+def test_a_step_that_kills_its_worker_uses_up_its_own_attempts_only(one_node, tmp_path):
+    db, dsn = one_node
+    module = tmp_path / "jobs.py"
+    module.write_text(KILLER)
+    job = runpy.run_path(str(module))["job"]
+    handles = [db.sagas.start(job, it) for it in ("good", "bad", "good", "good")]
+    deaths = 0
+    with SagaWorker(module, dsn, tmp_path / "w.log", "--lease", "2") as worker:
+
+        def have_ended():
+            nonlocal deaths
+            if worker.process.poll() is not None:
+                deaths += 1
+                worker.start()
+            return all(it.state() != "running" for it in handles)
+
+        eventually(have_ended, 240)
+    assert [it.state() for it in handles] == ["done", "compensated", "done", "done"]
+    assert (deaths, "WorkerLost" in handles[1].error()) == (2 + 2, True)
+    failed = db.read("SELECT saga_id::text FROM phantom_saga.step WHERE event = 'failed'")
+    assert failed == [(handles[1].id,)] * 2
 
 
 @pytest.mark.timeout(120)

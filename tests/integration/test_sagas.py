@@ -16,7 +16,7 @@ import phantomdb
 from phantomdb import Refused, Retry, Saga
 from phantomdb.cli import main
 from phantomdb.client.transactions import execute
-from phantomdb.sagas import store
+from phantomdb.sagas import operations, store
 
 TWICE = Retry(attempts=2, first_s=0)
 WAIT_S = 45
@@ -288,8 +288,52 @@ def test_polling_and_claiming_scan_no_table(db, monkeypatch):
 
     monkeypatch.setattr(store, "execute", explain_too)
     assert finish(db, make("a bx", {"b": [BOOM]})).state() == "done"
+    assert operations.prune(db, 0) == 1
     assert any("saga_wake_at" in line for line in plans)
     assert not [line for line in plans if "Seq Scan" in line]
+
+
+def lose_worker(db):
+    """Leave the sagas as a worker does that has died."""
+    lose = "UPDATE phantom_saga.saga SET worker = 'gone:1', wake_at = now(), epoch = epoch + 1"
+    db.run(lambda it: it.execute(lose))
+
+
+@pytest.mark.parametrize(
+    ("steps", "deaths", "state", "expected"),
+    [("a b", 3, "done", "a b"), ("a b", 4, "compensated", "a -a"), ("a bp", 4, "stuck", "a")],
+)
+def test_only_the_deaths_of_an_isolated_step_are_failed_attempts(
+    db, command, *, steps, deaths, state, expected
+):
+    saga = make(steps, {"b": [lambda _: lose_worker(db)] * deaths})
+    assert (finish(db, saga).state(), effects(db)) == (state, expected)
+    events = [it["event"] for it in json.loads(command("show", "k", "--json"))["history"]]
+    assert events[:6] == ["done", "interrupted", "interrupted", "isolated", "failed", "isolated"]
+
+
+def test_a_refusal_after_an_interruption_is_not_certain(db):
+    saga = make("ax", {"a": [lambda _: lose_worker(db), NO]})
+    assert (finish(db, saga).state(), effects(db)) == ("compensated", "a a -a")
+
+
+def test_old_finished_sagas_are_deleted_with_their_history(db, command, monkeypatch):
+    monkeypatch.setattr(store, "PRUNE_ROWS", 2)
+    saga = make("ap b", {"b": [NO]})
+    with db.sagas.worker(saga):
+        for key in ("stuck", "old", "older", "oldest", "new"):
+            db.sagas.start(saga, key=key).wait(WAIT_S)
+    db.sagas.start(make("a", version=2), key="waiting")
+    age = "UPDATE phantom_saga.saga SET updated_at = now() - %s::interval WHERE key = ANY(%s)"
+    db.run(lambda it: it.execute(age, ["9 days", ["stuck", "waiting", "older", "oldest"]]))
+    db.run(lambda it: it.execute(age, ["2 days", ["old"]]))
+    assert command("prune", "--days", "5", "--name", "other", "--json") == '{"deleted": 0}\n'
+    assert command("prune", "--days", "5", "--json") == '{"deleted": 2}\n'
+    keys = "SELECT key FROM phantom_saga.saga ORDER BY key"
+    with db.sagas.worker(make("ap b", keep_s=86_400)):
+        eventually(lambda: db.read(keys) == [("new",), ("stuck",), ("waiting",)])
+    assert db.read("SELECT count(DISTINCT saga_id) FROM phantom_saga.step") == [(2,)]
+    assert db.sagas.start(saga, key="old").state() == "running"
 
 
 def test_an_unknown_format_is_refused(db, command):
