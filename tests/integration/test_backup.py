@@ -21,9 +21,11 @@ from kit.spread import distribute
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source
+from phantomdb.tools.backup import files
 from phantomdb.tools.backup.chains import shown
 from phantomdb.tools.backup.copying import Copier
 from phantomdb.tools.backup.folder import Folder
+from phantomdb.tools.backup.storage import Directory
 
 
 @dataclass
@@ -136,7 +138,7 @@ def test_every_missing_cut_or_changed_file_is_named_and_refused(folder, tmp_path
         for damaged in (None, b"", whole[:-1], whole + b"\n", *damages):
             path.unlink() if damaged is None else path.write_bytes(damaged)
             commands = [("backup", "verify", folder)]
-            if "00000001" not in path.parent.name:
+            if path.parent.name in ("backups", "changes-00000002"):
                 commands.append(("restore", folder, "--data", tmp_path / "new"))
             for command in commands:
                 done = invoke(*command)
@@ -152,6 +154,115 @@ def test_an_earlier_time_is_restored_in_spite_of_later_damage(made, folder, tmp_
     )
 
 
+def restore_json(folder, data, *options):
+    done = invoke("restore", folder, "--data", data, "--json", *options)
+    assert done.exit_code == 0, done.output
+    return json.loads(done.stdout), done.stderr
+
+
+def test_the_older_full_backup_stands_in_for_a_damaged_one(folder, tmp_path):
+    latest = json.loads(invoke("backup", "list", folder, "--json").output.splitlines()[-1])["to"]
+    broken = next((folder / "full-00000002").glob("*.data"))
+    broken.write_bytes(b"")
+    result, warning = restore_json(folder, tmp_path / "first")
+    assert (result["backup"], result["time"]) == ("full-00000001", latest)
+    assert f"{broken} is cut" in warning
+    # Without its manifest, nothing shows that the newer backup is not later than all changes.
+    (folder / "full-00000002" / "manifest.json").write_text("")
+    refused = invoke("restore", folder, "--data", tmp_path / "second")
+    assert (refused.exit_code, latest in refused.output) == (3, True)
+    assert restore_json(folder, tmp_path / "second", "--at", latest)[0]["time"] == latest
+
+
+@pytest.mark.parametrize("piece", ["full-00000001", "changes-00000001"])
+def test_an_old_damaged_manifest_blocks_neither_restore_nor_prune(folder, tmp_path, piece):
+    (folder / piece / "manifest.json").write_text("")
+    assert restore_json(folder, tmp_path / "new")[0]["backup"] == "full-00000002"
+    assert invoke("backup", "prune", folder, "--keep", 1).exit_code == 0
+    assert invoke("backup", "verify", folder).exit_code == 0
+
+
+def rewrite(folder, name, change):
+    """Change a document's fields, and give it a matching checksum."""
+    storage = Directory(folder)
+    files.write_document(storage, name, change(files.read_document(storage, name)))
+
+
+def test_the_index_is_rebuilt_from_the_manifests(made, folder):
+    index = folder / "backup.json"
+    whole = index.read_bytes()
+    (folder / "full-00000003").mkdir()  # An interrupted backup leaves this.
+    index.write_text("{")
+    assert "backup reindex" in invoke("backup", "list", folder).output
+    assert invoke("backup", "reindex", folder, "--cluster", "other").exit_code == 3
+    assert "full-00000003/manifest.json is missing" in invoke("backup", "reindex", folder).output
+    assert index.read_bytes() == whole
+
+    index.unlink()
+    for path in folder.glob("*/manifest.json"):  # Older releases did not write the cluster.
+        name = str(path.relative_to(folder))
+        rewrite(folder, name, lambda it: {k: v for k, v in it.items() if k != "cluster"})
+    for options in ((), ("--cluster", made.cluster)):
+        assert invoke("backup", "reindex", folder, *options).exit_code == 0
+        assert invoke("backup", "verify", folder).exit_code == 0
+    assert index.read_bytes() == whole
+
+
+@pytest.mark.slow
+def test_backups_go_on_after_a_damaged_manifest_of_changes(tmp_path):
+    folder = tmp_path / "backups"
+    with running_cluster(tmp_path / "old", nodes=1) as cluster, session(cluster.nodes[0]) as db:
+        back_up(cluster.nodes[0], folder)
+        db.execute("CREATE TABLE t AS SELECT 1 AS k, 'first' AS v")
+        back_up(cluster.nodes[0], folder, "follow")
+        (folder / "changes-00000001" / "manifest.json").write_text("")
+        back_up(cluster.nodes[0], folder)
+        db.execute("INSERT INTO t VALUES (2, 'second')")
+        back_up(cluster.nodes[0], folder, "follow")
+    run("backup", "prune", folder, "--keep", 1)
+    assert run("backup", "verify", folder)[0]["whole"]
+    with restored(folder, tmp_path / "new") as copy:
+        assert values(copy) == ["first", "second"]
+
+
+@pytest.mark.slow
+def test_an_encrypted_folder_needs_its_key_and_shows_no_rows(made, tmp_path):
+    folder, key, other = tmp_path / "backups", tmp_path / "key", tmp_path / "other"
+    key.write_text("0123456789abcdef" * 4 + "\n")
+    other.write_text("f" * 64)
+    secret = b"qZ8x-Kw3v-Lp0m-Tn5r"
+    with running_cluster(tmp_path / "old", nodes=1) as cluster, session(cluster.nodes[0]) as db:
+        db.execute(f"CREATE TABLE t AS SELECT 1 AS k, '{secret.decode()}' AS v")
+        address = "--address", cluster.nodes[0].admin
+        run("backup", "create", folder, *address, "--key-file", key)
+        run("backup", "create", tmp_path / "plain", *address)
+        for command in (("create",), ("follow", "--once")):
+            assert "is encrypted" in invoke("backup", *command, folder, *address).output
+    for name, is_shown in (("plain", True), ("backups", False)):
+        assert any(secret in it.read_bytes() for it in tmp_path.glob(f"{name}/*/*")) == is_shown
+    assert invoke("backup", "verify", folder).exit_code == 0
+    restore = "restore", folder, "--data", tmp_path / "new" / "n1"
+    assert "is encrypted" in invoke(*restore).output
+    assert "another key" in invoke(*restore, "--key-file", other).output
+    assert "not encrypted" in invoke("backup", "verify", made.folder, "--key-file", key).output
+    other.write_text("password")
+    assert "64 hexadecimal digits" in invoke(*restore, "--key-file", other).output
+    assert invoke(*restore, "--key-file", key).exit_code == 0
+    with running_cluster(tmp_path / "new", nodes=1) as copy:
+        assert values(copy) == [secret.decode()]
+
+    data = next(folder.glob("*/*.data"))
+    data.write_bytes(flipped(data.read_bytes(), 30))
+    assert "cannot be decrypted" in invoke("backup", "verify", folder, "--key-file", key).output
+    rewrite(folder, "full-00000001/manifest.json", lambda it: it | {"files": it["files"][1:]})
+    assert "not signed" in invoke("backup", "verify", folder, "--key-file", key).output
+
+
+def test_an_unknown_kind_of_url_is_not_taken_for_a_directory():
+    done = invoke("backup", "list", "gs://bucket/shop")
+    assert (done.exit_code, "cannot be stored at gs://" in done.output) == (2, True)
+
+
 def test_a_piece_of_another_name_is_refused(folder):
     shutil.copytree(folder / "changes-00000001", folder / "changes-00000002", dirs_exist_ok=True)
     assert "belongs to another backup" in invoke("backup", "verify", folder).output
@@ -159,9 +270,9 @@ def test_a_piece_of_another_name_is_refused(folder):
 
 @pytest.mark.parametrize("name", ["backup.json", "full-00000002/manifest.json"])
 def test_a_newer_format_is_refused_as_such(folder, tmp_path, name):
-    (folder / name).write_text(json.dumps(json.loads((folder / name).read_text()) | {"format": 2}))
+    (folder / name).write_text(json.dumps(json.loads((folder / name).read_text()) | {"format": 3}))
     done = invoke("restore", folder, "--data", tmp_path / "new")
-    assert (done.exit_code, f"{name} has the newer format 2" in done.output) == (3, True)
+    assert (done.exit_code, f"{name} has the newer format 3" in done.output) == (3, True)
 
 
 @pytest.mark.parametrize("at", ["2001-01-01T00:00Z", "2999-01-01", "1" * 17, "yesterday", ""])

@@ -46,7 +46,7 @@ SAID = {
 #: Fields that every line has.
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
-USES = {"run", "client", "kubernetes", "test", "bench", "lint", "build", "data"}
+USES = {"run", "client", "kubernetes", "s3", "test", "bench", "lint", "build", "data"}
 #: Names of modules that are not those of their packages.
 MODULES = {
     "_pytest": "pytest",
@@ -183,7 +183,7 @@ def test_a_dependency_has_one_line() -> None:
 
 def test_python_packages_are_those_that_the_project_asks_for() -> None:
     asked = asked_for()
-    for use in ("run", "client", "kubernetes", "bench", "lint", "build"):
+    for use in ("run", "client", "kubernetes", "s3", "bench", "lint", "build"):
         assert {name for name, line in PYTHON.items() if line["use"] == use} == asked[use], use
     tests = {name for name, line in PYTHON.items() if line["use"] == "test"}
     assert tests == asked["test"] - asked["client"]
@@ -218,7 +218,7 @@ def test_a_python_package_declares_the_licence_of_its_line(name: str) -> None:
 def test_our_python_imports_only_what_has_a_line() -> None:
     imported = imports("phantomdb")
     for name, files in imported.items():
-        assert PYTHON[name]["use"] in ("run", "client", "kubernetes"), files
+        assert PYTHON[name]["use"] in ("run", "client", "kubernetes", "s3"), files
     for name, line in PYTHON.items():
         if "named_in" in line:
             assert_named_only_there(line, imported.get(name, set()))

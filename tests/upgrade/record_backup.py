@@ -1,9 +1,10 @@
 """Records a backup folder: `python tests/upgrade/record_backup.py`; see README.md.
 
 The installed package backs up the workload, half in a full backup and half as changes. The folder
-is archived under the number of its format.
+is encrypted, and archived with its key under the number of its format.
 """
 
+import os
 import sys
 import tarfile
 from pathlib import Path
@@ -33,6 +34,9 @@ def main() -> None:
         sys.exit(f"{target} exists: a recorded backup is never changed")
     with TemporaryDirectory() as top, running_cluster(Path(top), nodes=1) as cluster:
         [node], folder = cluster.nodes, Path(top) / "backups"
+        key = Path(top) / "key"
+        key.write_text(os.urandom(32).hex())
+        os.environ["PHANTOMDB_BACKUP_KEY_FILE"] = str(key)
         psql(node, workload.OBJECTS.format(s="flushed"))
         psql(node, workload.FILLER)
         back_up(node, folder)
@@ -43,6 +47,7 @@ def main() -> None:
         target.mkdir()
         with tarfile.open(target / "folder.tar.xz", "w:xz") as tar:
             tar.add(folder, folder.name)
+            tar.add(key, key.name)
         save(target / "folder.json", answers)
 
 

@@ -15,8 +15,10 @@ HERE = Path(__file__).parent
 
 
 @pytest.mark.parametrize("number", range(1, FORMAT + 1))
-def test_a_recorded_backup_is_restored_whole(number, tmp_path):
+def test_a_recorded_backup_is_restored_whole(number, tmp_path, monkeypatch):
     expected = extract(HERE / f"backup-{number}" / "folder.tar.xz", tmp_path)
+    if (tmp_path / "key").exists():
+        monkeypatch.setenv("PHANTOMDB_BACKUP_KEY_FILE", str(tmp_path / "key"))
     with restored(tmp_path / "backups", tmp_path / "new") as cluster:
         check_answers(cluster.nodes[0], expected)
         for schema in workload.SCHEMAS:

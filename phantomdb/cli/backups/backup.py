@@ -7,7 +7,16 @@ from pathlib import Path
 import click
 
 from phantomdb.base.errors import Corrupted
-from phantomdb.cli.backups.local import FOLDER, local, on_sigterm, progress, size
+from phantomdb.cli.backups.local import (
+    FOLDER,
+    KEY_FILE,
+    key_in,
+    local,
+    on_sigterm,
+    progress,
+    size,
+    warn,
+)
 from phantomdb.cli.operate.remote import Remote, remote
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.feed import Source
@@ -28,7 +37,10 @@ _JOBS = click.option(
 
 @click.group(epilog="Example: phantomdb backup create /mnt/backups")
 def backup() -> None:
-    """Back a cluster up to a folder while it serves. `phantomdb restore` reads the folder."""
+    """Back a cluster up to a folder while it serves. `phantomdb restore` reads the folder.
+
+    DIR is a directory, or s3://BUCKET/PREFIX with the usual AWS_ variables and files.
+    """
 
 
 def _report(api: Remote, piece: Piece) -> None:
@@ -45,6 +57,7 @@ def _report(api: Remote, piece: Piece) -> None:
 @backup.command(epilog="Example: phantomdb backup create /mnt/backups --address db1:5434")
 @remote
 @FOLDER
+@KEY_FILE
 @_JOBS
 @click.option(
     "--hold",
@@ -54,11 +67,11 @@ def _report(api: Remote, piece: Piece) -> None:
     show_default=True,
     help="Seconds for which the cluster then keeps its changes for `backup follow`; 0 is none.",
 )
-def create(api: Remote, *, path: Path, jobs: int, hold_s: int) -> None:
+def create(api: Remote, *, path: str, key_file: Path | None, jobs: int, hold_s: int) -> None:
     """Add a full backup to DIR: one consistent state of all shards. Needs phantom_admin."""
     on_sigterm(_TERMINATED)
     with Source(api.admin) as source, progress(api.output, "copying") as advance:
-        folder = Folder.prepare(path, source.cluster_id())
+        folder = Folder.prepare(path, source.cluster_id(), key_in(key_file))
         piece = Copier(source, folder, jobs).create(advance, hold_s)
     _report(api, piece)
 
@@ -66,6 +79,7 @@ def create(api: Remote, *, path: Path, jobs: int, hold_s: int) -> None:
 @backup.command(epilog="Example: phantomdb backup follow /mnt/backups --address db1:5434")
 @remote
 @FOLDER
+@KEY_FILE
 @_JOBS
 @click.option(
     "--every",
@@ -76,15 +90,17 @@ def create(api: Remote, *, path: Path, jobs: int, hold_s: int) -> None:
     help="Seconds between two copies of the changes.",
 )
 @click.option("--once", is_flag=True, help="Add the changes so far, and exit.")
-def follow(api: Remote, *, path: Path, jobs: int, every_s: float, once: bool) -> None:
+def follow(
+    api: Remote, *, path: str, key_file: Path | None, jobs: int, every_s: float, once: bool
+) -> None:
     """Add the cluster's changes to DIR until stopped. Needs phantom_admin.
 
     It resumes where it ended, if that was less than a day ago.
     """
     on_sigterm(0)
     with Source(api.admin) as source:
-        copier = Copier(source, Folder(path), jobs)
-        for piece in copier.follow(None if once else every_s, lambda it: click.echo(it, err=True)):
+        copier = Copier(source, Folder(path, key_in(key_file)), jobs)
+        for piece in copier.follow(None if once else every_s, warn):
             if piece.files or once or api.as_json:
                 _report(api, piece)
 
@@ -92,9 +108,10 @@ def follow(api: Remote, *, path: Path, jobs: int, every_s: float, once: bool) ->
 @backup.command("list", epilog="Example: phantomdb backup list /mnt/backups")
 @local
 @FOLDER
-def list_(output: TerminalOutput, *, path: Path, as_json: bool) -> None:
+@KEY_FILE
+def list_(output: TerminalOutput, *, path: str, key_file: Path | None, as_json: bool) -> None:
     """List the full backups in DIR, each with the times that it can be restored to."""
-    contents = Contents.read(Folder(path))
+    contents = Contents.read(Folder(path, key_in(key_file)))
     rows = [
         {
             "backup": chain.full.name,
@@ -124,9 +141,10 @@ def _refuse_damage(output: TerminalOutput, errors: list[Corrupted]) -> None:
 @backup.command(epilog="Example: phantomdb backup verify /mnt/backups")
 @local
 @FOLDER
-def verify(output: TerminalOutput, *, path: Path, as_json: bool) -> None:
+@KEY_FILE
+def verify(output: TerminalOutput, *, path: str, key_file: Path | None, as_json: bool) -> None:
     """Read every file in DIR, and name each that is missing, cut or changed."""
-    contents = Contents.read(Folder(path))
+    contents = Contents.read(Folder(path, key_in(key_file)))
     with progress(output, "verifying") as advance:
         errors = upkeep.verify(contents, advance)
     pieces = contents.full + contents.changes
@@ -144,6 +162,7 @@ def verify(output: TerminalOutput, *, path: Path, as_json: bool) -> None:
 @backup.command(epilog="Example: phantomdb backup prune /mnt/backups --keep 7")
 @local
 @FOLDER
+@KEY_FILE
 @click.option(
     "--keep",
     type=click.IntRange(1),
@@ -152,10 +171,18 @@ def verify(output: TerminalOutput, *, path: Path, as_json: bool) -> None:
     help="How many of the newest full backups stay, with all changes since.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
-def prune(output: TerminalOutput, *, path: Path, keep: int, dry_run: bool, as_json: bool) -> None:
+def prune(
+    output: TerminalOutput,
+    *,
+    path: str,
+    key_file: Path | None,
+    keep: int,
+    dry_run: bool,
+    as_json: bool,
+) -> None:
     """Delete the old backups in DIR, after verifying those that stay."""
     with progress(output, "verifying") as advance:
-        pieces = upkeep.prune(Folder(path), keep, advance, is_dry=dry_run)
+        pieces = upkeep.prune(Folder(path, key_in(key_file)), keep, advance, is_dry=dry_run)
     total = sum(piece.size_bytes for piece in pieces)
     if as_json:
         click.echo(json.dumps({"pieces": [it.name for it in pieces], "bytes": total}))
@@ -164,3 +191,22 @@ def prune(output: TerminalOutput, *, path: Path, keep: int, dry_run: bool, as_js
     what = ", ".join([*full, f"{len(pieces) - len(full)} pieces of changes"])
     done = "would delete" if dry_run else "deleted"
     output.say(f"{done} {what}: {size(total)}" if pieces else "nothing to delete")
+
+
+@backup.command(epilog="Example: phantomdb backup reindex /mnt/backups")
+@local
+@FOLDER
+@KEY_FILE
+@click.option("--cluster", metavar="ID", help="The cluster's id, if no manifest names it.")
+def reindex(
+    output: TerminalOutput, *, path: str, key_file: Path | None, cluster: str | None, as_json: bool
+) -> None:
+    """Rebuild a lost or damaged backup.json from the manifests in DIR."""
+    index, errors = Folder(path, key_in(key_file)).rebuild_index(cluster)
+    if as_json:
+        counts = {"full": len(index.full), "changes": len(index.changes)}
+        click.echo(json.dumps(counts | {"problems": [error.message for error in errors]}))
+        return
+    for error in errors:
+        warn(error.message)
+    output.say(f"indexed {len(index.full)} full backups and {len(index.changes)} pieces of changes")

@@ -12,8 +12,15 @@ import click
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.backup.encryption import Key
 
-FOLDER = click.argument("path", metavar="DIR", type=click.Path(path_type=Path, file_okay=False))
+FOLDER = click.argument("path", metavar="DIR", type=click.Path(file_okay=False))
+KEY_FILE = click.option(
+    "--key-file",
+    type=click.Path(path_type=Path, dir_okay=False),
+    envvar="PHANTOMDB_BACKUP_KEY_FILE",
+    help="The key of an encrypted folder: 64 hexadecimal digits. The first backup sets it.",
+)
 _USAGE, _REFUSED, _INTERRUPTED = 2, 3, 130
 
 
@@ -34,6 +41,16 @@ def local(command: Callable[..., None]) -> Callable[..., None]:
             sys.exit(_INTERRUPTED)
 
     return run
+
+
+def key_in(key_file: Path | None) -> Key | None:
+    """Return the key that `--key-file` names, if it was given."""
+    return None if key_file is None else Key.read(key_file)
+
+
+def warn(message: str) -> None:
+    """Report a problem that does not end the command."""
+    click.echo(message, err=True)
 
 
 def on_sigterm(status: int) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from phantomdb.cli.backups.local import FOLDER, local, on_sigterm, progress
+from phantomdb.cli.backups.local import FOLDER, KEY_FILE, key_in, local, on_sigterm, progress, warn
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.tools.backup import restore as restoring
 from phantomdb.tools.backup.chains import Contents, parse_target, shown
@@ -18,6 +18,7 @@ _TERMINATED = 143
 @click.command(epilog="Example: phantomdb restore /mnt/backups --at 2030-01-31T04:00Z --data ./new")
 @local
 @FOLDER
+@KEY_FILE
 @click.option(
     "--data",
     type=click.Path(path_type=Path, file_okay=False),
@@ -31,18 +32,26 @@ _TERMINATED = 143
     help="The time to restore to: ISO 8601, or a `ts` of the feed. Default: the latest.",
 )
 def restore(
-    output: TerminalOutput, *, path: Path, data: Path, at: str | None, as_json: bool
+    output: TerminalOutput,
+    *,
+    path: str,
+    key_file: Path | None,
+    data: Path,
+    at: str | None,
+    as_json: bool,
 ) -> None:
     """Make a data directory from the backups in DIR, without any cluster.
 
-    A node that starts in it is a new cluster of one, which others can join.
+    DIR is a directory, or s3://BUCKET/PREFIX. A node that starts in NEW is a new cluster of one,
+    which others can join.
     """
     on_sigterm(_TERMINATED)
-    folder, target = Folder(path), None if at is None else parse_target(at)
+    folder, target = Folder(path, key_in(key_file)), None if at is None else parse_target(at)
     restoring.check_empty(data)
-    chain, moment = Contents.read(folder).choose(target)
+    folder.require_key()
+    choices = Contents.read(folder).choices(target)
     with progress(output, "verifying") as advance:
-        restoring.check_chain(folder, chain, advance)
+        chain, moment = restoring.first_whole(folder, choices, advance, warn)
     with progress(output, "restoring") as advance:
         restoring.restore(folder, chain, moment, data, advance)
     if as_json:

@@ -4,12 +4,15 @@ A folder has *pieces*: full backups, and a sequence of changes. A full backup an
 follow it without a gap form a *chain*, which can be restored to any time that it covers.
 
 ```text
-files    the formats of manifests and data files, and their checksums
-folder   the pieces of a folder, its locks, and the commit of a piece
-chains   which times can be restored, and from which pieces
-copying  `create` and `follow`, which read a cluster
-upkeep   `verify` and `prune`
-restore  writes a new data directory
+storage     the interface to a folder's files, and the directory that implements it
+s3, leases  the same in a bucket, and its locks
+encryption  the optional key
+files       the formats of manifests and data files, and their checksums
+folder      the pieces of a folder, its index, and the commit of a piece
+chains      which times can be restored, and from which pieces
+copying     `create` and `follow`, which read a cluster
+upkeep      `verify` and `prune`
+restore     writes a new data directory
 ```
 
 Only `restore` uses the core.

@@ -109,34 +109,44 @@ class Contents:
     full: list[Piece]
     changes: list[Piece]
     errors: list[Corrupted]
+    #: True if the newest piece of a kind is among the errors, so that its time is unknown.
+    is_end_unknown: bool = False
 
     @classmethod
     def read(cls, folder: Folder) -> Self:
         """Read all manifests. Raises `PhantomError` without an index, or without a backup."""
-        index, contents = folder.index(), cls(folder, [], [], [])
+        index = folder.index()
         if not index.full:
             raise no_backup(folder.path)
-        for kind in ("full", "changes"):
-            for number in index.numbers(kind):
-                try:
-                    piece = folder.piece(index, kind, number)
-                    (contents.full if kind == "full" else contents.changes).append(piece)
-                except Corrupted as error:
-                    contents.errors.append(error)
-        return contents
+        full, changes = ([*folder.pieces(index, kind).values()] for kind in ("full", "changes"))
+        return cls(
+            folder,
+            [it for it in full if isinstance(it, Piece)],
+            [it for it in changes if isinstance(it, Piece)],
+            [it for it in full + changes if isinstance(it, Corrupted)],
+            any(isinstance(it, Corrupted) for it in full[-1:] + changes[-1:]),
+        )
 
     def chains(self) -> list[Chain]:
         """Return a chain for each full backup, oldest first."""
         return [Chain.of(full, self.changes) for full in self.full]
 
-    def choose(self, target: Target | None) -> tuple[Chain, Moment]:
-        """Return the shortest chain to `target`, by default the latest time, and its moment."""
+    def choices(self, target: Target | None) -> list[tuple[Chain, Moment]]:
+        """Return the chains to `target`, shortest first, each with its moment. There is one.
+
+        The default target is the latest time. An earlier time is never chosen in its place.
+        """
         chains = self.chains()
-        if target is None and not self.errors:
-            return chains[-1], chains[-1].end
-        for chain in reversed(chains):
-            if target is not None and (found := chain.cut(target)):
-                return found
+        if target is not None:
+            found = [cut for chain in reversed(chains) if (cut := chain.cut(target))]
+        elif self.is_end_unknown:
+            found = []
+        else:
+            ends = self.full + self.changes if self.errors else chains
+            latest = max(it.end.ts for it in ends)
+            found = [(chain, chain.end) for chain in reversed(chains) if chain.end.ts == latest]
+        if found:
+            return found
         starts = {it.end: it.full.end for it in reversed(chains)}
         spans = [
             shown(end) if start == end else f"{shown(start)} to {shown(end)}"
@@ -144,6 +154,6 @@ class Contents:
         ]
         hint = f"--at can be {'; or '.join(spans)}." if spans else ""
         if self.errors:
-            raise Corrupted(self.errors[0].message, hint=hint)
+            raise Corrupted(self.errors[-1].message, hint=hint)
         asked = target.isoformat() if isinstance(target, datetime) else target
         raise UsageError(f"{asked} is outside the times that {self.folder.path} covers", hint=hint)

@@ -4,14 +4,12 @@ A retention hold keeps the versions that a copy needs. `follow` moves its hold o
 durable, so it may be killed at any time.
 """
 
-import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
@@ -35,7 +33,7 @@ class _Copy:
     """One piece that is being written."""
 
     source: Source
-    directory: Path
+    folder: Folder
     piece: Piece
     #: The sizes of the pages written so far. Threads only append to it.
     sizes: list[int] = field(default_factory=list)
@@ -57,7 +55,7 @@ class _Copy:
     def run(self, parts: list[str], jobs: int, on_tick: Callable[[], None]) -> tuple[DataFile, ...]:
         """Copy the parts: each into its own file, or all changes into one."""
         count = 1 if self.piece.start else len(parts)
-        writers = [DataWriter(self.directory / f"{number:05}.data") for number in range(count)]
+        writers = [self.folder.writer(self.piece, number) for number in range(count)]
         with ExitStack() as stack:
             for writer in writers:
                 stack.callback(writer.close)
@@ -86,6 +84,7 @@ class Copier:
         #: The name of the hold of `follow`. That of a full backup has its number appended.
         self.hold_name = f"backup-{folder.index().id}"
         folder.check_cluster(source.cluster_id())
+        folder.require_key()
 
     def create(self, progress: Progress, hold_s: int = HOLD_S) -> Piece:
         """Take a full backup. Unless the folder is being followed, its hold stays for `hold_s`."""
@@ -115,7 +114,9 @@ class Copier:
         """
         with self._folder.locked("changes"):
             index = self._folder.index()
-            last = self._folder.newest(index, "changes") or self._folder.newest(index, "full")
+            last = self._folder.newest(index, "changes", warn) or self._folder.newest(
+                index, "full", warn
+            )
             if last is None:
                 raise no_backup(self._folder.path)
             while True:
@@ -161,7 +162,7 @@ class Copier:
         return full
 
     def _hold(self, name: str, at: int | None, ttl_s: int = 86_400) -> int:
-        detail = f"{self._folder.path.resolve()} on {socket.gethostname()}"
+        detail = self._folder.storage.describe()
         return self._source.hold(name, at, kind="backup", detail=detail, ttl_s=ttl_s)
 
     def _take(
@@ -169,14 +170,13 @@ class Copier:
     ) -> Piece:
         """Copy and commit the next piece: the changes since `last`, or else all rows."""
         folder, start = self._folder, last.end if last else None
-        folder.discard_unfinished(kind)
+        number = folder.discard_unfinished(kind)
         since = {"from": str(last.end.ts), "skipped": last.skipped} if last else {}
         plan = self._source.connection.json("POST", "/v1/backup/plan", since)
         # Another node's wall clock may be behind.
         end = Moment(int(plan["to"]), max(plan["time_us"], start.time_us + 1 if start else 0))
-        number = folder.index().next_number(kind)
         piece = Piece(kind, number, start, end, skipped=tuple(plan["skipped"]))
-        copy, renewed = _Copy(self._source, folder.path / piece.name, piece), time.monotonic()
+        copy, renewed = _Copy(self._source, folder, piece), time.monotonic()
 
         def on_tick() -> None:
             nonlocal renewed
@@ -188,6 +188,8 @@ class Copier:
         try:
             piece = replace(piece, files=copy.run(plan["parts"], self._jobs, on_tick))
             folder.commit(piece)
-        finally:
-            folder.discard_unfinished(kind)
+        except BaseException:
+            with suppress(PhantomError):  # The next attempt tries again.
+                folder.discard_unfinished(kind)
+            raise
         return piece

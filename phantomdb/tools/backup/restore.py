@@ -10,13 +10,13 @@ import json
 import secrets
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 import cbor2
 
-from phantomdb.base.errors import UsageError
+from phantomdb.base.errors import Corrupted, UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog import keys
 from phantomdb.control.sharding.placement import Placement
@@ -25,8 +25,8 @@ from phantomdb.core.changes.restorer import RESTORED, Restorer
 from phantomdb.core.rows import RowWrite
 from phantomdb.feed.source import COUNTER_BITS
 from phantomdb.tools.backup.chains import Chain
-from phantomdb.tools.backup.files import file_errors, open_private, read_pages, sync_directory
 from phantomdb.tools.backup.folder import Folder, Moment
+from phantomdb.tools.backup.storage import file_errors, open_private, sync_directory
 from phantomdb.tools.backup.upkeep import Progress, find_damage
 
 #: The relations of the system group that are restored. The last two are then rewritten.
@@ -57,10 +57,33 @@ def check_empty(directory: Path) -> None:
         raise UsageError(message, hint=hint or "A restore needs a new or empty directory.")
 
 
-def check_chain(folder: Folder, chain: Chain, progress: Progress) -> None:
-    """Raise `Corrupted` for the first file of a chain that is not whole."""
-    for error in find_damage(folder, chain.pieces, progress):
-        raise error
+def first_whole(
+    folder: Folder,
+    choices: Sequence[tuple[Chain, Moment]],
+    progress: Progress,
+    warn: Callable[[str], None],
+) -> tuple[Chain, Moment]:
+    """Return the first choice whose files are all whole, or else raise `Corrupted`."""
+    damage: dict[str, Corrupted] = {}
+    for chain, moment in choices:
+        if any(piece.name in damage for piece in chain.pieces):
+            continue
+        done, total = 0, sum(piece.size_bytes for piece in chain.pieces)
+        for piece in chain.pieces:
+
+            def advance(read: int, _: int, before: int = done, total: int = total) -> None:
+                progress(before + read, total)
+
+            if error := next(find_damage(folder, [piece], advance), None):
+                damage[piece.name] = error
+                break
+            done += piece.size_bytes
+        else:
+            for error in damage.values():
+                warn(f"{error.message}; restoring from {chain.full.name} instead")
+            return chain, moment
+    hint = "`phantomdb backup verify` names all damaged files. An earlier --at may not need them."
+    raise Corrupted(next(iter(damage.values())).message, hint=hint)
 
 
 def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress: Progress) -> None:
@@ -70,7 +93,7 @@ def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress:
         after = 0
         for piece in chain.pieces:
             for file in piece.files:
-                for page in read_pages(folder.path / piece.name, file):
+                for page in folder.pages(piece, file):
                     new.write(page, after, at.ts)
                     done += len(page)
                     progress(done, total)

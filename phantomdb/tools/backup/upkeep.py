@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Sequence
 
 from phantomdb.base.errors import Corrupted
 from phantomdb.tools.backup.chains import Contents
-from phantomdb.tools.backup.files import read_pages
 from phantomdb.tools.backup.folder import Folder, Piece
 
 #: Receives the bytes read so far, and their total.
@@ -17,7 +16,7 @@ def find_damage(folder: Folder, pieces: Sequence[Piece], progress: Progress) -> 
     for piece in pieces:
         for file in piece.files:
             try:
-                for page in read_pages(folder.path / piece.name, file):
+                for page in folder.pages(piece, file):
                     done += len(page)
                     progress(done, total)
             except Corrupted as error:
@@ -42,12 +41,19 @@ def prune(folder: Folder, keep: int, progress: Progress, *, is_dry: bool = False
         it for it in contents.changes if it.number in index.changes and it.end.ts <= full[0].end.ts
     ]
     first = old[-1].number + 1 if old else index.changes.start
+    # A piece that begins before the oldest kept backup supersedes all earlier ones, damaged or not.
+    reaching = [it.number for it in contents.changes if it.start and it.start.ts <= full[0].end.ts]
+    first = max([first, *(number for number in reaching if number in index.changes)])
+    whole = {it.number: it for it in contents.changes}
     changes = [
-        folder.piece(index, "changes", number) for number in range(first, index.changes.stop)
+        whole.get(number) or folder.piece(index, "changes", number)
+        for number in range(first, index.changes.stop)
     ]
-    if old or len(full) < len(index.full):
+    if first > index.changes.start or len(full) < len(index.full):
         for error in find_damage(folder, full + changes, progress):
             raise Corrupted(error.message, hint="Nothing was deleted. Take a new backup first.")
     if not is_dry:
         folder.remove_before(full[0].number, first)
-    return [it for it in contents.full if it.number < full[0].number] + old
+    return [it for it in contents.full if it.number < full[0].number] + [
+        it for it in contents.changes if it.number < first
+    ]

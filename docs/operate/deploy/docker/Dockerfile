@@ -11,7 +11,7 @@ RUN /opt/build/bin/pip wheel --no-deps --wheel-dir /wheels .
 
 FROM python:3.11-slim-bookworm
 RUN --mount=from=build,source=/wheels,target=/wheels \
-    pip install --no-cache-dir "$(echo /wheels/phantomdb-*.whl)[kubernetes]" \
+    pip install --no-cache-dir "$(echo /wheels/phantomdb-*.whl)[kubernetes,s3]" \
     && useradd --uid 10001 --user-group --home-dir /var/lib/phantomdb phantomdb \
     && install -d -m 0700 -o phantomdb -g phantomdb /var/lib/phantomdb
 USER 10001:10001
