@@ -197,6 +197,19 @@ class Kubelet:
 
     def command(self, pod, container) -> list[str]:
         """Return a container's command, for this machine."""
+        return self.localize(pod, container, [*container["command"], *container["args"]])
+
+    def environment(self, pod, container) -> dict[str, str]:
+        """Return the variables of a container that has only literal ones and Secrets."""
+        words = [f"{it['name']}={it['value']}" for it in container["env"]]
+        variables = dict(word.split("=", 1) for word in self.localize(pod, container, words))
+        for source in container.get("envFrom", ()):
+            data = self._plane.get(self._namespace, "secret", source["secretRef"]["name"])["data"]
+            variables |= {name: base64.b64decode(it).decode() for name, it in data.items()}
+        return self._plane.environment | variables
+
+    def localize(self, pod, container, words) -> list[str]:
+        """Replace a container's variables, mount points and addresses in some words."""
         metadata, variables = {"namespace": self._namespace} | pod["metadata"], {}
 
         def expand(text: str) -> str:
@@ -211,7 +224,7 @@ class Kubelet:
             for it in container["volumeMounts"]
         }
         mounted = re.compile(rf"(?<=[= ])(?:{'|'.join(mounts)})")
-        words = (expand(word) for word in (*container["command"], *container["args"]))
+        words = (expand(word) for word in words)
         words = (mounted.sub(lambda found: str(mounts[found[0]]), word) for word in words)
         return [self._on_loopback(word, metadata.get("name", "")) for word in words]
 

@@ -27,7 +27,7 @@ def weed_program() -> Path | None:
     return program if program.exists() else None
 
 
-def point_at(patch, port: int) -> None:
+def point_at(patch, port: int) -> dict[str, str]:
     """Give this process and its children a loopback endpoint and test credentials only."""
     for name in [it for it in os.environ if it.startswith("AWS_")]:
         patch.delenv(name)
@@ -44,6 +44,7 @@ def point_at(patch, port: int) -> None:
     }
     for name, value in settings.items():
         patch.setenv(name, value)
+    return settings
 
 
 @contextmanager

@@ -1,16 +1,20 @@
 """The manifests and the provider against a real API server, with local nodes in place of pods."""
 
 import json
+import os
 import socket
 import subprocess
 from pathlib import Path
 
+import boto3
 import pytest
 import yaml
 from kit.applications import eventually
 from kit.availability import status
+from kit.backups import restored, run
 from kit.cluster import session, wait_until
 from kit.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
+from kit.s3 import point_at, s3_server, weed_program
 from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
 from kit.writer import writing
 
@@ -61,6 +65,26 @@ def claims(plane, namespace):
 
 def wait_pods(plane, namespace, count):
     eventually(lambda: len(plane.get(namespace, "pods")["items"]) == count)
+
+
+def pod_of(plane, namespace, workload):
+    spec = plane.get(namespace, workload)["spec"]
+    return spec.get("jobTemplate", {"spec": spec})["spec"]["template"]
+
+
+def prepare(plane, namespace, workload):
+    """Run a job of the chart with its own account, and return its output."""
+    pod = pod_of(plane, namespace, workload)["spec"]
+    token = plane.run("kubectl", "create", "token", "-n", namespace, pod["serviceAccountName"])
+    login = f"--kubeconfig={plane.write_kubeconfig(namespace, token.strip())}"
+    [container] = pod["containers"]
+    command = container["command"] + [
+        login if it == "--in-cluster" else it for it in container["args"]
+    ]
+    done = subprocess.run(
+        command, env=plane.environment, capture_output=True, text=True, check=False, timeout=300
+    )
+    return done.stdout + done.stderr
 
 
 def test_the_manifests_form_a_cluster_that_grows_and_shrinks_and_grows_again(plane, tmp_path):
@@ -243,9 +267,119 @@ def test_the_chart_renders_the_manifests_and_an_upgrade_keeps_the_size(plane):
     plane.create_namespace("chart")
     release = "-n", "chart", "phantomdb", CHART, "--set=scaler.enabled=true"
     plane.run("helm", "install", *release)
+    prepare(plane, "chart", "job/phantomdb-replicas-1")
     assert replicas(plane, "chart") == 3
     KubernetesProvider(["phantomdb"], "chart", plane.kubeconfig, timeout_s=30).grow(5, MEMBERS)
     plane.run("helm", "upgrade", *release, "--set=extraArgs={--memory=1GiB},storage.className=null")
     spec = plane.get("chart", "statefulset", "phantomdb")["spec"]
     assert spec["replicas"] == 5
     assert spec["template"]["spec"]["containers"][0]["args"][-1] == "--memory=1GiB"
+
+
+@pytest.mark.parametrize("apply", ["true", "false"])
+def test_a_rollback_keeps_the_size_that_the_cluster_has_scaled_to(plane, apply):
+    space = f"back-{apply}"
+    plane.create_namespace(space)
+    release = "-n", space, f"--server-side={apply}", "phantomdb"
+    plane.run("helm", "install", *release, CHART, "--set=image=mistyped")
+    plane.run("helm", "upgrade", *release, CHART, "--set=image=phantomdb")
+    assert prepare(plane, space, "job/phantomdb-replicas-2") == ""
+    assert replicas(plane, space) == 3
+    resize(plane, space, 5)
+    plane.run("helm", "upgrade", *release, CHART, "--set=image=newer")
+    resize(plane, space, 4)
+    for revision, image in ((2, "phantomdb"), (3, "newer"), (1, "mistyped")):
+        plane.run("helm", "rollback", *release, revision)
+        [container] = pod_of(plane, space, "sts/phantomdb")["spec"]["containers"]
+        assert (replicas(plane, space), container["image"]) == (4, image)
+    assert prepare(plane, space, "job/phantomdb-replicas-1") == ""
+    assert replicas(plane, space) == 4
+
+
+def test_a_release_whose_manifest_has_the_size_keeps_it_in_an_upgrade(plane, tmp_path):
+    rendered = plane.run("helm", "template", "phantomdb", CHART)
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "templates" / "all.yaml").write_text(rendered)
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: phantomdb, version: 0.1.0}")
+    plane.create_namespace("earlier")
+    for command, chart in (("install", tmp_path), ("upgrade", CHART), ("upgrade", CHART)):
+        plane.run("helm", command, "-n", "earlier", "phantomdb", chart)
+        assert replicas(plane, "earlier") == 3
+
+
+def test_volumes_grow_with_an_upgrade_and_never_shrink(plane):
+    def bind(count):
+        """Stand in for a provisioner."""
+        eventually(lambda: len(claims(plane, "disks")) == count)
+        bound = "--subresource=status", "-p", '{"status": {"phase": "Bound"}}'
+        plane.run("kubectl", "patch", "-n", "disks", "pvc", *claims(plane, "disks"), *bound)
+
+    def sizes():
+        found = plane.get("disks", "pvc")["items"]
+        return [it["spec"]["resources"]["requests"]["storage"] for it in found]
+
+    kind = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: disk}, "
+    plane.run("kubectl", "create", "-f", "-", stdin=kind + "provisioner: none}")
+    plane.create_namespace("disks")
+    release = "-n", "disks", "phantomdb", CHART, "--set=storage.className=disk"
+    plane.run("helm", "install", *release)
+    prepare(plane, "disks", "job/phantomdb-replicas-1")
+    bind(3)
+    plane.run("helm", "upgrade", *release, "--set=storage.size=1Ti")
+    job = plane, "disks", "cronjob/phantomdb-volumes"
+    assert "cannot expand volume claim disks/data-phantomdb-0" in prepare(*job)
+    plane.run("kubectl", "patch", "storageclass/disk", "-p", '{"allowVolumeExpansion": true}')
+    resize(plane, "disks", 4)
+    eventually(lambda: len(claims(plane, "disks")) == 4)
+    assert prepare(*job).count("requested 1Ti") == 3
+    bind(4)
+    assert prepare(*job) == "requested 1Ti for data-phantomdb-3\n"
+    plane.run("helm", "upgrade", *release, "--set=storage.size=900Gi")
+    assert prepare(*job) == ""
+    plane.run("helm", "rollback", "-n", "disks", "phantomdb", 1)
+    assert (sizes(), replicas(plane, "disks")) == (["1Ti"] * 4, 4)
+
+
+def test_the_backup_jobs_of_the_chart_write_what_can_be_restored(plane, tmp_path, monkeypatch):
+    if (weed := weed_program()) is None:
+        pytest.skip("needs SeaweedFS, or micromamba to install it")
+    certs, key, url = tmp_path / "certs", tmp_path / "key", "s3://backups/shop"
+    for words in (["authority"], ["client", "backup"]):
+        subprocess.run([BIN / "phantomdb", "cert", *words, f"--certs={certs}"], check=True)
+    key.write_text(os.urandom(32).hex())
+    plane.create_namespace("saved")
+    secret = "kubectl", "create", "secret", "generic", "-n", "saved"
+    plane.run(
+        *secret, "phantomdb-authority", *(f"--from-file={certs}/ca.{it}" for it in ("crt", "key"))
+    )
+    plane.run(*secret, "phantomdb-backup", f"--from-file={certs}/clients/backup")
+    plane.run(*secret, "backup-key", f"--from-file={key}")
+    values = (
+        f"backup.url={url},backup.envSecret=backup-s3,backup.keySecret=backup-key,backup.keep=1"
+    )
+    plane.run("helm", "install", "-n", "saved", "phantomdb", CHART, f"--set={values}")
+    prepare(plane, "saved", "job/phantomdb-replicas-1")
+    (tmp_path / "s3").mkdir()
+    with s3_server(weed, tmp_path / "s3") as port, Kubelet(plane, "saved", tmp_path) as node:
+        settings = point_at(monkeypatch, port)
+        plane.run(*secret, "backup-s3", *(f"--from-literal={k}={v}" for k, v in settings.items()))
+        boto3.Session().client("s3").create_bucket(Bucket="backups")
+        wait_until(node, "it is ready", lambda: status(node, "/readiness") == 200, seconds=SCALE_S)
+
+        def run_pod(workload, *more):
+            pod = pod_of(plane, "saved", workload)
+            [first], [main] = pod["spec"]["initContainers"], pod["spec"]["containers"]
+            for container, words in ((first, ()), (main, more)):
+                command, variables = node.command(pod, container), node.environment(pod, container)
+                subprocess.run([*command, *words], env=variables, check=True, timeout=300)
+            return [it["backup"] for it in run("backup", "list", url)]
+
+        with session(node) as db:
+            db.execute("CREATE ROLE phantom_admin; CREATE ROLE backup LOGIN IN ROLE phantom_admin")
+            assert run_pod("deployment/phantomdb-backup", "--once") == ["full-00000001"]
+            assert run_pod("cronjob/phantomdb-backup") == ["full-00000002"]
+            db.execute("CREATE TABLE t AS SELECT 7 AS k")
+            assert run_pod("deployment/phantomdb-backup", "--once") == ["full-00000002"]
+        monkeypatch.setenv("PHANTOMDB_BACKUP_KEY_FILE", str(key))
+        with restored(url, tmp_path / "new") as copy, session(copy.nodes[0]) as db:
+            assert db.execute("TABLE t").fetchall() == [(7,)]

@@ -1,8 +1,8 @@
 """A provider whose machines are the pods of StatefulSets. Each node has the name of its pod.
 
-It patches a StatefulSet's `scale`, and deletes the volume claims of a released pod. Each write
-names the version or the object that was read, so it never overrides another change. Only this
-module imports the Kubernetes client.
+It patches a StatefulSet's `scale`, expands volume claims, and deletes those of a released pod.
+Each write names the version or the object that was read, so it never overrides another change.
+Only this module imports the Kubernetes client.
 """
 
 import json
@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from kubernetes import client, config
+from kubernetes.utils import parse_quantity
 
 from phantomdb.base.errors import UsageError
 from phantomdb.tools.scaler.provider import Members, ProviderFailed
@@ -103,6 +104,25 @@ class KubernetesProvider:
         self._scale(owner, without)
         for claim in claims:
             self._claims.delete(claim)
+
+    def set_first_size(self, count: int) -> None:
+        """Give `count` replicas to each StatefulSet that still has the default of one."""
+        for name in self._names:
+            self._scale(name, lambda replicas: count if replicas == 1 else replicas)
+
+    def expand_volumes(self, size: str) -> Iterator[str]:
+        """Request `size` for each pod's claims that are smaller, and yield their names."""
+        try:
+            is_valid = parse_quantity(size) > 0
+        except (ValueError, ArithmeticError):
+            is_valid = False
+        if not is_valid:
+            raise UsageError(f"{size!r} is not a valid size", hint="Write it as 100Gi.")
+        for name in self._names:
+            for pod in _pods(name, self._read(name)[0]):
+                for claim in self._claims.of(pod):
+                    if self._claims.expand(claim.name, size):
+                        yield claim.name
 
     def _sizes(self, members: Members) -> dict[str, int]:
         sizes = {name: self._read(name)[0] for name in self._names}
@@ -193,6 +213,26 @@ class _Claims:
                 if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
                     raise
         self._wait_gone(claim)
+
+    def expand(self, name: str, size: str) -> bool:
+        """Raise a claim's request to `size`. Returns False if it is as large, or not bound yet."""
+        with _failing(f"expand {self._title(name)}"):
+            claim = self._core.read_namespaced_persistent_volume_claim(
+                name, self._namespace, **self._limit
+            )
+            is_smaller = parse_quantity(claim.spec.resources.requests["storage"]) < parse_quantity(
+                size
+            )
+            if not is_smaller or claim.status.phase != "Bound":
+                return False
+            body = {
+                "metadata": {"resourceVersion": claim.metadata.resource_version},
+                "spec": {"resources": {"requests": {"storage": size}}},
+            }
+            self._core.patch_namespaced_persistent_volume_claim(
+                name, self._namespace, body, **self._limit
+            )
+        return True
 
     def _wait_gone(self, claim: Any) -> None:
         """Kubernetes keeps a deleted claim until its pod has ended."""

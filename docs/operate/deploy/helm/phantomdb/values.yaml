@@ -1,7 +1,7 @@
 # The image of docs/operate/deploy/docker/Dockerfile, in a registry that the cluster can reach.
 image: phantomdb
 imagePullPolicy: IfNotPresent
-# The size at installation; at least 3. An upgrade keeps the size that the StatefulSet has.
+# The size at installation; at least 3. Upgrades and rollbacks keep the current size.
 # Use null with tools that only render the chart, and run `kubectl scale` once.
 replicas: 3
 # A Secret with ca.crt and ca.key, as made by `phantomdb cert authority`.
@@ -17,6 +17,7 @@ resources:
   requests: {cpu: "2", memory: 4Gi}
   limits: {cpu: "2", memory: 4Gi}
 storage:
+  # An upgrade may raise it, if the storage class allows volume expansion.
   size: 50Gi
   className: null
 nodeSelector: {}
@@ -26,3 +27,22 @@ scaler:
   enabled: false
   # A Secret with ca.crt, client.crt and client.key of a role in phantom_operator.
   secret: phantomdb-scaler
+backup:
+  # s3://BUCKET/PREFIX turns backups on.
+  url: ""
+  # When to take a full backup, and how many to keep.
+  schedule: "0 3 * * *"
+  keep: 7
+  # Seconds between two copies of the changes; 0 takes full backups only.
+  followEverySeconds: 60
+  # A Secret with ca.crt, client.crt and client.key of a role in phantom_admin.
+  secret: phantomdb-backup
+  # A Secret of environment variables, such as AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL.
+  envSecret: ""
+  # An account that your cloud maps to a role, in place of keys.
+  serviceAccountName: ""
+  # A Secret whose entry `key` encrypts the backups.
+  keySecret: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}

@@ -24,12 +24,17 @@ kind: StatefulSet
 metadata:
   name: {{ $set }}
   labels: {{ include "phantomdb.labels" $name | fromJson | merge (deepCopy $own) | toJson }}
+  {{- if include "phantomdb.isSizedByJob" $ }}
+  annotations: {phantomdb/sized-by-job: "true"}
+  {{- end }}
 spec:
   {{- if not (or $zone (kindIs "invalid" $.Values.replicas)) }}
   {{- if lt (int $.Values.replicas) 3 }}{{ fail "replicas must be at least 3" }}{{ end }}
+  {{- if not (include "phantomdb.isSizedByJob" $) }}
   {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
   # An upgrade must not reset the size: that would stop nodes that were not drained.
   replicas: {{ if $live }}{{ $live.spec.replicas }}{{ else }}{{ $.Values.replicas }}{{ end }}
+  {{- end }}
   {{- end }}
   serviceName: {{ $name }}-nodes
   # The first three nodes wait for each other.
@@ -161,5 +166,5 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ $.Values.storage.size }}
+            storage: {{ include "phantomdb.templateSize" (list $ $set) }}
 {{- end }}

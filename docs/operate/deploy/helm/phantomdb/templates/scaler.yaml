@@ -20,15 +20,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ include "phantomdb.sets" . }}]
     verbs: [get]
-  # A Role has no patterns, so it names the claims of the largest cluster, and reaches no others.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    resourceNames:
-      {{- range $set := include "phantomdb.sets" . | splitList "," }}
-      {{- range $ordinal := until (ternary 32 12 (empty $.Values.zones)) }}
-      - data-{{ $set }}-{{ $ordinal }}
-      {{- end }}
-      {{- end }}
+    resourceNames: {{ include "phantomdb.claims" . | indent 6 }}
     verbs: [get, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
