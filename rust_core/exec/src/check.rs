@@ -11,7 +11,7 @@ use crate::errors::shown_row;
 /// Computes the generated columns of a row from its other columns.
 ///
 /// # Errors
-/// What their expressions answer.
+/// Those of their expressions.
 pub(crate) fn generate(
     generated: &[(u16, Expr)],
     row: &mut [Datum],
@@ -25,10 +25,10 @@ pub(crate) fn generate(
     Ok(())
 }
 
-/// Refuses a row that its table does not let in, as PostgreSQL does.
+/// Checks a row against NOT NULL and CHECK constraints, as PostgreSQL does.
 ///
 /// # Errors
-/// `23502` and `23514` with the row in DETAIL; what a condition answers.
+/// `23502` and `23514` with the row in DETAIL; those of evaluating a condition.
 pub(crate) fn check_row(
     table: &Table,
     checks: &[Checked],
@@ -40,7 +40,7 @@ pub(crate) fn check_row(
     let held = eval.meter.held();
     for Checked { name, condition } in checks {
         let value = Scope::new(&[], eval).value(condition, row)?;
-        // NULL lets it in.
+        // A NULL result passes.
         if value.as_bool() == Some(false) {
             let message = format!(
                 "new row for relation \"{}\" violates check constraint \"{name}\"",
@@ -73,7 +73,7 @@ fn check_distribution_value(table: &Table, row: &[Datum], eval: &EvalContext) ->
         .with_column(&column.name))
 }
 
-/// Refuses NULL in a column that does not take it, as PostgreSQL does.
+/// Checks the NOT NULL constraints of a row.
 ///
 /// # Errors
 /// `23502` with the row in DETAIL.

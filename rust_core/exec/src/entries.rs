@@ -17,16 +17,16 @@ use phantom_types::{Datum, EvalContext, codec};
 use crate::errors::{duplicate_value, shown_value};
 use crate::storage::{RowWrite, Seen, Storage};
 
-/// What an entry costs beside its bytes: a node of the map, and the write that it becomes.
+/// The memory overhead of an entry: a node of the map, and the write that it becomes.
 const ENTRY_BYTES: usize = 192;
 
 /// An index whose entries a statement writes.
 #[derive(Debug)]
 pub(crate) struct KeptIndex {
     pub index: Index,
-    /// Where its entries are.
+    /// The relation of its entries.
     pub relation: Arc<Table>,
-    /// What it is over that is no column; that of a plain index is never asked for.
+    /// Its expressions and predicate; unused for a plain index.
     formulas: Option<IndexFormulas>,
 }
 
@@ -34,16 +34,16 @@ pub(crate) struct KeptIndex {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Indexes(Arc<[KeptIndex]>);
 
-/// Where the entry of a row is.
+/// The key of a row's entry in an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub key: Vec<u8>,
-    /// Whether another row may want the same place.
+    /// Whether other rows may claim the same key, so that it must be checked for conflicts.
     pub is_compared: bool,
 }
 
 impl KeptIndex {
-    /// Its condition, and what stands in place of columns, in key order.
+    /// Its predicate, and its key expressions in key order.
     fn formulas(&self) -> Result<(Option<&Expr>, impl Iterator<Item = &Expr>)> {
         let formulas = self.formulas.as_ref();
         let (condition, expressions) = formulas.map_or((None, &[][..]), |formulas| {
@@ -60,10 +60,10 @@ impl KeptIndex {
         )))
     }
 
-    /// Where the entry of a row is, if it has one.
+    /// The entry of a row; `None` if the predicate excludes the row.
     ///
     /// # Errors
-    /// `54000` for a key over 8 KiB; what the index's expressions answer.
+    /// `54000` for a key over 8 KiB; those of the index's expressions.
     pub fn entry(
         &self,
         row: &[Datum],
@@ -109,7 +109,7 @@ impl KeptIndex {
         Ok(Some(Entry { key, is_compared }))
     }
 
-    /// What it is over, and what a row has there: `(a, lower(b))=(1, x)`.
+    /// Formats the index's keys and a row's values for them: `(a, lower(b))=(1, x)`.
     pub fn shown_key(&self, table: &Table, row: &[Datum], eval: &EvalContext) -> String {
         let show = |value: &Datum| shown_value(value, &eval.format);
         let (mut names, mut values) = (Vec::new(), Vec::new());
@@ -122,20 +122,20 @@ impl KeptIndex {
             };
             names.push(eval.format.names.named(&expression.text(table, true)));
             let value = formulas.next().map(|formula| Scope::new(&[], eval).value(formula, row));
-            // It had a value when its entry was made.
+            // This cannot fail: it was evaluated when the entry was computed.
             values.push(value.and_then(Result::ok).as_ref().map_or_else(String::new, show));
         }
         format!("({})=({})", names.join(", "), values.join(", "))
     }
 
-    /// The error for a row whose place another one has.
+    /// The error for a row that violates this unique index.
     pub fn duplicate(&self, table: &Table, row: &[Datum], eval: &EvalContext) -> Error {
         duplicate_value(table, &self.index.name, &self.shown_key(table, row, eval))
     }
 }
 
 impl Indexes {
-    /// Those of a table that are meant, given what is over no column.
+    /// The selected indexes of a table, each with its expressions from `formulas`.
     pub fn of(
         table: &Table,
         formulas: &[IndexFormulas],
@@ -150,13 +150,13 @@ impl Indexes {
         Self(kept.collect())
     }
 
-    /// Those that an UPDATE of some columns may write.
+    /// The indexes that an UPDATE of some columns may change.
     pub fn changed_by(
         table: &Table,
         formulas: &[IndexFormulas],
         assigned: impl Fn(u16) -> bool,
     ) -> Self {
-        // The row's key is in all of them.
+        // Every entry contains the row's key.
         let distribution_column = table.sharding().map(|sharding| sharding.column);
         let changes_key =
             table.primary_key.iter().copied().chain(distribution_column).any(&assigned);
@@ -175,7 +175,7 @@ impl Indexes {
         self.0.get(at).expect("an index is named by its place")
     }
 
-    /// Where the entries of a row are, in the order of the indexes.
+    /// The entries of a row, in the order of the indexes.
     ///
     /// # Errors
     /// As `KeptIndex::entry`.
@@ -189,22 +189,23 @@ impl Indexes {
     }
 }
 
-/// The row that has a place.
+/// The row that holds a contended key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Holder {
-    /// One that this statement has written.
+    /// A row that this statement has written.
     Own,
-    /// The row of this key.
+    /// The stored row with this key.
     Stored(Vec<u8>),
 }
 
-/// What is to stand under a key, and what was seen there.
+/// The new value of an entry, or `None` to delete it, and the state that was read there.
 type Written = (Option<Arc<[u8]>>, Seen);
 
 /// Writes by the OID of their table or index, and by key.
 type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
 
-/// The rows and entries that the finished writes of a statement with several have left. The default stays empty.
+/// The rows and entries written by the finished parts of a statement with several writes. The
+/// default value always stays empty.
 #[derive(Clone, Default)]
 pub(crate) struct EarlierWrites(Option<Arc<JobMutex<WritesByKey>>>);
 
@@ -214,12 +215,12 @@ impl EarlierWrites {
         Self(Some(Arc::default()))
     }
 
-    /// Whether they have left a row under a key; `None` if they have not written there.
+    /// Whether earlier writes have left a row under a key; `None` if they did not write that key.
     pub fn has_row(&self, table: &Table, key: &[u8]) -> Option<bool> {
         Some(self.0.as_ref()?.lock().get(&table.oid)?.get(key)?.row.is_some())
     }
 
-    /// Adds a write. What was seen under its key is what the first write there saw.
+    /// Adds a write. If the key was written before, `seen` keeps the value of the first write.
     pub fn add(&self, mut write: RowWrite) {
         let mut all = self.0.as_ref().expect("only a shared set is added to").lock();
         let of_table = all.entry(write.table.oid).or_default();
@@ -234,7 +235,7 @@ impl EarlierWrites {
     }
 }
 
-/// What a statement writes into the indexes of a table, each key once.
+/// A statement's writes to the indexes of one table, at most one per key.
 pub(crate) struct EntryWrites {
     pub indexes: Indexes,
     earlier: EarlierWrites,
@@ -252,12 +253,12 @@ impl EntryWrites {
         Self { indexes, earlier, writes: Map::new(), bytes: 0 }
     }
 
-    /// Bytes that it takes, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.bytes + self.writes.len() * ENTRY_BYTES
     }
 
-    /// Bytes of what is to be written.
+    /// The size of the pending writes.
     pub fn written_bytes(&self) -> usize {
         self.bytes
     }
@@ -267,7 +268,7 @@ impl EntryWrites {
         self.writes.insert((at, key), (row, seen));
     }
 
-    /// The row that has the place of an entry, if there is one that is compared and taken.
+    /// The row that holds an entry's key; `None` if the key is free or not contended.
     ///
     /// # Errors
     /// Those of storage.
@@ -292,10 +293,11 @@ impl EntryWrites {
         }
     }
 
-    /// The entry of a row goes, if it has one.
+    /// Deletes a row's entry, if it has one.
     ///
     /// # Errors
-    /// Those of storage; `40001` where the index is newer than the snapshot, `XX002` where it lacks the row.
+    /// Those of storage; `40001` if the index is newer than the snapshot; `XX002` if it lacks the
+    /// entry.
     pub fn leave(
         &mut self,
         at: usize,
@@ -319,7 +321,7 @@ impl EntryWrites {
         Ok(())
     }
 
-    /// The entry of a row, if it has one, comes where nobody is: the caller has looked.
+    /// Writes a row's entry, if it has one. The caller has checked that its key is free.
     pub fn arrive(&mut self, at: usize, entry: Option<Entry>, row_key: Arc<[u8]>) {
         let Some(entry) = entry else { return };
         if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
@@ -330,10 +332,10 @@ impl EntryWrites {
         self.set(at, entry.key, Some(row_key), seen);
     }
 
-    /// Takes over what another part of the statement writes.
+    /// Adds a write from another part of the statement.
     ///
     /// # Errors
-    /// `XX000` for what is in none of the indexes.
+    /// `XX000` if it belongs to none of the indexes.
     pub fn adopt(&mut self, write: RowWrite) -> Result<()> {
         let at = self.indexes.iter().position(|index| index.relation.oid == write.table.oid);
         let at = at.ok_or_else(|| Error::internal("an entry of no index"))?;
@@ -341,7 +343,7 @@ impl EntryWrites {
         Ok(())
     }
 
-    /// All of them.
+    /// Takes all writes.
     pub fn finish(&mut self) -> impl Iterator<Item = RowWrite> {
         let indexes = self.indexes.clone();
         std::mem::take(&mut self.writes).into_iter().map(move |((at, key), (row, seen))| RowWrite {

@@ -4,19 +4,19 @@ use phantom_base::{Error, sqlstate};
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, SessionFormat};
 
-/// The error for a row that a transaction would change and that is another one than its snapshot shows.
+/// The error for changing a row that was modified after the transaction's snapshot.
 pub fn concurrent_update() -> Error {
     let message = "could not serialize access due to concurrent update";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
 }
 
-/// The error for a key that is taken.
+/// The error for a duplicate primary key.
 pub fn duplicate_key(table: &Table, row: &[Datum], format: &SessionFormat) -> Error {
     let key = shown_values(table, &table.primary_key, row, format);
     duplicate_value(table, &table.primary_key_name, &key)
 }
 
-/// The error for values that another row has.
+/// The error for violating a unique constraint.
 pub(crate) fn duplicate_value(table: &Table, constraint: &str, key: &str) -> Error {
     let message = format!("duplicate key value violates unique constraint \"{constraint}\"");
     Error::new(sqlstate::UNIQUE_VIOLATION, message)
@@ -42,7 +42,7 @@ pub(crate) fn shown_values(
     format!("({})=({})", names.join(", "), values.join(", "))
 }
 
-/// The error for a row that one statement would insert or change, and change again.
+/// The error for a row that DO UPDATE would affect twice in one statement.
 pub(crate) fn changed_twice() -> Error {
     let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
     Error::new(sqlstate::CARDINALITY_VIOLATION, message).with_hint(
@@ -51,7 +51,7 @@ pub(crate) fn changed_twice() -> Error {
 }
 
 pub(crate) fn shown_row(table: &Table, row: &[Datum], format: &SessionFormat) -> String {
-    /// PostgreSQL cuts the values that it shows.
+    /// PostgreSQL truncates longer values.
     const SHOWN_BYTES_MAX: usize = 64;
     let show = |value: &Datum| {
         let text = shown_value(value, format);

@@ -30,16 +30,16 @@ const UNKNOWN_EQUAL_PART: f64 = 0.005;
 /// The assumed number of rows in a group.
 const UNKNOWN_GROUP_ROWS: f64 = 10.0;
 
-/// How many rows there are.
+/// An estimated number of rows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Estimate {
     pub rows: f64,
-    /// Whether that rests on more than statistics.
+    /// Whether it relies on assumed selectivities, not only on statistics.
     pub is_guess: bool,
 }
 
 impl Estimate {
-    /// As it is shown: where there are rows, there is one at least.
+    /// The number for EXPLAIN, which is at least 1 unless the estimate is 0; `None` for a guess.
     pub fn shown(self) -> Option<u64> {
         let rows = if self.rows > 0.0 { self.rows.round().max(1.0) } else { 0.0 };
         (!self.is_guess).then_some(rows as u64)
@@ -54,20 +54,20 @@ impl Estimate {
     }
 }
 
-/// What estimates rest on.
+/// The inputs of estimation.
 #[derive(Clone, Copy)]
 pub(crate) struct Estimator<'a> {
     /// The tables of the statement.
     pub tables: &'a [Arc<Table>],
-    /// What is known of each; it may be empty.
+    /// The size estimate of each table; may be empty.
     pub known: &'a [Option<Known>],
-    /// What knows the values of constants.
+    /// Evaluates constant expressions.
     pub compiler: Compiler<'a>,
-    /// Whether parameters have their values, and not samples of such.
+    /// Whether the parameters have real values, not samples.
     pub has_values: bool,
 }
 
-/// What is left of a column by the ends of a range.
+/// The selectivities of the lower and upper bounds on a column.
 #[derive(Clone, Copy, Default)]
 struct Ends {
     from: Option<f64>,
@@ -80,7 +80,7 @@ impl Estimator<'_> {
         Some((self.tables.get(at)?, self.known.get(at)?.as_ref()?))
     }
 
-    /// What is known of the column that an expression is.
+    /// The statistics of a column reference, and the row count of its table.
     fn column(&self, expr: &Expr) -> Option<(&ColumnStatistics, f64)> {
         match &expr.kind {
             ExprKind::Column { relation, attnum } => {
@@ -130,7 +130,7 @@ impl Estimator<'_> {
         compared.and_then(plain_column).is_some()
     }
 
-    /// Rows of a table under conditions that all hold.
+    /// Estimates the rows of a table that satisfy all conditions.
     pub fn scan(&self, relation: u16, conditions: &[&Expr]) -> Option<Estimate> {
         let (_, known) = self.of(relation)?;
         let mut estimate = Estimate { rows: known.rows, is_guess: known.of.rows.is_none() };
@@ -166,7 +166,7 @@ impl Estimator<'_> {
             there = not_null;
         }
         Some(match (all.from, all.to) {
-            // What both leave out is neither before the one nor behind the other.
+            // The two bounds exclude disjoint rows, so they are not independent.
             (Some(from), Some(to)) => part * (from + to - there).max(0.0),
             (from, to) => part * from.or(to).unwrap_or(1.0),
         })
@@ -214,8 +214,8 @@ impl Estimator<'_> {
         })
     }
 
-    /// If a condition is one end of a range: the part of its column that is not NULL, and the part
-    /// that is left.
+    /// For an inequality on a column: the column's non-NULL fraction, and the selectivity of that
+    /// bound.
     fn end_of(&self, condition: &Expr) -> Option<(f64, Ends)> {
         let constant = |expr: &Expr| self.constant(expr);
         let premises = Premises { conditions: &[], constant: &constant };
@@ -231,7 +231,7 @@ impl Estimator<'_> {
         Some((1.0 - f64::from(column.nulls), ends))
     }
 
-    /// For which part of the rows a condition is true.
+    /// The selectivity of a condition.
     fn part(&self, condition: &Expr) -> Option<f64> {
         let nulls = |of: &Expr| self.column(of).map(|(column, _)| f64::from(column.nulls));
         match &condition.kind {
@@ -262,15 +262,15 @@ impl Estimator<'_> {
         }
     }
 
-    /// For which part of the rows a column has a value that is known only when the statement runs: as many as have
-    /// any one on average.
+    /// The selectivity of an equality with a value that is unknown until execution: that of an
+    /// average value.
     fn part_with_unknown(&self, condition: &Expr) -> Option<f64> {
         let (column, rows) = self.column(equated_column(condition)?)?;
         Some((1.0 - f64::from(column.nulls)) / column.distinct_in(rows)?.max(1.0))
     }
 
-    /// The distinct values and the non-NULL part of one side's join keys, if they are columns of one
-    /// table.
+    /// The distinct values and the non-NULL fraction of one side's join keys, if they are columns
+    /// of one table.
     fn key_values<'e>(&self, keys: impl Iterator<Item = &'e Expr> + Clone) -> Option<(f64, f64)> {
         let columns: Vec<(u16, u16)> = keys.clone().map(plain_column).collect::<Option<_>>()?;
         let (relation, _) = *columns.first()?;
@@ -281,8 +281,8 @@ impl Estimator<'_> {
         Some((self.distinct(relation, &columns)?, there.product()))
     }
 
-    /// The part of all pairs whose keys are equal, and whether that is a guess. The keys of each side
-    /// belong to one relation, which has so many rows.
+    /// The selectivity of a join's keys, and whether it is a guess. The keys of each side belong to
+    /// one relation, with `left` or `right` rows.
     pub fn matching(&self, keys: &[(&Expr, &Expr)], (left, right): (f64, f64)) -> (f64, bool) {
         let a = self.key_values(keys.iter().map(|(key, _)| *key));
         let b = self.key_values(keys.iter().map(|(_, key)| *key));
@@ -292,7 +292,7 @@ impl Estimator<'_> {
         let left = whole(keys.first().map(|(key, _)| *key), left).max(1.0);
         let right = whole(keys.first().map(|(_, key)| *key), right).max(1.0);
         match (a, b) {
-            // Several columns are seldom independent: they are one foreign key.
+            // Several key columns are rarely independent: they usually form one foreign key.
             (Some((a, of_a)), Some((b, of_b))) if keys.len() > 1 => {
                 (of_a * of_b / a.max(b).min(left.min(right)).max(a.min(b)), false)
             }
@@ -304,7 +304,7 @@ impl Estimator<'_> {
         }
     }
 
-    /// The part of the left rows that have a partner among so many right rows.
+    /// The fraction of left rows that have a match among `right` rows.
     pub fn partnered(&self, keys: &[(&Expr, &Expr)], right: f64, has_conditions: bool) -> f64 {
         let Some((of_left, there)) = self.key_values(keys.iter().map(|(key, _)| *key)) else {
             return UNKNOWN_PART;
@@ -314,7 +314,7 @@ impl Estimator<'_> {
         there * (of_right / of_left).min(1.0) * if has_conditions { 0.5 } else { 1.0 }
     }
 
-    /// Pairs of rows, or the rows that a join keeps of its left side.
+    /// Estimates the output of a join.
     pub fn join(
         &self,
         kind: JoinKind,
@@ -348,7 +348,7 @@ impl Estimator<'_> {
         })
     }
 
-    /// The rows that a query returns, if its FROM and WHERE find so many.
+    /// Estimates a query's result, given the estimate for its FROM and WHERE.
     pub fn returned(&self, query: &Query, found: Estimate) -> f64 {
         let mut rows = found.rows;
         if let Some(grouping) = &query.grouping {
@@ -360,7 +360,7 @@ impl Estimator<'_> {
         limit.map_or(rows, |limit| rows.min(limit as f64)).max(1.0)
     }
 
-    /// How many groups rows make that are equal in these.
+    /// Estimates the number of groups that rows form under `keys`.
     pub fn groups(&self, rows: Option<Estimate>, keys: &[Expr]) -> Option<Estimate> {
         let rows = rows?;
         if keys.is_empty() {
@@ -380,7 +380,7 @@ fn has_parameter(expr: &Expr) -> bool {
     expr.any(&mut |expr| matches!(expr.kind, ExprKind::Param(_)))
 }
 
-/// The relation and number of the column that an expression is.
+/// The relation and column number of a plain column reference.
 pub(crate) fn plain_column(expr: &Expr) -> Option<(u16, u16)> {
     match &expr.kind {
         ExprKind::Column { relation, attnum } => Some((*relation, *attnum)),
@@ -401,7 +401,7 @@ fn equated_column(condition: &Expr) -> Option<&Expr> {
     (is_equality(*procedure) && !condition.has_subquery()).then_some(of)
 }
 
-/// The part of all rows whose value is among these.
+/// The fraction of rows whose value is in a span.
 fn part_of(column: &ColumnStatistics, span: &Span, rows: f64) -> Option<f64> {
     let there = 1.0 - f64::from(column.nulls);
     let part = match span {

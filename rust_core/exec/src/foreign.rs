@@ -8,19 +8,19 @@ use phantom_types::{Datum, SessionFormat, codec};
 
 use crate::errors::shown_values;
 
-/// Where the parents of a foreign key's rows are: under a primary key, or in a unique index.
+/// Locates the parents of a foreign key's rows, by primary key or in a unique index.
 #[derive(Clone, Debug)]
 pub(crate) struct ParentKey {
     /// The parent, or the relation of its index.
     pub relation: Arc<Table>,
-    /// The place of the index among the parent's; `None` is the primary key.
+    /// The position of the index among the parent's; `None` is the primary key.
     pub index: Option<usize>,
     /// The columns of the child that are looked up, in the order of that key.
     columns: Vec<u16>,
 }
 
 impl ParentKey {
-    /// Of a foreign key to a table; `None` if nothing keeps the columns there unique.
+    /// Finds the parent's key for a foreign key; `None` if the referenced columns are not unique.
     pub fn of(key: &ForeignKey, parent: &Arc<Table>) -> Option<Self> {
         let wanted: Set<u16> = key.parent_columns.iter().copied().collect();
         let in_order = |columns: &[u16]| {
@@ -42,7 +42,7 @@ impl ParentKey {
         })
     }
 
-    /// The key under which the parent of a row is; `None` for one that has none, as with a NULL.
+    /// The key of a row's parent; `None` if a referencing column is NULL.
     pub fn key(&self, row: &[Datum]) -> Option<Vec<u8>> {
         let value = |column: &u16| row.get(usize::from(*column) - 1);
         let values: Vec<&Datum> = self.columns.iter().filter_map(value).collect();
@@ -57,7 +57,7 @@ impl ParentKey {
     }
 }
 
-/// The error for a row that has NULL in some columns of a foreign key, and not in all.
+/// The error for a row that violates MATCH FULL.
 pub(crate) fn mixed_nulls(child: &Table, key: &ForeignKey) -> Error {
     violated(child, key)
         .with_detail("MATCH FULL does not allow mixing of null and nonnull key values.")
@@ -73,12 +73,13 @@ fn violated(child: &Table, key: &ForeignKey) -> Error {
         .with_constraint(&key.name)
 }
 
-/// Whether a foreign key is left to the commit, given those that are not checked when they say.
+/// Whether a foreign key is checked at commit. `switched` lists those whose timing the transaction
+/// has changed.
 pub(crate) fn is_deferred(key: &ForeignKey, switched: &[u32]) -> bool {
     (key.deferral == Deferral::Initial) != switched.contains(&key.oid)
 }
 
-/// The error for a row whose parent is not there.
+/// The error for a row whose parent does not exist.
 pub(crate) fn missing_parent(
     child: &Table,
     key: &ForeignKey,
@@ -91,7 +92,7 @@ pub(crate) fn missing_parent(
         .with_detail(format!("Key {values} is not present in table \"{}\".", parent.name))
 }
 
-/// The error for a parent that goes, or changes, while rows refer to it.
+/// The error for deleting or changing a parent that rows still reference.
 pub(crate) fn still_referenced(
     parent: &Table,
     row: &[Datum],
@@ -110,17 +111,17 @@ pub(crate) fn still_referenced(
         .with_constraint(&key.name)
 }
 
-/// What a write means for foreign keys.
+/// The foreign key checks that a write needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Concerns {
-    /// Whether rows that it writes may lack their parent.
+    /// Whether the written rows may lack a parent.
     pub parents: bool,
-    /// Whether others may lack theirs after it.
+    /// Whether other rows may lose their parent.
     pub children: bool,
 }
 
 impl Concerns {
-    /// Of a command over a table.
+    /// The checks for one command on a table.
     pub fn of(table: &Table, command: &Command) -> Self {
         let has_keys = !table.foreign_keys.is_empty();
         let is_referenced = !table.referenced_by.is_empty();
@@ -138,7 +139,7 @@ impl Concerns {
         }
     }
 
-    /// Of all writes of a statement over its tables.
+    /// The checks for all writes of a statement.
     pub fn of_statement(query: &Query, tables: &[Arc<Table>]) -> Self {
         let of = |it: &Query| Some(Self::of(tables.get(usize::from(it.target))?, &it.command));
         query.writes().filter_map(of).fold(Self::default(), |all, one| Self {
@@ -158,7 +159,7 @@ impl Concerns {
         }
     }
 
-    /// Whether there is any.
+    /// Whether any check is needed.
     pub fn any(self) -> bool {
         self.parents || self.children
     }

@@ -19,10 +19,10 @@ use crate::row_store::value_bytes;
 use crate::storage::{LockedRow, RowWrite, Storage};
 use crate::system_rows::SystemRows;
 
-/// Bytes of a batch of the result, unless one row is larger.
+/// The maximum size of a result batch, unless a single row is larger.
 const RESULT_BYTES: usize = 256 << 10;
 
-/// What a fragment is made of.
+/// The inputs of a fragment.
 #[derive(Clone)]
 pub struct FragmentInput {
     /// The query.
@@ -31,45 +31,46 @@ pub struct FragmentInput {
     pub tables: Vec<Arc<Table>>,
     /// A value for each parameter.
     pub parameters: Arc<[Datum]>,
-    /// What its expressions may know. Their meter gets the fragment's memory.
+    /// The context of its expressions. Its meter is set to the fragment's memory.
     pub eval: EvalContext,
-    /// Row ids for an INSERT into a table without a primary key, one a row.
+    /// Row ids for an INSERT into a table without a primary key, one per row.
     pub hidden_keys: Vec<[u8; 12]>,
-    /// What it may take before it is refused (53200).
+    /// Its memory limit, beyond which it fails with 53200.
     pub memory: QueryMemory,
-    /// Whether its transaction looks at some foreign keys when it commits: it is not this statement alone.
+    /// Whether deferred foreign keys are left to the commit, because the transaction has more than
+    /// this statement.
     pub defers: bool,
-    /// What times are told by: of EXPLAIN ANALYZE alone.
+    /// The clock, which only EXPLAIN ANALYZE uses.
     pub clock: Option<Arc<dyn Clock>>,
-    /// What is known of each table; it may be empty.
+    /// The size estimate of each table; may be empty.
     pub known: Vec<Option<Known>>,
 }
 
-/// What a step came to.
+/// The result of one step.
 pub enum Step {
     /// Rows of the result (of a write: of RETURNING), visible targets only; step again.
     Batch(Batch),
     /// The budget is used up; step again.
     Yield,
-    /// There is no more.
+    /// The fragment has finished.
     Done(Finished),
 }
 
-/// What a fragment did.
+/// The outcome of a finished fragment.
 #[derive(Debug)]
 pub struct Finished {
     /// Rows returned by SELECT, else rows written.
     pub count: u64,
-    /// Rows to be written, each key once, with what was seen under it; in no order.
+    /// The rows to write, in any order. Each key occurs once, with the state that was read there.
     pub writes: Vec<RowWrite>,
     /// Rows to be locked, each once, in no order.
     pub locks: Vec<LockedRow>,
-    /// Whether it rests on rows not being there that would refer to those which it writes: nobody may have
-    /// written any since it has looked, and before its locks are held.
+    /// Whether the result relies on the absence of referencing rows. It is valid only if no such
+    /// row is written between that check and the acquisition of its locks.
     pub looked_for_children: bool,
     /// Values of sequences that it was given and did not draw.
     pub unused: Vec<SequenceValues>,
-    /// What it did to sequences.
+    /// Its side effects, such as drawn sequence values.
     pub news: SequenceNews,
 }
 
@@ -87,36 +88,35 @@ impl Root {
     }
 }
 
-/// A query that runs. Moves between threads between two steps.
+/// A running query. It may move to another thread between steps.
 pub struct Fragment {
     root: Root,
     eval: EvalContext,
-    /// Those of the system's relations that it reads.
+    /// The rows of the system relations that it reads.
     system: SystemRows,
     memory: Memory,
     /// The columns that are sent, if some are not.
     visible: Option<Vec<usize>>,
-    /// A batch that is sent in parts, and how many of its rows have been.
+    /// A batch that is returned in parts, and the number of rows already returned.
     pending: Option<(Batch, usize)>,
-    /// What the pending batch takes, while it outlives a step.
+    /// The reservation for the pending batch, which outlives a step.
     sending: Reservation,
     locked: LockedRows,
-    /// What those take.
+    /// The reservation for the locked rows.
     locking: Reservation,
     returned: u64,
-    /// What it returns in place of its rows, if that is how it ran.
+    /// The measurements, under EXPLAIN ANALYZE.
     analyzed: Option<Box<Analyzed>>,
     has_ended: bool,
 }
 
 impl Fragment {
-    /// Checks a query and makes its operators; reads nothing. It recurses as deep as the query is
-    /// nested, as decoding it does: not for a small stack.
+    /// Validates a query and builds its operators, without reading rows. Call it on a worker: it
+    /// recurses as deep as the query nests, and evaluating LIMIT and OFFSET may take long.
     ///
     /// # Errors
-    /// `XX000` for a query that the binder would not make; `54001` for one that joins too many
-    /// tables; `2201W`, `2201X` and whatever else LIMIT and OFFSET answer. They may take long: it is
-    /// for a worker.
+    /// `XX000` for a query that the binder would not produce; `54001` if it joins too many tables;
+    /// `2201W`, `2201X` and other errors of LIMIT and OFFSET.
     pub fn new(input: FragmentInput) -> Result<Self> {
         let FragmentInput { mut query, tables, parameters, mut eval, .. } = input;
         let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
@@ -127,7 +127,7 @@ impl Fragment {
         }
         let mut system = SystemRows::default();
         if tables.iter().any(|table| table.colocation == NOBODYS) {
-            // All of them, and the functions beside them, show the same catalog.
+            // All system relations and catalog functions must see the same snapshot.
             let format = Arc::make_mut(&mut eval.format);
             format.names = format.names.fixed();
             system = SystemRows::of(&tables, &eval.format.names)?;
@@ -192,11 +192,11 @@ impl Fragment {
         })
     }
 
-    /// Runs until rows are ready, the budget is used up, or the end. After the end or an error it
-    /// is not stepped again.
+    /// Runs until rows are ready, the budget is spent, or the query ends. It must not be called
+    /// again after the end or an error.
     ///
     /// # Errors
-    /// What its expressions and the storage answer; `53200` beyond its memory.
+    /// Those of expressions and of storage; `53200` if it exceeds its memory.
     pub fn step(&mut self, storage: &dyn Storage, budget: StepBudget) -> Result<Step> {
         if let Some(batch) = self.next_part() {
             self.reserve_pending()?;
@@ -221,7 +221,7 @@ impl Fragment {
             (Some(analyzed), root) => analyzed.step(root.operator(), &mut cx),
             (None, root) => root.operator().step(&mut cx),
         };
-        // Whatever outlives a step has a reservation: values that expressions made do not.
+        // Expression values do not outlive a step. Anything that does has a reservation.
         self.eval.meter.begin(0);
         let noted = self.locked.size_bytes();
         self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
@@ -250,7 +250,7 @@ impl Fragment {
         }
     }
 
-    /// Bytes of what it wants to write so far: whoever bounds a write need not wait for all of it.
+    /// The size of its writes so far, so that the caller can enforce a limit early.
     pub fn written_bytes(&self) -> usize {
         match &self.root {
             Root::Read(_) => 0,
@@ -263,7 +263,7 @@ impl Fragment {
         self.eval.draws.news().only_drawn()
     }
 
-    /// Takes what it wants to write so far, as far as that is certain; the rest comes with its end.
+    /// Takes the writes that can no longer change. The rest are returned at the end.
     pub fn take_writes(&mut self) -> Vec<RowWrite> {
         match &mut self.root {
             Root::Read(_) => Vec::new(),
@@ -285,7 +285,7 @@ impl Fragment {
         Batch::new(columns, rows)
     }
 
-    /// What is sent next of the pending batch.
+    /// Takes the next part of the pending batch.
     fn next_part(&mut self) -> Option<Batch> {
         let (batch, start) = self.pending.take()?;
         let rows = batch.rows();
@@ -308,15 +308,15 @@ impl Fragment {
     }
 }
 
-/// How many rows a step may examine before it lets others run: counted, not timed, so that a
-/// simulation replays.
+/// The number of rows that a step may examine before it yields. It is a count and not a time, so
+/// that simulations replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StepBudget {
-    /// Rows.
+    /// The number of rows.
     pub rows: u32,
 }
 
 impl StepBudget {
-    /// What a SQL worker gives a fragment before the next one in line.
+    /// The budget that a SQL worker gives a fragment before it runs the next one.
     pub const WORKER: Self = Self { rows: 8_192 };
 }

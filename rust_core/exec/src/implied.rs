@@ -13,7 +13,7 @@ use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::{Datum, NO_TYPMOD, catalog, codec};
 
-/// A comparison of something with a value, the value on the right.
+/// A comparison of an expression on the left with a value on the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Less,
@@ -25,7 +25,7 @@ pub(crate) enum Comparison {
 }
 
 impl Comparison {
-    /// That of an operator, by its function.
+    /// The comparison that an operator's function implements.
     pub fn of(procedure: u32) -> Option<Self> {
         let named =
             |name| catalog::operators_named(name).any(|operator| operator.procedure == procedure);
@@ -52,8 +52,8 @@ impl Comparison {
     }
 }
 
-/// An expression as it can be compared with one over the rows of a table alone: they are relation 0, and
-/// modifiers of types, which change no value by themselves, are gone.
+/// Normalises an expression for comparison with an index expression: `relation` becomes relation 0,
+/// and type modifiers, which do not affect values, are removed.
 pub fn bare(expr: &Expr, relation: u16) -> Expr {
     let mut bare = expr.clone();
     strip(&mut bare, relation);
@@ -63,22 +63,22 @@ pub fn bare(expr: &Expr, relation: u16) -> Expr {
 fn strip(expr: &mut Expr, own: u16) {
     expr.typmod = NO_TYPMOD;
     if let ExprKind::Column { relation, .. } = &mut expr.kind {
-        // That of no table stands for all others.
+        // All other relations get a number that matches no table.
         *relation = if *relation == own { 0 } else { u16::MAX };
     }
     expr.for_each_operand_mut(&mut |operand| strip(operand, own));
 }
 
-/// What is known of the rows that are wanted.
+/// The conditions that all rows of a scan satisfy.
 pub struct Premises<'a> {
-    /// What is true of all of them.
+    /// The conditions.
     pub conditions: &'a [&'a Expr],
     /// The value of an expression, if that is known before any row is read.
     pub constant: &'a dyn Fn(&Expr) -> Option<Datum>,
 }
 
 impl Premises<'_> {
-    /// Whether a condition is true of all of them too.
+    /// Whether the premises imply a condition.
     pub fn imply(&self, condition: &Expr) -> bool {
         match &condition.kind {
             ExprKind::And(of) => of.iter().all(|condition| self.imply(condition)),
@@ -102,7 +102,8 @@ impl Premises<'_> {
         }
     }
 
-    /// Whether both compare the same with values, and the first lets in none that the second does not.
+    /// Whether both compare the same expression with values, and `condition` accepts every value
+    /// that `premise` accepts.
     fn confines(&self, premise: &Expr, condition: &Expr) -> bool {
         let (Some((of, found)), Some((wanted_of, wanted))) =
             (self.span(premise), self.span(condition))
@@ -112,7 +113,7 @@ impl Premises<'_> {
         of == wanted_of && wanted.holds_all_of(&found)
     }
 
-    /// What is compared with values, and those of which the comparison is true.
+    /// The expression that a condition compares with values, and the values that satisfy it.
     pub(crate) fn span<'e>(&self, condition: &'e Expr) -> Option<(&'e Expr, Span)> {
         match &condition.kind {
             ExprKind::Call(procedure, sides) => {
@@ -136,7 +137,7 @@ impl Premises<'_> {
                 let keys = values.filter(|value| !value.is_null()).map(|value| key_of(&value));
                 Some((needle, Span::OneOf(keys.collect())))
             }
-            // A truth value compares with itself.
+            // A boolean column means `column = true`.
             ExprKind::Column { .. } => Some((condition, Span::truth(true))),
             ExprKind::Is(Test::True, of) => Some((of, Span::truth(true))),
             ExprKind::Is(Test::False, of) | ExprKind::Not(of) => Some((of, Span::truth(false))),
@@ -144,7 +145,8 @@ impl Premises<'_> {
         }
     }
 
-    /// The key of a value with which something is compared; none for NULL, of which nothing is true.
+    /// The key of a constant that is compared with `of`; `None` for NULL, which satisfies no
+    /// comparison.
     fn key(&self, of: &Expr, value: &Expr) -> Option<Vec<u8>> {
         let is_comparable = same_keys(of.ty, value.ty) && of.reads_columns();
         let value = if is_comparable { (self.constant)(value)? } else { return None };
@@ -158,10 +160,10 @@ fn key_of(value: &Datum) -> Vec<u8> {
     key
 }
 
-/// Values, by their keys.
+/// A set of values, described by their keys.
 pub(crate) enum Span {
     OneOf(Set<Vec<u8>>),
-    /// Those that compare so with one.
+    /// The values that satisfy a comparison with this key.
     Compared(Comparison, Vec<u8>),
 }
 
@@ -177,7 +179,7 @@ impl Span {
             (_, Self::Compared(Equal, key)) => self.holds(key),
             (Self::OneOf(_), _) => false,
             (Self::Compared(wanted, end), Self::Compared(found, other)) => match (wanted, found) {
-                // An end that only the other has must lie apart.
+                // An inclusive bound must lie strictly inside an exclusive one.
                 (Less | NotEqual, LessOrEqual) => other < end,
                 (Greater | NotEqual, GreaterOrEqual) => other > end,
                 (Less | LessOrEqual | NotEqual, Less) | (LessOrEqual, LessOrEqual) => other <= end,
@@ -202,7 +204,7 @@ impl Span {
     }
 }
 
-/// What `IS NOT NULL` is said of.
+/// The operand of `IS NOT NULL`.
 fn not_null(condition: &Expr) -> Option<&Expr> {
     match &condition.kind {
         ExprKind::Not(of) => match &of.kind {
@@ -223,7 +225,7 @@ pub(crate) fn rejects_nulls_of(condition: &Expr, relations: &Set<u16>) -> bool {
     })
 }
 
-/// Whether something is not NULL in any row of which a condition is true.
+/// Whether a true condition implies that `of` is not NULL.
 fn rules_out_null(condition: &Expr, of: &Expr) -> bool {
     match &condition.kind {
         ExprKind::In { needle, .. } => is_null_with(needle, of),

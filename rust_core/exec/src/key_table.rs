@@ -10,17 +10,18 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const SLOTS_MIN: usize = 16;
 
-/// Keys, numbered from 0 in the order in which they came.
+/// A set of keys, numbered from 0 in insertion order.
 #[derive(Debug, Default)]
 pub(crate) struct KeyTable {
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    /// 32 bits of a key's hash and 1 + its number, or zeros. Other keys are passed without a read.
+    /// 32 bits of a key's hash and its number plus 1, or zeros if empty. The hash bits let a probe
+    /// skip other keys without reading them.
     slots: Vec<(u32, u32)>,
 }
 
 impl KeyTable {
-    /// How many keys.
+    /// The number of keys.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
@@ -51,7 +52,7 @@ impl KeyTable {
         self.probe(xxh3_64(key) as u32, key).ok()
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         // Capacity that was never written to takes no memory.
         self.bytes.len() + size_of_val(self.ends.as_slice()) + size_of_val(self.slots.as_slice())
@@ -93,12 +94,14 @@ impl KeyTable {
     }
 }
 
-/// Whether two keys are one. A call for a short one would wait until its bytes, just written, are in the cache.
+/// Whether two keys are equal. Short keys are compared bytewise, because `memcmp` would stall on
+/// bytes that were just written.
 fn is_same(a: &[u8], b: &[u8]) -> bool {
     if a.len() <= size_of::<u64>() { a.iter().eq(b) } else { a == b }
 }
 
-/// Writes the key of a row over `columns` into `out`; whether one of its values is NULL.
+/// Writes the key of a row over `columns` into `out`, and returns whether one of its values is
+/// NULL.
 pub(crate) fn row_key<'a>(
     columns: impl IntoIterator<Item = &'a Column>,
     row: usize,
@@ -150,7 +153,7 @@ pub(crate) fn mix(hash: u64, value: u64) -> u64 {
     bits ^ bits >> 31
 }
 
-/// For each of so many rows, whether it surely has the key of the row before; no key is written for that.
+/// For each row, whether it is known to have the same key as the row before. No keys are encoded.
 pub(crate) fn repeats(columns: &[Column], rows: usize) -> Vec<bool> {
     fn narrow(repeats: &mut [bool], is_same: impl Fn(usize, usize) -> bool) {
         for (row, repeats) in repeats.iter_mut().enumerate().skip(1) {
@@ -168,7 +171,7 @@ pub(crate) fn repeats(columns: &[Column], rows: usize) -> Vec<bool> {
             Values::Int8(of) | Values::Timestamp(of) | Values::TimestampTz(of) => {
                 narrow(&mut repeats, |a, b| of[a] == of[b]);
             }
-            // To compare others costs about what it does to look them up.
+            // For other types, comparing costs about as much as a lookup.
             _ => return vec![false; rows],
         }
     }

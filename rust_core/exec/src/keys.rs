@@ -18,7 +18,7 @@ pub fn key_of(table: &Table, row: &[Datum]) -> Result<Vec<u8>> {
     Ok(key)
 }
 
-/// The key that the row under `key` has with new values.
+/// The key of the row under `key` after an update.
 ///
 /// # Errors
 /// `54000` for a key over 8 KiB.

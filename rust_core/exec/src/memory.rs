@@ -5,12 +5,12 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Account, QueryMemory, Share, SpillFile};
 
-/// Columns and tables number rows in 32 bits and texts by 32-bit ends, so no operator holds more.
+/// The limit for one operator, because columns and hash tables use 32-bit row numbers and offsets.
 const OPERATOR_BYTES_MAX: usize = 2 << 30;
-/// No operator spills less, however full the account is.
+/// An operator that holds less never spills, however full the account is.
 const SPILLED_BYTES_MIN: usize = 1 << 20;
 
-/// What a fragment holds and may hold, in bytes.
+/// A fragment's memory use and limit, in bytes.
 #[derive(Debug)]
 pub(crate) struct Memory {
     used: usize,
@@ -19,7 +19,7 @@ pub(crate) struct Memory {
     spilled: u64,
 }
 
-/// What one operator holds.
+/// The memory that one operator holds.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     operator: &'static str,
@@ -27,7 +27,7 @@ pub(crate) struct Reservation {
 }
 
 impl Memory {
-    /// What a query may hold, none of it held.
+    /// An empty account with a query's limit.
     pub fn new(memory: &QueryMemory) -> Self {
         Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }
     }
@@ -37,11 +37,11 @@ impl Memory {
         if self.of.account.is_some() { self.of.bytes } else { self.of.bytes - self.used }
     }
 
-    /// Lets a reservation be of `bytes`, more or fewer than before.
+    /// Grows or shrinks a reservation to `bytes`.
     ///
     /// # Errors
-    /// `53200` beyond the limit, or where the node's account has no more; the reservation stays as it
-    /// was.
+    /// `53200` beyond the limit, or if the node's account is exhausted. The reservation is then
+    /// unchanged.
     pub fn resize(&mut self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
         let others = self.used - reservation.held;
         let exceeded = if bytes > OPERATOR_BYTES_MAX {
@@ -109,7 +109,7 @@ impl Memory {
         self.spilled
     }
 
-    /// Holds nothing: whoever had reservations is gone.
+    /// Releases everything. All operators with reservations must have been dropped.
     pub fn forget(&mut self) {
         self.used = 0;
         self.share.release();
@@ -117,7 +117,7 @@ impl Memory {
 }
 
 impl Reservation {
-    /// Nothing yet, for an operator that errors name so.
+    /// An empty reservation. `operator` is the name for error messages.
     pub fn new(operator: &'static str) -> Self {
         Self { operator, held: 0 }
     }

@@ -7,34 +7,35 @@ use std::cmp::Ordering;
 
 use crate::operator::StepContext;
 
-/// How many numbers are sorted at once.
+/// The length of the initial runs.
 const RUN: usize = 1_024;
 
-/// The numbers below some bound, on their way into an order.
+/// A sort of row numbers that is in progress.
 #[derive(Debug)]
 pub(crate) struct MergeSort {
-    /// In sorted runs of `width` each, the last one shorter; up to `sorted` in the first pass.
+    /// Sorted runs of `width` numbers, of which the last may be shorter. In the first pass, only
+    /// the numbers before `sorted` are in runs.
     numbers: Vec<u32>,
     sorted: usize,
     width: usize,
-    /// What this pass has merged, and where its two runs go on.
+    /// The output of the current pass, and the positions in the two runs being merged.
     merged: Vec<u32>,
     left: usize,
     right: usize,
 }
 
 impl MergeSort {
-    /// What it takes a row, in bytes.
+    /// The memory per row, in bytes.
     pub const BYTES: usize = 2 * size_of::<u32>();
 
-    /// The numbers below `count`, in their order.
+    /// Prepares to sort the numbers `0..count`.
     pub fn new(count: usize) -> Self {
         let count = u32::try_from(count).expect("memory ends before numbers do");
         let numbers = (0..count).collect();
         Self { numbers, sorted: 0, width: RUN, merged: Vec::new(), left: 0, right: 0 }
     }
 
-    /// Works on within the rows of the step; whether all are in order.
+    /// Continues within the step's budget, and returns whether the sort is complete.
     pub fn step(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -67,12 +68,12 @@ impl MergeSort {
         true
     }
 
-    /// The numbers in order, once `step` has said so.
+    /// The sorted numbers, once `step` has returned true.
     pub fn into_order(self) -> Vec<u32> {
         self.numbers
     }
 
-    /// Merges up to `rows` numbers of one pair of runs; how many it did.
+    /// Merges up to `rows` numbers of one pair of runs, and returns how many it merged.
     fn merge(&mut self, rows: usize, compare: &mut impl FnMut(u32, u32) -> Ordering) -> usize {
         let done = self.merged.len();
         let first = done / (2 * self.width) * (2 * self.width);

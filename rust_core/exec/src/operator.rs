@@ -9,17 +9,17 @@ use crate::errors::concurrent_update;
 use crate::memory::Memory;
 use crate::storage::{RowWrite, Storage};
 
-/// What a step came to.
+/// The result of one step of an operator.
 pub(crate) enum Progress {
     /// Rows, at least one.
     Batch(Batch),
-    /// The rows of this step are used up.
+    /// The step's budget is spent.
     Yield,
-    /// There is no more; the operator is not stepped again.
+    /// The operator has finished, and must not be stepped again.
     Done,
 }
 
-/// What a step may use.
+/// The resources of one step.
 pub(crate) struct StepContext<'a> {
     /// The snapshot.
     pub storage: &'a dyn Storage,
@@ -32,15 +32,16 @@ pub(crate) struct StepContext<'a> {
 }
 
 impl<'a> StepContext<'a> {
-    /// What there is now, which the snapshot may not show yet.
+    /// The newest state of storage, which may be ahead of the snapshot.
     pub fn newest(&self) -> &'a dyn Storage {
         self.storage.newest().unwrap_or(self.storage)
     }
 
-    /// Whether the snapshot, if there is one, has a row in the version that was found in what there is now.
+    /// Checks that the transaction's snapshot, if it has one, shows the version of a row that
+    /// `newest` shows.
     ///
     /// # Errors
-    /// `40001` if not.
+    /// `40001` if it does not.
     pub fn check_seen(&self, table: &Table, key: &[u8], version: Timestamp) -> Result<()> {
         let has_snapshot = self.storage.newest().is_some();
         if has_snapshot && self.storage.get(table, key)?.is_none_or(|row| row.version != version) {
@@ -49,14 +50,14 @@ impl<'a> StepContext<'a> {
         Ok(())
     }
 
-    /// Takes up to `wanted` rows from what this step may examine.
+    /// Takes up to `wanted` rows from the step's budget.
     pub fn take(&mut self, wanted: usize) -> usize {
         let taken = self.rows.min(u32::try_from(wanted).unwrap_or(u32::MAX));
         self.rows -= taken;
         taken as usize
     }
 
-    /// The same step on another account.
+    /// Runs `work` within this step's budget, but on another memory account.
     pub fn within<T>(
         &mut self,
         memory: &mut Memory,
@@ -77,10 +78,10 @@ impl<'a> StepContext<'a> {
 
 /// A source of batches.
 pub(crate) trait Operator: Send {
-    /// Works on.
+    /// Runs until it has a batch, the budget is spent, or it finishes.
     ///
     /// # Errors
-    /// What expressions and storage answer; `53200` beyond the memory.
+    /// Those of expressions and of storage; `53200` if it exceeds its memory.
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress>;
 
     /// How many rows its own conditions have left out.
@@ -94,19 +95,19 @@ pub(crate) trait Operator: Send {
     }
 }
 
-/// Something that writes: an operator whose batches are those of RETURNING.
+/// An operator that collects writes. Its batches are those of RETURNING.
 pub(crate) trait Writer: Operator {
-    /// Bytes of what is to be written so far.
+    /// The size of the writes so far.
     fn written_bytes(&self) -> usize;
 
-    /// Takes what is to be written so far, between two steps. None of it can change any more: it may be
-    /// nothing before the end.
+    /// Takes the writes that can no longer change, between two steps. There may be none before the
+    /// end.
     fn take_writes(&mut self) -> Vec<RowWrite>;
 
-    /// What else is to be written, and how many rows the statement writes; after its end.
+    /// After the end: the number of rows that the statement writes, and the remaining writes.
     fn finish(&mut self) -> (u64, Vec<RowWrite>);
 
-    /// The rows that have another key now: their table and that key, and the one that they had.
+    /// The old keys of the rows that have moved, by table and new key.
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
         Map::new()
     }

@@ -128,13 +128,13 @@ impl Placement {
     }
 }
 
-/// A time as it is shown: milliseconds, of each run.
+/// Formats the average time per run in milliseconds.
 pub(crate) fn ms(ns: Nanos, loops: u64) -> String {
     let us = ns / loops.max(1) / 1_000;
     format!("{}.{:03}", us / 1_000, us % 1_000)
 }
 
-/// A text as JSON has it.
+/// Formats a text as a JSON string.
 pub(crate) fn json(text: &str) -> String {
     let one = |c: char| match c {
         '"' | '\\' => format!("\\{c}"),

@@ -6,7 +6,7 @@ use std::ops::Range;
 use phantom_query::bound::SortKey;
 use phantom_types::{Batch, Column, TypeId, ValueRef};
 
-/// Kept rows, numbered in the order in which they came.
+/// Buffered rows, numbered in insertion order.
 #[derive(Debug)]
 pub(crate) struct RowStore {
     columns: Vec<Column>,
@@ -21,7 +21,7 @@ impl RowStore {
         Self { columns, rows: 0, bytes: 0 }
     }
 
-    /// How many rows.
+    /// The number of rows.
     pub fn len(&self) -> usize {
         self.rows
     }
@@ -31,7 +31,7 @@ impl RowStore {
         &self.columns
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.bytes
     }

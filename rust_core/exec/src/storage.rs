@@ -14,32 +14,33 @@ pub trait Storage: Send + Sync {
     /// The row of a key, waiting for a disk if need be.
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>>;
 
-    /// What there is now, where this is a snapshot of the past. Whether a key or a value is free, and who refers
-    /// to a row, holds of that.
+    /// The newest state, if this is a snapshot of the past. Uniqueness and references must be
+    /// checked against it.
     fn newest(&self) -> Option<&dyn Storage> {
         None
     }
 
-    /// The row of a key if it can be had without waiting for a disk.
+    /// The row of a key, if it can be read without waiting for a disk.
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch>;
 
-    /// Whether others had locked a row, when the statement began, so that it would have to wait.
+    /// Whether another transaction held a conflicting lock on a row when the statement began.
     fn is_taken(&self, _table: &Table, _key: &[u8], _strength: LockStrength) -> bool {
         false
     }
 
-    /// Whether the snapshot shows a table as its descriptor tells it: entries of an index that came later
-    /// are not in it.
+    /// Whether the snapshot is at least as new as a table's descriptor. An older one lacks the
+    /// entries of later indexes.
     fn is_as_new_as(&self, _table: &Table) -> Result<bool> {
         Ok(true)
     }
 
-    /// The keys under which the transaction has written in a table before; `None` if not all of them are known.
+    /// The keys that the transaction has written in a table so far; `None` if they are not all
+    /// known.
     fn written(&self, _table: &Table) -> Option<Vec<Vec<u8>>> {
         Some(Vec::new())
     }
 
-    /// The row of a key as it was before the transaction has written there. Only for keys that are `written`.
+    /// The row of a key before the transaction wrote it. Only for keys that `written` returns.
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
         self.get(table, key)
     }
@@ -49,13 +50,13 @@ pub trait Storage: Send + Sync {
         false
     }
 
-    /// About how many bytes the rows of a span take where they lie, old versions included.
+    /// The approximate stored size of a span, including old versions.
     fn size_bytes(&self, _table: &Table, _span: KeySpan<'_>) -> Result<u64> {
         Ok(0)
     }
 
-    /// Keys that part a span into fewer than so many pieces of about equal size, in order; none where that
-    /// cannot be said.
+    /// Sorted keys that split a span into at most `pieces` parts of about equal size; empty if that
+    /// is unknown.
     fn keys_between(
         &self,
         _table: &Table,
@@ -93,7 +94,7 @@ pub trait Storage: Send + Sync {
         None
     }
 
-    /// The same rows, the last one first.
+    /// Like `scan`, in descending key order.
     fn scan_back(
         &self,
         table: &Table,
@@ -108,7 +109,7 @@ pub type KeySpan<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 /// A row as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredRow {
-    /// Its bytes, of the row codec.
+    /// Its bytes, in the row codec.
     pub bytes: Vec<u8>,
     /// When it was written.
     pub version: Timestamp,
@@ -117,9 +118,9 @@ pub struct StoredRow {
 /// The answer of a look-up that must not wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetch {
-    /// The row, or that there is none.
+    /// The row, or `None` if there is none.
     Found(Option<StoredRow>),
-    /// It takes a disk read: ask again where waiting is allowed.
+    /// The lookup needs a disk read, and must be repeated where waiting is allowed.
     WouldWait,
 }
 
@@ -141,18 +142,18 @@ pub trait RowSource: Send {
     }
 }
 
-/// A row that a scan came to.
+/// A row that a scan returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScannedRow<'a> {
     /// Its encoded key columns.
     pub key: &'a [u8],
-    /// Its bytes, of the row codec.
+    /// Its bytes, in the row codec.
     pub bytes: &'a [u8],
     /// When it was written.
     pub version: Timestamp,
 }
 
-/// A row that a statement wants to write.
+/// A write that a statement requests.
 #[derive(Clone, Debug)]
 pub struct RowWrite {
     /// The table, or the relation of an index.
@@ -166,27 +167,27 @@ pub struct RowWrite {
 }
 
 impl RowWrite {
-    /// What a write takes beside its key and its row, about, wherever it is.
+    /// The approximate overhead of a write, apart from its key and its row.
     pub const OWN_BYTES: usize = 64;
 
-    /// Bytes that it takes.
+    /// Its size, including that overhead.
     pub fn size_bytes(&self) -> usize {
         Self::OWN_BYTES + self.key.len() + self.row.as_ref().map_or(0, Vec::len)
     }
 }
 
-/// A row that a statement wants to lock.
+/// A row lock that a statement requests.
 #[derive(Clone, Debug)]
 pub struct LockedRow {
     /// The table.
     pub table: Arc<Table>,
     /// The encoded key columns.
     pub key: Arc<[u8]>,
-    /// The version that the statement saw; `None` if any will do, as long as the row is there.
+    /// The version that the statement read; `None` if the row only has to exist.
     pub version: Option<Timestamp>,
-    /// How much is left to others.
+    /// The lock mode.
     pub strength: LockStrength,
-    /// What happens if others have it.
+    /// The action if another transaction holds the lock.
     pub taken: WhenTaken,
 }
 
@@ -197,7 +198,8 @@ pub enum Seen {
     Nothing,
     /// A row of this version.
     Version(Timestamp),
-    /// It did not look: who has a certain row, which it writes too, has what stands there.
+    /// The key was not read. It is protected by a row that the statement also writes, as for a
+    /// non-unique index entry.
     Covered,
 }
 

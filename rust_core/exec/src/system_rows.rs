@@ -10,15 +10,15 @@ use phantom_types::{Dictionary, EncodedRows};
 
 use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 
-/// The rows of those that a query reads, by OID; they stay the same as long as it runs.
+/// The rows of the system relations that a query reads, by OID. They are fixed while it runs.
 #[derive(Default)]
 pub struct SystemRows(Map<u32, EncodedRows>);
 
 impl SystemRows {
-    /// Makes them from the catalog that the query sees.
+    /// Generates the rows from the catalog that the query sees.
     ///
     /// # Errors
-    /// As `rows`.
+    /// Those of `Dictionary::rows`.
     pub fn of(tables: &[Arc<Table>], catalog: &Dictionary) -> Result<Self> {
         let mut all = Map::new();
         for table in tables.iter().filter(|table| table.colocation == NOBODYS) {
@@ -29,24 +29,24 @@ impl SystemRows {
         Ok(Self(all))
     }
 
-    /// Whether it reads none.
+    /// Whether the query reads no system relation.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         let rows = self.0.values().flat_map(|rows| rows.iter());
         rows.map(|row| row.capacity() + size_of::<Vec<u8>>()).sum()
     }
 
-    /// These before what is stored.
+    /// Layers these rows over the stored ones.
     pub(crate) fn before<'a>(&'a self, stored: &'a dyn Storage) -> Before<'a> {
         Before { system: self, stored }
     }
 }
 
-/// The system's relations and all others.
+/// A storage that has both the system relations and the stored tables.
 pub(crate) struct Before<'a> {
     system: &'a SystemRows,
     stored: &'a dyn Storage,

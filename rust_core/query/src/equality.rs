@@ -4,12 +4,12 @@ use phantom_types::{TypeId, catalog};
 
 use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
 
-/// Whether a function is the code of an operator `=`.
+/// Whether a function implements an `=` operator.
 pub fn is_equality(procedure: u32) -> bool {
     catalog::operators_named("=").any(|operator| operator.procedure == procedure)
 }
 
-/// Whether values of both types lie in columns alike: equal, or both text.
+/// Whether two types have the same representation in columns: they are equal, or both are text.
 #[inline]
 pub fn same_form(a: TypeId, b: TypeId) -> bool {
     a == b || (a.is_text() && b.is_text())
@@ -21,8 +21,8 @@ pub fn same_keys(a: TypeId, b: TypeId) -> bool {
     same_form(a, b) || (a.is_integer() && b.is_integer()) || (a.is_float() && b.is_float())
 }
 
-/// What `value = ANY (query)` looks for, and the query, if its rows are the same for every value and equal
-/// values have equal keys.
+/// Returns the value and the query of `value = ANY (query)` if it can run as a set lookup: the
+/// query is uncorrelated, and equal values have equal keys.
 pub fn membership(subquery: &Subquery) -> Option<(&Expr, Query)> {
     let query = &subquery.nested.query;
     let [target] = query.targets.as_slice() else { return None };
@@ -35,7 +35,7 @@ pub fn membership(subquery: &Subquery) -> Option<(&Expr, Query)> {
     if !is_comparison {
         return None;
     }
-    // It is handed in, or known without any row.
+    // The value must be an outer reference, a constant or a parameter.
     let needle = match plain(needle).kind {
         ExprKind::Column { relation, attnum } => {
             let mut outer = subquery.nested.outer.iter();
@@ -49,7 +49,7 @@ pub fn membership(subquery: &Subquery) -> Option<(&Expr, Query)> {
     set.outer.is_empty().then_some((needle, set.query))
 }
 
-/// A value without the other names of its type.
+/// Strips the casts that only relabel a value.
 fn plain(expr: &Expr) -> &Expr {
     match &expr.kind {
         ExprKind::Relabel(of) => plain(of),

@@ -46,8 +46,8 @@ fn procedure(oid: u32) -> Result<&'static Procedure> {
         .ok_or_else(|| Error::internal(format!("function {oid} is not one of ours")))
 }
 
-/// Whether a function is true of a value and some element of an array, or every one. `None` is NULL:
-/// none decides, and of one it is not known.
+/// Evaluates `needle operator ANY (array)`, or ALL. Returns `None`, for NULL, if no element decides
+/// the result and some comparison is NULL.
 pub fn any_of(
     (procedure, all): (&Procedure, bool),
     needle: &Datum,
@@ -71,7 +71,7 @@ pub fn any_of(
     Ok(if unknown { None } else { Some(all) })
 }
 
-/// What an expression is evaluated with.
+/// The inputs of an evaluation other than the row.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
     /// The statement's parameters.
@@ -94,7 +94,7 @@ impl Scope<'_> {
     /// The value of an expression for a row.
     ///
     /// # Errors
-    /// What a function answers; `XX000` for an expression that the binder would not make.
+    /// Those of the functions; `XX000` for an expression that the binder would not produce.
     pub fn value<C: Columns + ?Sized>(&self, expr: &Expr, row: &C) -> Result<Datum> {
         match &expr.kind {
             ExprKind::Const(value) => Ok(value.clone()),

@@ -2,7 +2,7 @@
 
 use phantom_types::TypeId;
 
-/// What a function computes of a row and its place.
+/// The computation of a window function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WindowFunction {
     /// `row_number`
@@ -60,7 +60,7 @@ const VALUE: &[T] = &[T::ANYELEMENT];
 const BESIDE: &[T] = &[T::ANYELEMENT, T::INT4];
 const OR_ELSE: &[T] = &[T::ANYCOMPATIBLE, T::INT4, T::ANYCOMPATIBLE];
 
-/// All of them, by OID.
+/// All window functions, sorted by OID.
 #[rustfmt::skip] // A line a row.
 pub static WINDOW_FUNCTIONS: &[WindowRow] = &[
     row(3100, "row_number", &[], (T::INT8, F::RowNumber)),

@@ -14,7 +14,7 @@ use crate::operator::Operator;
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
-    /// The inputs of a query, those of its WITH among them.
+    /// The inputs of the query, extended by the queries of its WITH.
     pub(super) fn with_common(&self) -> Result<Inputs> {
         let mut inputs = self.inputs.clone();
         for common in &self.query.with {
@@ -78,7 +78,7 @@ impl Builder<'_> {
         Ok((operator, shape))
     }
 
-    /// Queries that a set operation joins.
+    /// Builds a set operation over several queries.
     fn set(
         &self,
         operation: SetOperation,
@@ -101,7 +101,7 @@ impl Builder<'_> {
         arms.into_iter().reduce(combine).ok_or_else(|| Error::internal("a set of no queries"))
     }
 
-    /// The rows of a query that is handed values which are known now.
+    /// Builds a subquery whose outer references are already known.
     fn nested(&self, nested: &Nested, exported: &[Source]) -> Result<Box<dyn Operator>> {
         if nested.outer.is_empty() {
             return Builder { query: &nested.query, ..*self }.subquery_rows(exported);
@@ -130,7 +130,7 @@ impl Builder<'_> {
     }
 }
 
-/// The types of the targets that are seen.
+/// The types of the visible targets.
 fn visible_types(query: &Query) -> Vec<TypeId> {
     query.visible_targets().map(|target| target.expr.ty).collect()
 }
@@ -141,7 +141,7 @@ fn check_types(found: &[TypeId], wanted: &[TypeId]) -> Result<()> {
     if fits { Ok(()) } else { Err(Error::internal(format!("{found:?} where {wanted:?} belong"))) }
 }
 
-/// A query with parameters, from `first` on, for what it is handed.
+/// Replaces a subquery's outer references with parameters, numbered from `first`.
 pub(crate) fn parameterized(nested: &Nested, first: usize) -> Result<Query> {
     let mut numbers = Map::new();
     for (at, outer) in nested.outer.iter().enumerate() {

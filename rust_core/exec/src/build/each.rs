@@ -16,7 +16,7 @@ use crate::plan::Plan;
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
-    /// Each row of an input with the rows that are made for it.
+    /// Builds a lateral join: each input row with the rows that are produced for it.
     pub(super) fn each(
         &self,
         (input, derived): (&Plan<'_>, &Derived),
@@ -30,7 +30,7 @@ impl Builder<'_> {
         self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_lonely))
     }
 
-    /// The rows of functions that read nothing beside them.
+    /// Builds set-returning functions that read no other relation.
     pub(super) fn calls(&self, derived: &Derived) -> Result<Built> {
         let one_row: Built = (Box::new(OneRow::default()), Shape::default());
         self.each_of(one_row, (derived, &[]), (&[], false))
@@ -101,7 +101,7 @@ impl Builder<'_> {
     }
 }
 
-/// What is read of the rows beside a relation, to make its own.
+/// The expressions through which a lateral relation reads the preceding relations.
 fn read_by(derived: &Derived) -> Vec<&Expr> {
     match &derived.rows {
         Rows::Calls { of, .. } => of.iter().flat_map(|call| &call.arguments).collect(),

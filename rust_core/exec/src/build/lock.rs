@@ -29,13 +29,13 @@ pub(super) fn identity_type(source: Source) -> TypeId {
 }
 
 impl Builder<'_> {
-    /// What the locks of a query read of its rows.
+    /// The row identities that the query's locks need.
     pub(super) fn identities(&self) -> impl Iterator<Item = Source> {
         let of = |relation| [Source::Key(relation), Source::Version(relation)];
         self.query.locks.iter().flat_map(move |lock| of(lock.relation))
     }
 
-    /// Programs that show the exported identities, then those of the query's own locks.
+    /// Programs that output the exported identities, then those of the query's own locks.
     pub(super) fn shown_identities(
         &self,
         exported: &[Source],
@@ -45,7 +45,7 @@ impl Builder<'_> {
         exported.iter().copied().chain(self.identities()).map(shown).collect()
     }
 
-    /// The rows that are locked, where `place` says which column has what.
+    /// Locates the identity columns of each locked relation. `place` maps a source to its column.
     fn locked(&self, place: impl Fn(Source) -> Result<usize>) -> Result<Vec<RowsOf>> {
         let mut rows = Vec::with_capacity(self.query.locks.len());
         for lock in &self.query.locks {
@@ -60,7 +60,7 @@ impl Builder<'_> {
         Ok(rows)
     }
 
-    /// Without the rows that others have locked, if the query skips those.
+    /// Adds the filter for SKIP LOCKED, if the query has that clause.
     pub(super) fn without_taken(&self, (input, shape): Built) -> Result<Built> {
         if !self.query.locks.iter().any(|lock| lock.taken == WhenTaken::Skip) {
             return Ok((input, shape));
@@ -69,7 +69,7 @@ impl Builder<'_> {
         Ok((Box::new(PassOver::new(input, rows)), shape))
     }
 
-    /// Notes the rows of a result that has the identities behind its first `width` columns.
+    /// Adds the operator that records locked rows. The identities follow the first `width` columns.
     pub(super) fn locking(
         &self,
         input: Box<dyn Operator>,

@@ -43,31 +43,32 @@ pub(crate) struct Builder<'a> {
     pub eval: &'a EvalContext,
 }
 
-/// What the queries of a statement have in common. Cheap to clone: operators that make others keep it.
+/// The state that all queries of a statement share. It is cheap to clone, because operators that
+/// build others keep a copy.
 #[derive(Clone)]
 pub(crate) struct Inputs {
     /// The tables of the statement.
     pub tables: Arc<[Arc<Table>]>,
-    /// What their indexes are over that is no column.
+    /// The expressions and predicates of their indexes.
     pub formulas: Arc<[IndexFormulas]>,
-    /// The statement's parameters, then what queries around this one hand in.
+    /// The statement's parameters, followed by the values of outer references.
     pub parameters: Arc<[Datum]>,
-    /// What the statement may hold.
+    /// The statement's memory limit.
     pub memory: QueryMemory,
     /// The rows of queries of WITH, and the types of their columns.
     pub common: Map<u16, (Arc<CommonRows>, Vec<TypeId>)>,
-    /// The errors that queries in expressions have ended with.
+    /// The errors of subqueries in expressions.
     pub failures: Failures,
     /// The rows that its queries lock.
     pub locked: LockedRows,
     /// See `FragmentInput::defers`.
     pub defers: bool,
-    /// Where operators are counted, if they are.
+    /// The measurements, under EXPLAIN ANALYZE.
     pub counts: Option<Counts>,
-    /// What is known of the tables.
+    /// The size estimates of the tables.
     pub known: Arc<[Option<Known>]>,
-    /// The position from which parameters are values of rows around the query, if there are any. Its
-    /// plan is the same for all of them.
+    /// The position of the first parameter that is an outer reference, if any. The plan is the same
+    /// for all their values.
     pub first_outer: Option<usize>,
     /// Indexes that the runs of its subqueries share.
     pub transient: TransientIndexes,
@@ -76,7 +77,7 @@ pub(crate) struct Inputs {
 }
 
 impl Inputs {
-    /// With more parameters.
+    /// A copy with more parameters.
     pub fn with_values(&self, values: Vec<Datum>) -> Self {
         let first_outer = self.first_outer.or((!values.is_empty()).then(|| self.parameters.len()));
         let parameters = self.parameters.iter().cloned().chain(values).collect();
@@ -86,12 +87,12 @@ impl Inputs {
 
 type Built = (Box<dyn Operator>, Shape);
 
-/// What is wanted first of rows.
+/// A hint about the first rows that the consumer needs.
 #[derive(Clone, Copy)]
 struct First<'a> {
-    /// How many: a batch where all are.
+    /// The number of rows; a whole batch if all rows are needed.
     rows: usize,
-    /// In which order, if an operator above can do with those.
+    /// Their order, if the consumer needs only the first rows in that order.
     order: Option<&'a Order<'a>>,
 }
 
@@ -105,13 +106,13 @@ impl Builder<'_> {
         Compiler { parameters, eval: self.eval, failures: Some(failures) }
     }
 
-    /// What says how many rows there are.
+    /// The estimator of row counts.
     fn estimator(&self) -> Estimator<'_> {
         let Inputs { tables, known, first_outer, .. } = self.inputs;
         Estimator { tables, known, compiler: self.compiler(), has_values: first_outer.is_none() }
     }
 
-    /// An operator, counted if that is asked for.
+    /// Wraps an operator in a probe under EXPLAIN ANALYZE.
     fn counted(&self, role: Role, operator: Box<dyn Operator>) -> Box<dyn Operator> {
         match &self.inputs.counts {
             None => operator,
@@ -122,10 +123,11 @@ impl Builder<'_> {
         }
     }
 
-    /// The operators of a SELECT; their columns are the targets, hidden ones too.
+    /// Builds a SELECT. Its columns are the targets, including hidden ones.
     ///
     /// # Errors
-    /// `XX000` for what the binder would not make; `2201W` and `2201X`; what LIMIT answers.
+    /// `XX000` for a query that the binder would not produce; `2201W` and `2201X`; errors from
+    /// evaluating LIMIT or OFFSET.
     pub fn select(&self) -> Result<Box<dyn Operator>> {
         self.select_exporting(&[])
     }
@@ -237,7 +239,7 @@ impl Builder<'_> {
         targets.filter(|(_, target)| !target.hidden).map(|(at, _)| at).collect()
     }
 
-    /// What grouping, or else the targets, read.
+    /// The columns that the grouping reads, or without one the targets.
     fn needed(&self) -> Set<Source> {
         match &self.query.grouping {
             None => {
@@ -275,7 +277,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows under conditions, those with queries inside after all others and one after the other.
+    /// Adds filters for conditions. Those with subqueries come last, one at a time.
     fn filtered(&self, mut built: Built, conditions: &[&Expr]) -> Result<Built> {
         let (nested, plain): (Vec<&Expr>, Vec<&Expr>) =
             conditions.iter().copied().partition(|condition| condition.has_subquery());
@@ -400,7 +402,7 @@ impl Builder<'_> {
     }
 }
 
-/// The aggregate of an OID, if it takes such arguments and has values of such a type.
+/// Looks an aggregate up, and checks its argument and result types.
 fn aggregate_row(
     procedure: u32,
     arguments: &[Expr],
@@ -418,8 +420,8 @@ fn aggregate_row(
     row.ok_or_else(|| Error::internal(format!("aggregate {procedure} is not called so")))
 }
 
-/// The order in which an aggregate takes its rows; empty where any will do. Distinct arguments come in
-/// their own order, as far as ORDER BY does not say another, for that is how PostgreSQL finds them.
+/// The sort keys of an aggregate's input; empty if the order does not matter. As in PostgreSQL,
+/// DISTINCT also sorts by the arguments, after the keys of ORDER BY.
 fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
     let mut sort = aggregate.sort.clone();
     if aggregate.distinct && shows_order {
@@ -432,7 +434,7 @@ fn taken_order(aggregate: &Aggregate, shows_order: bool) -> Vec<SortKey> {
     sort
 }
 
-/// What a grouping computes over the rows below it.
+/// The expressions that a grouping evaluates for each input row.
 fn grouped(grouping: &Grouping) -> impl Iterator<Item = &Expr> {
     let of_aggregates = grouping
         .aggregates
@@ -447,14 +449,15 @@ enum Clause {
     Offset,
 }
 
-/// The two shapes of a join.
+/// The shapes of the two sides of a join.
 struct Sides<'a> {
     left: &'a Shape,
     right: &'a Shape,
 }
 
 impl Sides<'_> {
-    /// The columns of a set of sources; what neither side has is left to the compiler to refuse.
+    /// Finds each source in one of the sides. Missing ones are skipped, and the compiler rejects
+    /// them later.
     fn of(&self, wanted: &Set<Source>) -> (Shape, Vec<Side>) {
         let (mut shape, mut columns) = (Shape::default(), Vec::new());
         for source in wanted {

@@ -16,7 +16,7 @@ use crate::plan::{KeyFeed, column_of};
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
-    /// The needed columns of a table's rows under conditions.
+    /// Builds a scan that applies conditions and returns the needed columns.
     pub(super) fn scan(
         &self,
         (relation, conditions): (u16, &[&Expr]),
@@ -83,7 +83,7 @@ impl Builder<'_> {
         Ok(shape)
     }
 
-    /// Compiles conditions; neighbours that read the same columns share them.
+    /// Compiles conditions. Consecutive ones that read the same columns share the decoding.
     fn scan_conditions(&self, relation: u16, conditions: &[&Expr]) -> Result<Vec<ScanConditions>> {
         let read = |condition: &Expr| columns_of(relation, &Source::of_all([condition]));
         let compile = |same: &[&Expr]| {
@@ -119,7 +119,7 @@ impl Builder<'_> {
     }
 }
 
-/// The positions of numbered columns.
+/// Converts column numbers to 0-based positions.
 fn places(columns: &[u16]) -> Vec<usize> {
     columns.iter().map(|attnum| usize::from(*attnum) - 1).collect()
 }

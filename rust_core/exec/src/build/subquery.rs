@@ -12,7 +12,7 @@ use crate::op::{MemberColumn, SubqueryValues};
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
-    /// Adds a column for each query in some expressions to the rows that these are over.
+    /// Appends to the input one column for each subquery in `exprs`.
     pub(super) fn with_subqueries<'e>(
         &self,
         exprs: impl IntoIterator<Item = &'e Expr>,
@@ -85,7 +85,7 @@ impl Builder<'_> {
     }
 }
 
-/// The queries in an expression, each behind those that what it is handed has.
+/// Collects the subqueries of an expression, each after those in its outer references.
 fn collect<'e>(expr: &'e Expr, into: &mut Vec<(&'e Subquery, TypeId)>) {
     expr.for_each_operand(&mut |operand| collect(operand, into));
     if let ExprKind::Subquery(subquery) = &expr.kind {

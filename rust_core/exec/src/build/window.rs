@@ -12,7 +12,7 @@ use crate::op::{Over, OverCall, RowFrame, WindowParts, WindowRows};
 use crate::program::{Program, Shape, Source};
 
 impl Builder<'_> {
-    /// Adds the values of a window to the rows that it is over.
+    /// Appends the values of a window's calls to its input.
     pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
         let (input, mut shape) = self.with_subqueries(window.operands(), built)?;
         let width = shape.types().len();
@@ -96,7 +96,7 @@ impl Builder<'_> {
 const INVALID_PRECEDING_OR_FOLLOWING_SIZE: phantom_base::SqlState =
     phantom_base::SqlState(*b"22013");
 
-/// What a call computes, if it is called so.
+/// Resolves a window call, and checks its types.
 fn over(call: &WindowCall) -> Result<Over> {
     if phantom_agg::aggregate(call.procedure).is_some() {
         let row = aggregate_row(call.procedure, &call.arguments, call.ty)?;

@@ -17,14 +17,14 @@ use crate::operator::Writer;
 use crate::plan::plan;
 use crate::program::{Program, Shape, Source};
 
-/// A writer, and the shape of the rows that its RETURNING is over.
+/// A writer, and the shape of the rows that RETURNING reads.
 type ShapedWriter = (Box<dyn Writer>, Shape);
 
 impl Builder<'_> {
-    /// The operators of a write; their columns are those of RETURNING.
+    /// Builds a write. Its columns are those of RETURNING.
     ///
     /// # Errors
-    /// `XX000` for what the binder would not make.
+    /// `XX000` for a query that the binder would not produce.
     pub fn write(&self, query: &Arc<Query>, hidden_keys: Vec<[u8; 12]>) -> Result<Box<dyn Writer>> {
         let inputs = self.with_common()?;
         let builder = Builder { inputs: &inputs, ..*self };
@@ -129,7 +129,8 @@ impl Builder<'_> {
         Ok((Box::new(writer), shape))
     }
 
-    /// DO UPDATE: over the columns of the row that is there, then over those of the new one.
+    /// Compiles DO UPDATE over the columns of the existing row, followed by those of the excluded
+    /// row.
     fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<Taken> {
         let mut shape = self.scan_shape(self.query.target, all)?;
         for (attnum, column) in (1..).zip(&table.columns) {
@@ -197,7 +198,7 @@ impl Builder<'_> {
         Ok((Box::new(writer), shape))
     }
 
-    /// Rules that the rows of a table have got.
+    /// Builds the operator that applies new indexes and constraints to existing rows.
     fn enforce(&self, table: &Arc<Table>, rules: &[u32]) -> Result<Box<dyn Writer>> {
         let indexes = Indexes::of(table, &self.inputs.formulas, |index| rules.contains(&index.oid));
         let mut parents = Vec::new();
@@ -223,7 +224,7 @@ impl Builder<'_> {
         Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
     }
 
-    /// What a writer returns of rows of this shape: RETURNING, or all columns if that has subqueries.
+    /// The programs for a writer's output: RETURNING, or all columns if RETURNING has subqueries.
     fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
         if self.query.targets.iter().any(|target| target.expr.has_subquery()) {
             return Ok(shape
@@ -255,7 +256,7 @@ impl Builder<'_> {
     }
 }
 
-/// An expression over one table's row, with that row as the given relation.
+/// Renumbers an expression over a single table so that it reads relation `target`.
 fn over_relation(mut expr: Expr, target: u16) -> Expr {
     fn renumber(expr: &mut Expr, target: u16) {
         if let ExprKind::Column { relation, .. } = &mut expr.kind {

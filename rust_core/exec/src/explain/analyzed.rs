@@ -14,18 +14,18 @@ use crate::plan::Role;
 use crate::report::PlanReport;
 use crate::storage::Exchange;
 
-/// The tables of a statement, and what is known of them.
+/// The tables of a statement, and their size estimates.
 type KnownTables = (Arc<[Arc<Table>]>, Arc<[Option<Known>]>);
 
-/// A query that runs and is counted.
+/// The state of a query that runs under EXPLAIN ANALYZE.
 pub(crate) struct Analyzed {
-    /// With numbers.
+    /// The query, with its subqueries numbered.
     pub query: Arc<Query>,
     pub counts: Counts,
     tables: Arc<[Arc<Table>]>,
     known: Arc<[Option<Known>]>,
     parameters: Arc<[Datum]>,
-    /// Of all of it.
+    /// Measures the root operator.
     watch: Watch,
     began_ns: Nanos,
     planned_ns: Nanos,
@@ -34,7 +34,7 @@ pub(crate) struct Analyzed {
 }
 
 impl Analyzed {
-    /// Of a query that wants it, about to be planned.
+    /// Starts measuring a query that is about to be planned.
     pub fn new(
         query: &Query,
         (tables, known): KnownTables,
@@ -50,12 +50,12 @@ impl Analyzed {
         Self { query, counts, tables, known, parameters, watch, began_ns, planned_ns, is_told }
     }
 
-    /// Its operators are made.
+    /// Records the end of planning.
     pub fn is_planned(&mut self) {
         self.planned_ns = self.counts.now_ns();
     }
 
-    /// Has the query work on. Its rows are counted and let go; at its end there are those that tell of it.
+    /// Steps the query. Its rows are counted and dropped, and at its end the plan is returned.
     ///
     /// # Errors
     /// Those of the query.

@@ -73,35 +73,35 @@ impl PlainExplain<'_> {
     }
 }
 
-/// What explaining rests on.
+/// The inputs for explaining one query.
 pub(crate) struct Explainer<'a> {
     /// The tables of the statement.
     pub tables: &'a [Arc<Table>],
-    /// What their indexes are over that is no column.
+    /// The expressions and predicates of their indexes.
     pub formulas: &'a [IndexFormulas],
     /// A value for each parameter.
     pub parameters: &'a [Datum],
     /// The statement's time and session.
     pub eval: &'a EvalContext,
-    /// What stands in place of the last parameters: columns of the queries around this one.
+    /// The texts of the last parameters, which are outer references.
     pub outer: &'a [String],
-    /// What its relations are called.
+    /// The names of its relations.
     pub names: &'a RelationNames,
-    /// What its operators have come to, if it has run.
+    /// The measurements, if it has run.
     pub counts: Option<&'a Counts>,
-    /// What is known of the tables.
+    /// The size estimates of the tables.
     pub known: &'a [Option<Known>],
-    /// Whether it is told how many rows there are by that.
+    /// Whether to show row estimates.
     pub shows_rows: bool,
     /// Where the statement and its fragments run.
     pub report: &'a PlanReport,
 }
 
 impl Explainer<'_> {
-    /// How a statement is run.
+    /// The plan of a statement.
     ///
     /// # Errors
-    /// What planning answers.
+    /// Those of planning.
     pub fn statement(&self, query: &Query) -> Result<Step> {
         let mut step = self.done(query)?;
         if let Some(placement) = &self.report.gateway {
@@ -154,7 +154,7 @@ impl Explainer<'_> {
         Ok(step)
     }
 
-    /// What a step has come to.
+    /// The measurements of a step.
     fn count(&self, query: &Query, role: Role) -> Option<Count> {
         self.counts.map(|counts| counts.get(query.number, role))
     }
@@ -168,7 +168,7 @@ impl Explainer<'_> {
     fn estimator(&self) -> Estimator<'_> {
         let Self { parameters, eval, tables, known, .. } = *self;
         let compiler = Compiler { parameters, eval, failures: None };
-        // Before it runs parameters are samples of their types; values of rows around a query are so always.
+        // Parameters are only samples before execution, and outer references always are.
         let has_values = self.counts.is_some() && self.outer.is_empty();
         Estimator { tables, known, compiler, has_values }
     }
@@ -251,7 +251,7 @@ impl Explainer<'_> {
         self.with_queries(query, step)
     }
 
-    /// A query that is handed values of the rows around it: like parameters, they are known when it runs.
+    /// Explains a subquery. Its outer references are treated as parameters.
     fn nested(&self, nested: &Nested) -> Result<Step> {
         let query = parameterized(nested, self.parameters.len())?;
         let values = nested.outer.iter().map(|outer| sample(outer.value.ty, self.eval));
@@ -434,7 +434,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// Conditions that hold together.
+    /// The text of a conjunction.
     fn all_of<'e>(
         &self,
         query: &Query,
@@ -480,7 +480,7 @@ impl Explainer<'_> {
         Ok(keys.join(", "))
     }
 
-    /// The text of an expression. The queries in it are told beside the step that it belongs to.
+    /// The text of an expression. The plans of its subqueries are attached to `step`.
     fn text(&self, query: &Query, expr: &Expr, step: &mut Step) -> Result<String> {
         let mut found = Ok(());
         expr.any(&mut |expr| {
@@ -533,14 +533,14 @@ fn plan_name(number: u16) -> String {
     format!("SubPlan {}", number + 1)
 }
 
-/// A value that a parameter could have: which keys are looked up does not depend on it.
+/// A sample value for a parameter. The choice of access path does not depend on it.
 fn sample(ty: TypeId, eval: &EvalContext) -> Datum {
     let read = |text: &&str| format::read_literal(ty, NO_TYPMOD, text, eval).ok();
     let found = ["1", "2000-01-01", "{}", "00:00"].iter().find_map(read);
     found.map_or(Datum::Null, |(value, _)| value)
 }
 
-/// Whether a query returns so few rows that their order matters to how it is run.
+/// Whether a query's LIMIT is small enough to favour an ordered scan.
 fn wants_few(query: &Query, compiler: &Compiler<'_>) -> bool {
     let count = |expr: &Expr| {
         let program = compiler.compile(expr, &Shape::default()).ok()?;
@@ -550,7 +550,7 @@ fn wants_few(query: &Query, compiler: &Compiler<'_>) -> bool {
     wanted.is_some_and(|wanted| wanted < BATCH_ROWS as i128)
 }
 
-/// Conditions that hold together, in brackets if there are several.
+/// Joins conditions with AND, in parentheses if there are several.
 fn joined(texts: &[String]) -> String {
     match texts {
         [one] => one.clone(),

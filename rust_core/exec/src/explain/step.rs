@@ -7,26 +7,26 @@ use crate::estimate::Estimate;
 use crate::op::Count;
 use crate::report::{Placement, json, ms};
 
-/// One step, and those that it takes its rows from.
+/// A step of a plan, with its inputs.
 #[derive(Debug, Default)]
 pub(crate) struct Step {
-    /// What is done.
+    /// The node type, such as "Seq Scan".
     pub node: String,
     /// The index that is read.
     pub index: Option<String>,
     /// The relation that is read or written, and its alias.
     pub relation: Option<(String, String)>,
-    /// How many of the first keys of ORDER BY its rows come in the order of.
+    /// The number of leading ORDER BY keys by which its input is already sorted.
     pub presorted: usize,
-    /// What it has come to, if it has run.
+    /// Its measurements, if it has run.
     pub count: Option<Count>,
-    /// How many rows it is thought to have, if that can be said.
+    /// Its estimated rows, if known.
     pub rows: Option<Estimate>,
-    /// Conditions, keys: what each is called, and its text.
+    /// The label and text of each detail, such as a condition or a key.
     pub details: Vec<(&'static str, String)>,
-    /// Where rows come from.
+    /// Its inputs.
     pub inputs: Vec<Step>,
-    /// Queries that stand in expressions, or in WITH, by their names.
+    /// The subqueries of its expressions and of WITH, by name.
     pub queries: Vec<(String, Step)>,
     /// Where its inputs run.
     pub placement: Option<Placement>,
@@ -34,21 +34,21 @@ pub(crate) struct Step {
     pub formatted: Vec<String>,
 }
 
-/// How long a statement took that was run, in nanoseconds.
+/// The planning and execution times of a statement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Total {
     pub planning_ns: Nanos,
     pub execution_ns: Nanos,
 }
 
-/// A number of rows as it is shown: of each run.
+/// The average number of rows per run, rounded.
 fn each(rows: u64, loops: u64) -> u64 {
     let loops = loops.max(1);
     (rows + loops / 2) / loops
 }
 
 impl Step {
-    /// Conditions of its own come after what it has counted, and leave some rows out.
+    /// Merges into this step the measurements of a filter directly above it.
     pub fn keep(&mut self, kept: Option<Count>) {
         if let (Some(count), Some(kept)) = (&mut self.count, kept) {
             let removed = count.removed + count.rows.saturating_sub(kept.rows);
@@ -56,7 +56,7 @@ impl Step {
         }
     }
 
-    /// Says nothing of how many rows there may be.
+    /// Removes the row estimates of this step and of those below it.
     pub fn forget_rows(&mut self) {
         self.rows = None;
         self.inputs.iter_mut().for_each(Self::forget_rows);
@@ -74,17 +74,17 @@ impl Step {
         all
     }
 
-    /// A step that takes rows from nowhere.
+    /// A step without inputs.
     pub fn new(node: impl Into<String>) -> Self {
         Self { node: node.into(), ..Self::default() }
     }
 
-    /// A step that takes its rows from another.
+    /// A step with one input.
     pub fn over(node: impl Into<String>, input: Self) -> Self {
         Self { inputs: vec![input], ..Self::new(node) }
     }
 
-    /// Adds what there is to say.
+    /// Adds a detail, unless its text is empty.
     pub fn detail(mut self, name: &'static str, text: String) -> Self {
         if !text.is_empty() {
             self.details.push((name, text));
@@ -101,7 +101,7 @@ impl Step {
         [self.node.clone()].into_iter().chain(using).chain(on).collect()
     }
 
-    /// The lines that people read: those of a step are in front of those of its inputs.
+    /// The text format: the lines of this step, then those of its inputs.
     pub fn lines(&self, has_times: bool, total: Option<Total>) -> Vec<String> {
         let mut lines = self.own_lines(has_times);
         if let Some(Total { planning_ns, execution_ns }) = total {
@@ -137,7 +137,7 @@ impl Step {
         self.own_lines(has_times).into_iter().enumerate().map(line).collect()
     }
 
-    /// What it has come to, behind its title.
+    /// The measurements that follow the step's title in the text format.
     fn actual(&self, has_times: bool) -> String {
         let Some(Count { loops, rows, first_ns, total_ns, .. }) = self.count else {
             return String::new();
@@ -150,7 +150,7 @@ impl Step {
         format!(" (actual {times}rows={} loops={loops})", each(rows, loops))
     }
 
-    /// The same for programs, as fields with their values.
+    /// The measurements as JSON fields.
     fn actual_fields(&self, has_times: bool) -> Vec<String> {
         let Some(Count { loops, rows, removed, first_ns, total_ns, .. }) = self.count else {
             return Vec::new();
@@ -168,7 +168,7 @@ impl Step {
         fields
     }
 
-    /// What PostgreSQL's FORMAT JSON says of it, without what is not known here.
+    /// The plan in PostgreSQL's FORMAT JSON, without the fields that do not apply here.
     pub fn json(&self, has_times: bool, total: Option<Total>) -> String {
         let total = total.map(|Total { planning_ns, execution_ns }| {
             let (planning, execution) = (ms(planning_ns, 1), ms(execution_ns, 1));
@@ -181,7 +181,7 @@ impl Step {
         format!("[\n  {{\n    \"Plan\": {plan}{}\n  }}\n]", total.unwrap_or_default())
     }
 
-    /// The lines of an object.
+    /// The lines of the step's JSON object.
     pub fn plan(&self, name: Option<&str>, has_times: bool) -> Vec<String> {
         if !self.formatted.is_empty() {
             return self.formatted.clone();

@@ -23,28 +23,28 @@ use crate::spill::{Partitions, Run, SeenRows};
 /// One aggregate of a grouping.
 pub(crate) struct Aggregator {
     states: States,
-    /// Its arguments, so many, then what else its rows are sorted by.
+    /// Its arguments, followed by its other sort expressions.
     operands: Vec<Program>,
     arguments: usize,
     filter: Option<Program>,
-    /// Group and arguments of all rows so far, of an aggregate over distinct values.
+    /// For DISTINCT: the groups and arguments of all rows so far.
     seen: Option<SeenRows>,
-    /// Its rows, if their order matters: they wait for the last one.
+    /// For ORDER BY: its rows, buffered until the input ends.
     ordered: Option<OrderedRows>,
 }
 
-/// How far an aggregate has come with rows that waited for their order.
+/// The progress of feeding buffered rows to an aggregate.
 enum Fed {
-    /// The rows of the step are used up.
+    /// The step's budget is spent.
     Nothing,
-    /// There may be more.
+    /// More rows may remain.
     Some,
     All,
 }
 
 impl Aggregator {
-    /// An aggregate of its first operands, so many, over the rows that pass `filter`. With a `sort` it
-    /// takes them in that order, whose targets are operands.
+    /// An aggregate over the first `arguments` operands of the rows that pass `filter`. The keys of
+    /// `sort` index the operands.
     pub fn new(
         states: States,
         (operands, arguments): (Vec<Program>, usize),
@@ -107,14 +107,14 @@ impl Aggregator {
             ordered.push(&batch, groups);
             return Ok(());
         }
-        // Also no rows that count have groups then, none.
+        // If no row is selected, the empty `groups` is a valid list.
         let is_one = groups.is_empty() && !selection.is_empty();
         let of = if is_one { Groups::One(0) } else { Groups::Each(groups) };
         let arguments = batch.columns().get(..self.arguments).expect("they come first");
         self.states.accumulate(of, arguments, selection, &cx.eval.format)
     }
 
-    /// Accumulates rows that were spilled or waited for their order, once no more come.
+    /// Accumulates the rows that were spilled or buffered for sorting, after the input has ended.
     fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<Fed> {
         match self.seen.as_mut().map(|seen| seen.rest(cx)).transpose()? {
             Some(Progress::Batch(batch)) => {
@@ -171,11 +171,11 @@ pub(crate) struct HashAggregate {
     keys: Vec<Program>,
     aggregates: Vec<Aggregator>,
     table: KeyTable,
-    /// The keys of each group as its first row had them.
+    /// The key values of each group, taken from its first row.
     key_columns: Vec<Column>,
     key_bytes: usize,
     groups: usize,
-    /// How many aggregates have all their rows.
+    /// The number of aggregates that have received all their rows.
     fed: usize,
     emitted: usize,
     is_read: bool,
@@ -300,7 +300,7 @@ impl HashAggregate {
         self.table.size_bytes() + self.key_bytes + states
     }
 
-    /// Gives aggregates the rows that waited for their order; whether all have them.
+    /// Feeds the buffered rows to the aggregates, and returns whether all are done.
     fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let Some(aggregate) = self.aggregates.get_mut(self.fed) {
             match aggregate.feed(cx)? {
@@ -325,7 +325,7 @@ impl HashAggregate {
         let mut groups = Vec::with_capacity(rows);
         let mut key = Vec::with_capacity(64);
         for (row, repeats) in repeats(columns, rows).into_iter().enumerate() {
-            // Neighbours often are of one group.
+            // Consecutive rows often belong to the same group.
             if let Some(group) = groups.last().copied().filter(|_| repeats) {
                 groups.push(group);
                 continue;

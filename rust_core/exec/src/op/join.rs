@@ -1,18 +1,17 @@
 //! Hash join: the right side is built, the left side probes.
 //!
-//! The right side's rows are kept and chained by key in the order in which they came. For each
-//! batch of the left side, pairs of rows with equal keys are listed, at most as many at a time as
-//! the step may examine; the residual conditions narrow them, and what is left becomes a batch.
-//! Rows with a NULL in their key have no partner. Without keys all rows are in one chain, which
-//! makes a nested loop. A left row none of whose pairs was kept leaves with NULLs on the right, in
-//! a left or full join, after the pairs of its batch; right rows without a partner leave at the end of a
-//! full one. A semi join returns left rows alone: those with a partner, once, or those without.
+//! The rows of the right side are chained by key, in input order. For each left batch, the pairs
+//! with equal keys are listed within the step's budget, and filtered by the residual conditions. A
+//! row with a NULL in its key matches nothing. Without keys all rows form one chain, which gives a
+//! nested loop.
 //!
-//! A join that is *turned* keeps rows of the right side instead: they leave at the end, when it is known which of them
-//! have had a partner.
+//! In a left or full join, unmatched left rows follow the pairs of their batch, padded with NULLs.
+//! In a full join, unmatched right rows come at the end. A semi or anti join returns only left
+//! rows. A *turned* join preserves the right side instead of the left, and returns those rows at
+//! the end, when their matches are known.
 //!
-//! If the right side exceeds the memory, both sides are partitioned by key into temporary files, and
-//! the partitions are joined pair by pair (a Grace hash join).
+//! If the right side exceeds the memory, both sides are partitioned by key into temporary files,
+//! and the partitions are joined pair by pair (a Grace hash join).
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
@@ -30,7 +29,7 @@ use crate::spill::{Partition, Partitions, Run};
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
-/// Bytes that the rows of a batch of pairs should not exceed by much.
+/// The approximate maximum size of a batch of pairs.
 const PAIRS_BYTES: usize = 4 << 20;
 
 /// Where a column of a pair comes from.
@@ -40,10 +39,11 @@ pub(crate) enum Side {
     Right(usize),
 }
 
-/// What a join is made of.
+/// The configuration of a `HashJoin`.
 pub(crate) struct JoinParts {
     pub kind: JoinKind,
-    /// See the module; never of an inner or a full join.
+    /// Whether the right side is preserved instead of the left. Never set for an inner or a full
+    /// join.
     pub is_turned: bool,
     /// Whether partitions by key are possible.
     pub can_spill: bool,
@@ -54,7 +54,7 @@ pub(crate) struct JoinParts {
     /// The types of the sides' columns.
     pub left_types: Vec<TypeId>,
     pub right_types: Vec<TypeId>,
-    /// As many as there are right ones; each pair's keys are equal if the values are.
+    /// The keys of each side, pairwise. Equal values must have equal encodings.
     pub left_keys: Vec<Program>,
     pub right_keys: Vec<Program>,
     /// Conditions on pairs, over `residual_columns`.
@@ -76,7 +76,7 @@ struct Probe {
     row: usize,
     /// The next candidate of `row`.
     candidate: u32,
-    /// About how many bytes a row has.
+    /// The approximate size of a row.
     row_bytes: usize,
     /// The pairs whose subqueries are running, as left and right rows.
     waiting: Option<Pairs>,
@@ -93,7 +93,7 @@ struct Spill {
     moved: usize,
 }
 
-/// See the module.
+/// The operator of a hash join.
 pub(crate) struct HashJoin {
     /// The feeds that are still collecting, each with its keys so far.
     fed: Vec<(Arc<KeyFeed>, FedKeys)>,
@@ -110,14 +110,14 @@ pub(crate) struct HashJoin {
     /// The row after each in its chain.
     next: Vec<u32>,
     is_built: bool,
-    /// In a full join and in one that is turned: which rows of the right side have had a partner, and how many were looked at
+    /// For a full or turned join: which right rows have matched, and how many have been examined
     /// since the left side ended.
     partnered: Vec<bool>,
     looked_at: usize,
     is_left_done: bool,
     probe: Option<Probe>,
     held: Reservation,
-    /// For the probe, which outlives steps.
+    /// The reservation for the probe batch, which outlives a step.
     probing: Reservation,
 }
 
@@ -145,7 +145,7 @@ impl HashJoin {
         }
     }
 
-    /// Keeps a batch of the right side.
+    /// Adds a batch of the right side to the hash table.
     fn build(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<()> {
         let keys = run_all(&mut self.parts.right_keys, batch, cx)?;
         self.fed.retain_mut(|(feed, fed)| feed.add(fed, &keys, batch.rows()));
@@ -182,7 +182,8 @@ impl HashJoin {
         Ok(())
     }
 
-    /// Moves the built rows, and then the rest of both sides, to partitions; whether all are there.
+    /// Moves the built rows, then the rest of both sides, to partitions. Returns whether that is
+    /// complete.
     fn partition(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
         while let Some(spill) = &mut self.spill {
@@ -279,7 +280,7 @@ impl HashJoin {
         Ok(())
     }
 
-    /// How many pairs one batch of them may have.
+    /// The maximum number of pairs in one batch.
     fn pairs_max(&self, probe: &Probe) -> usize {
         (PAIRS_BYTES / (self.built.row_bytes() + probe.row_bytes + 1)).clamp(1, BATCH_ROWS)
     }
@@ -333,7 +334,7 @@ impl HashJoin {
         narrowed(&mut self.parts.nested, values.columns(), pairs, cx).map(Some)
     }
 
-    /// Notes that rows have partners, and returns the pairs if they are wanted.
+    /// Marks the rows of these pairs as matched, and returns the pairs if the join outputs them.
     fn keep(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
         for left in lefts {
             *probe.matched.get_mut(*left as usize).expect("a flag for each row") = true;
@@ -350,7 +351,7 @@ impl HashJoin {
         Batch::new(columns, lefts.len())
     }
 
-    /// Whether right rows are returned by whether they have had a partner.
+    /// Whether the output depends on which right rows have matched.
     fn marks_right_rows(&self) -> bool {
         self.parts.kind == JoinKind::Full || self.parts.is_turned
     }
@@ -360,7 +361,7 @@ impl HashJoin {
         !matches!(self.parts.kind, JoinKind::Semi | JoinKind::Anti)
     }
 
-    /// What is returned of left rows once all pairs of a batch are known.
+    /// The left rows to output once all pairs of their batch are known.
     fn of_left_rows(&self, probe: &Probe) -> Option<Batch> {
         let wanted = match self.parts.kind {
             JoinKind::Inner => return None,
@@ -382,7 +383,7 @@ impl HashJoin {
         Some(Batch::new(columns.collect(), rows.len()))
     }
 
-    /// The next right rows without a partner, at the end; of a semi join that is turned those with one.
+    /// The next unmatched right rows, at the end. For a turned semi join, the matched ones.
     fn of_right_rows(&mut self, cx: &mut StepContext<'_>) -> Progress {
         let wanted_flag = self.parts.kind == JoinKind::Semi;
         while self.looked_at < self.partnered.len() {
@@ -482,8 +483,8 @@ impl Probe {
         }
     }
 
-    /// The next candidate pairs, at most `wanted`, as left and right rows. Where not all are needed, a row that
-    /// has a partner needs no other.
+    /// Lists up to `wanted` candidate pairs, as left and right rows. Unless `needs_all` is set,
+    /// rows that have already matched are skipped.
     fn list(&mut self, wanted: usize, next: &[u32], needs_all: bool) -> (Vec<u32>, Vec<u32>) {
         let (mut lefts, mut rights) = (Vec::with_capacity(wanted), Vec::with_capacity(wanted));
         while lefts.len() < wanted && self.row < self.heads.len() {

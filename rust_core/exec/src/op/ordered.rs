@@ -8,7 +8,7 @@ use crate::merge_sort::MergeSort;
 use crate::operator::StepContext;
 use crate::row_store::RowStore;
 
-/// See the module.
+/// The buffered input of an ordered aggregate.
 pub(super) struct OrderedRows {
     keys: Vec<SortKey>,
     rows: RowStore,
@@ -31,19 +31,19 @@ impl OrderedRows {
         *self = Self::new(&self.rows.types(), std::mem::take(&mut self.keys));
     }
 
-    /// Keeps rows; without `groups` all are of group 0.
+    /// Buffers rows. Without `groups`, all belong to group 0.
     pub fn push(&mut self, batch: &Batch, groups: &[u32]) {
         self.rows.push(batch);
         self.groups.extend_from_slice(groups);
         self.groups.resize(self.rows.len(), 0);
     }
 
-    /// Bytes of memory, with what sorting takes.
+    /// Its memory use, including that of sorting.
     pub fn size_bytes(&self) -> usize {
         self.rows.size_bytes() + self.rows.len() * (size_of::<u32>() + MergeSort::BYTES)
     }
 
-    /// Sorts on; whether all rows are in order. No more may come.
+    /// Continues sorting, and returns whether the sort is complete. No more rows may be added.
     pub fn sort(&mut self, cx: &mut StepContext<'_>) -> bool {
         if self.order.len() == self.rows.len() {
             return true;

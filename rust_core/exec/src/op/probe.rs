@@ -7,18 +7,18 @@ use crate::operator::{KeyUse, Operator, Progress, StepContext};
 use crate::plan::Role;
 use crate::storage::Exchange;
 
-/// What an operator has come to, in all its runs.
+/// The measurements of an operator, over all its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Count {
-    /// How many runs there were.
+    /// The number of runs.
     pub loops: u64,
     pub rows: u64,
     /// Rows that its own conditions have left out.
     pub removed: u64,
-    /// Up to the first row of each run.
+    /// The time until the first row, summed over all runs.
     pub first_ns: Nanos,
     pub total_ns: Nanos,
-    /// Of the last run.
+    /// The use of key feeds in the last run.
     pub key_use: KeyUse,
     /// Bytes that it and the operators below it have written to spill files.
     pub spilled_bytes: u64,
@@ -32,41 +32,41 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// None yet.
+    /// An empty set of measurements.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, of: Arc::default() }
     }
 
-    /// The time, since some start.
+    /// The monotonic time.
     pub fn now_ns(&self) -> Nanos {
         self.clock.monotonic_ns()
     }
 
-    /// What there is to say of a step, which may never have begun.
+    /// The measurements of a step; zeros if it never ran.
     pub fn get(&self, query: u32, role: Role) -> Count {
         self.of.lock().get(&(query, role)).copied().unwrap_or_default()
     }
 }
 
-/// Counts what an operator does as a step of a query.
+/// Measures one run of an operator.
 pub(crate) struct Watch {
     step: (u32, Role),
     counts: Counts,
     has_begun: bool,
     has_rows: bool,
-    /// Rows left out that were counted.
+    /// The number of removed rows that have already been counted.
     removed: u64,
     /// Since when it has waited for the rows of a fragment. That time counts as its own.
     starved_at: Option<Nanos>,
 }
 
 impl Watch {
-    /// Of one run of an operator.
+    /// Starts measuring one run of a step.
     pub fn new(step: (u32, Role), counts: Counts) -> Self {
         Self { step, counts, has_begun: false, has_rows: false, removed: 0, starved_at: None }
     }
 
-    /// Has the operator work on.
+    /// Steps the operator, and records its rows and time.
     ///
     /// # Errors
     /// Those of the operator.
@@ -102,7 +102,7 @@ impl Watch {
     }
 }
 
-/// An operator that is counted.
+/// An operator that measures its input.
 pub(crate) struct Probe {
     pub input: Box<dyn Operator>,
     pub watch: Watch,

@@ -17,25 +17,25 @@ use crate::operator::{KeyUse, Operator, Progress, StepContext};
 use crate::program::{Program, narrow};
 use crate::storage::RowSource;
 
-/// Bytes of raw rows after which a batch is decoded though it is not full.
+/// The size of raw rows at which a batch is decoded even if it is not full.
 const RAW_BYTES: usize = 1 << 20;
 
-/// The rows of a step's budget that opening a range takes.
+/// The cost of opening a range, in rows of the step's budget.
 const SEEK_ROWS: usize = 8;
 
-/// What a scan is made of. Columns are 0-based.
+/// The configuration of a `Scan`. Columns are 0-based.
 pub(crate) struct ScanParts {
     pub table: Arc<Table>,
     pub access: Access,
     /// Filters by the keys of joins above.
     pub key_filters: Vec<KeyFilter>,
-    /// The conditions, in the order in which rows meet them.
+    /// The conditions, in evaluation order.
     pub conditions: Vec<ScanConditions>,
     /// The columns of its batches.
     pub output: Vec<usize>,
-    /// How many rows the first batch need not exceed: a LIMIT above may want no more.
+    /// The size of the first batch, which a LIMIT above may keep small.
     pub first_rows: usize,
-    /// Whether a writer wants two columns more: the keys of the rows, and their versions.
+    /// Whether to append the key and the version of each row, for a writer.
     pub with_identity: bool,
 }
 
@@ -53,7 +53,7 @@ struct Identity {
     version: Timestamp,
 }
 
-/// Rows as they came, one behind the other.
+/// Undecoded rows, stored back to back.
 #[derive(Default)]
 struct RawRows {
     bytes: Vec<u8>,
@@ -61,7 +61,7 @@ struct RawRows {
     identities: Vec<Identity>,
 }
 
-/// See the module.
+/// The operator that scans a table.
 pub(crate) struct Scan {
     parts: ScanParts,
     layout: RowLayout,
@@ -69,7 +69,7 @@ pub(crate) struct Scan {
     next_key: usize,
     is_exhausted: bool,
     raw: RawRows,
-    /// Whether somebody wants more of rows than how many there are.
+    /// Whether any column is read, or only the number of rows.
     reads_columns: bool,
     batch_rows: usize,
     removed: u64,
@@ -114,13 +114,13 @@ impl Scan {
         self.is_exhausted
     }
 
-    /// Reads other rows from here on; those of a range from `source`, if that is open.
+    /// Switches to another access path. A range is read from `source`, if that is given.
     pub fn read(&mut self, access: Access, source: Option<Box<dyn RowSource>>) {
         (self.parts.access, self.source, self.next_key) = (access, source, 0);
         self.is_exhausted = false;
     }
 
-    /// Adds the next row to the raw ones, and of a range as many more as a batch and the step take.
+    /// Fetches the next raw row. From a range, fetches as many as the batch and the budget allow.
     fn fetch(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         let table = &self.parts.table;
         match &self.parts.access {
@@ -163,7 +163,8 @@ impl Scan {
         Ok(())
     }
 
-    /// Adds rows of the open range until the batch or the step is full; whether the range has ended.
+    /// Fetches rows of the open range until the batch is full or the budget is spent. Returns
+    /// whether the range has ended.
     fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let source = self.source.as_mut().expect("it was opened");
         let keep = self.parts.with_identity;
@@ -283,7 +284,7 @@ impl RawRows {
         self.ends.iter().map(slice).collect()
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     fn size_bytes(&self) -> usize {
         let keys: usize = self.identities.iter().map(|identity| identity.key.len()).sum();
         self.bytes.capacity()
@@ -292,7 +293,7 @@ impl RawRows {
             + keys
     }
 
-    /// Forgets the rows, and the memory that a large one has taken.
+    /// Drops the rows, and frees any excess capacity that a large row has left.
     fn clear(&mut self) {
         self.bytes.clear();
         self.bytes.shrink_to(2 * RAW_BYTES);

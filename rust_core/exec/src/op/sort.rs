@@ -27,27 +27,27 @@ const BATCH_BYTES: usize = 1 << 20;
 pub(crate) struct Sort {
     input: Box<dyn Operator>,
     keys: Vec<SortKey>,
-    /// How many rows are wanted at most.
+    /// The maximum number of rows needed.
     bound: Option<usize>,
-    /// How far rows come in order, if that is known.
+    /// The order of the input, if known.
     presorted: Option<Presorted>,
     rows: RowStore,
-    /// The last of the first rows so far, once there are as many as are wanted.
+    /// The row at position `bound`, once there are that many. Later rows must sort before it.
     last: Option<usize>,
     is_read: bool,
-    /// All rows that there are, while they are sorted.
+    /// The sort in progress.
     sorting: Option<MergeSort>,
     /// The numbers of the rows in order, while they are returned or written as a run.
     order: Option<Vec<u32>>,
     emitted: usize,
-    /// Whether the rows have exceeded the memory, and become a run.
+    /// Whether the rows have exceeded the memory, and must be written as a run.
     is_full: bool,
     runs: Option<SortedRuns>,
     held: Reservation,
 }
 
 impl Sort {
-    /// Rows of these types; with a bound only the first so many are returned.
+    /// Sorts rows of these types. With a bound, only that many rows are returned.
     pub fn new(
         input: Box<dyn Operator>,
         types: &[TypeId],
@@ -73,7 +73,7 @@ impl Sort {
         }
     }
 
-    /// Keeps what may be among the first rows of a batch.
+    /// Buffers the rows of a batch that may be among the first `bound`.
     fn take(&mut self, mut batch: Batch) {
         if let Some(last) = self.last {
             let (columns, keys) = (self.rows.columns(), &self.keys);
@@ -87,13 +87,13 @@ impl Sort {
         self.rows.push(&batch);
     }
 
-    /// Whether there are rows that cannot be among the first.
+    /// Whether enough surplus rows have accumulated to discard them.
     fn has_too_many(&self) -> bool {
         let most = |bound: usize| bound.saturating_mul(2).saturating_add(BATCH_ROWS);
         self.bound.is_some_and(|bound| self.rows.len() > most(bound))
     }
 
-    /// Whether no row that comes after a batch can be among the first.
+    /// Whether no row after this batch can be among the first `bound`.
     fn ends_with(&self, batch: &Batch) -> bool {
         let presorted = self.presorted.as_ref().map_or(0, Presorted::keys);
         let before = self.rows.len();
@@ -107,7 +107,7 @@ impl Sort {
         else {
             return true;
         };
-        // Where the others may differ, all equals are wanted.
+        // If further keys decide the order, all rows that tie on the presorted keys are needed.
         presorted == self.keys.len() || {
             let last_wanted = match last_wanted.checked_sub(before) {
                 None => (self.rows.columns(), last_wanted),
@@ -117,7 +117,7 @@ impl Sort {
         }
     }
 
-    /// Sorts on; whether all rows are in order.
+    /// Continues sorting, and returns whether the sort is complete.
     fn sort(&mut self, cx: &mut StepContext<'_>) -> bool {
         let Some(sorting) = &mut self.sorting else { return true };
         let (columns, keys) = (self.rows.columns(), &self.keys);
@@ -136,7 +136,7 @@ impl Sort {
         true
     }
 
-    /// Reads and sorts on; whether there is an order.
+    /// Continues reading and sorting, and returns whether sorted rows are ready.
     fn read(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
         while self.sort(cx) {

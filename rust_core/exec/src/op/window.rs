@@ -29,15 +29,15 @@ const INVALID_ARGUMENT_FOR_NTILE: SqlState = SqlState(*b"22014");
 /// `22016`
 const INVALID_ARGUMENT_FOR_NTH_VALUE: SqlState = SqlState(*b"22016");
 
-/// See the module.
+/// The configuration of a `WindowRows`.
 pub(crate) struct WindowParts {
     pub input: Box<dyn Operator>,
-    /// How many columns that has; what the programs make of them comes behind.
+    /// The number of input columns. The values of the programs follow them.
     pub width: usize,
     pub programs: Vec<Program>,
     /// The types of all these columns.
     pub types: Vec<TypeId>,
-    /// Keys over them.
+    /// The partition keys and the sort keys, over those columns.
     pub partition: Vec<SortKey>,
     pub order: Vec<SortKey>,
     pub frame: RowFrame,
@@ -46,31 +46,31 @@ pub(crate) struct WindowParts {
 
 /// The ends of a frame, as offsets from the row; `None` is the end of the partition.
 pub(crate) struct RowFrame {
-    /// Else equal rows have equal frames, and the offsets are 0.
+    /// True for ROWS. In RANGE mode the offsets are 0, and peers have the same frame.
     pub by_rows: bool,
     pub start: Option<i64>,
     pub end: Option<i64>,
 }
 
-/// A value for each row.
+/// A call of a window function.
 pub(crate) struct OverCall {
     pub over: Over,
     /// The columns of its arguments.
     pub arguments: Range<usize>,
-    /// The column that says which rows it takes.
+    /// The column of its FILTER.
     pub filter: Option<usize>,
     pub ty: TypeId,
 }
 
-/// What a value is made of.
+/// The computation of a call.
 pub(crate) enum Over {
-    /// The rows of the frame: an aggregate, here without any.
+    /// An aggregate over the frame, in its initial state.
     Rows(States),
-    /// The place of the row, and single rows beside it.
+    /// A function of the row's position, or of another row's value.
     Place(Function),
 }
 
-/// What an aggregate has taken.
+/// The state of an aggregate, and the rows that it has accumulated.
 #[derive(Default)]
 struct Taken {
     states: Option<States>,
@@ -78,28 +78,28 @@ struct Taken {
     value: Option<Datum>,
 }
 
-/// See the module. Places are those in the order of the sort.
+/// The operator that evaluates one window. Positions refer to the sorted order.
 pub(crate) struct WindowRows {
     parts: WindowParts,
     rows: RowStore,
     is_read: bool,
     sorting: Option<MergeSort>,
     order: Option<Vec<u32>>,
-    /// The row whose turn it is, its partition and its equals, as far as they are known.
+    /// The current row, and the ranges of its partition and its peers as far as they are known.
     row: usize,
     partition: Range<usize>,
     peers: Range<usize>,
-    /// Which of the partition's sets of equal rows that is.
+    /// The number of the current peer group within the partition.
     rank: i64,
     taken: Vec<Taken>,
-    /// The values of rows that are not returned yet, the first of which is this one.
+    /// The computed values of the rows not yet returned, and the position of the first such row.
     made: Vec<Column>,
     emitted: usize,
     held: Reservation,
 }
 
 impl WindowRows {
-    /// See `WindowParts`.
+    /// Creates the operator.
     pub fn new(parts: WindowParts) -> Self {
         let rows = RowStore::new(&parts.types);
         let made = parts.calls.iter().map(|call| Column::new(call.ty)).collect();
@@ -140,7 +140,7 @@ impl WindowRows {
         cx.memory.resize(&mut self.held, rows + states + made)
     }
 
-    /// Reads and sorts on; whether all rows are in order.
+    /// Continues reading and sorting, and returns whether the sort is complete.
     fn sort(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
         while !self.is_read {
@@ -167,7 +167,7 @@ impl WindowRows {
         Ok(true)
     }
 
-    /// Finds the partition and the equals of the row; false if the rows of the step are used up.
+    /// Finds the current row's partition and peers. Returns false if the step's budget is spent.
     fn find_place(&mut self, cx: &mut StepContext<'_>) -> bool {
         if self.row == self.partition.end {
             self.partition = self.row..self.row + 1;
@@ -187,7 +187,7 @@ impl WindowRows {
         reach(columns, order, &parts.order, (&mut self.peers, self.partition.end), cx)
     }
 
-    /// The rows that count for the row.
+    /// The frame of the current row.
     fn frame(&self) -> Range<usize> {
         let Range { start, end } = self.partition.clone();
         let RowFrame { by_rows, start: first, end: last } = self.parts.frame;
@@ -202,7 +202,8 @@ impl WindowRows {
         frame.start..frame.end.max(frame.start)
     }
 
-    /// Makes the values of the row that it has not yet; false if the rows of the step are used up.
+    /// Computes the remaining values of the current row. Returns false if the step's budget is
+    /// spent.
     fn make(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let wanted = self.row + 1 - self.emitted;
         let frame = self.frame();
@@ -221,7 +222,7 @@ impl WindowRows {
         Ok(true)
     }
 
-    /// The value of an aggregate over a frame; `None` if the rows of the step are used up.
+    /// The value of an aggregate over a frame; `None` if the step's budget is spent.
     fn aggregated(
         &mut self,
         at: usize,
@@ -257,7 +258,7 @@ impl WindowRows {
         Ok(taken.value.clone())
     }
 
-    /// The value of an argument at a place.
+    /// The value of an argument at a position.
     fn argument(&self, column: usize, place: usize) -> Datum {
         let order = self.order.as_deref().unwrap_or_default();
         let row = order.get(place).expect("a place of a row");
@@ -315,7 +316,7 @@ impl WindowRows {
         })
     }
 
-    /// The rows that have their values.
+    /// Takes the rows whose values are computed.
     fn emit(&mut self) -> Option<Batch> {
         let order = self.order.as_deref().unwrap_or_default();
         let rows = order.get(self.emitted..self.row).filter(|rows| !rows.is_empty())?;
@@ -330,7 +331,8 @@ impl WindowRows {
     }
 }
 
-/// Lets a range of rows, equal by some keys, reach as far as they are; false if the rows of the step are used up.
+/// Extends a range over all following rows with equal keys. Returns false if the step's budget is
+/// spent.
 fn reach(
     columns: &[Column],
     order: &[u32],
@@ -348,7 +350,7 @@ fn reach(
     true
 }
 
-/// Accumulates rows that a filter lets pass.
+/// Accumulates the rows that pass the call's filter.
 fn take_rows(
     states: &mut States,
     call: &OverCall,
@@ -366,7 +368,8 @@ fn take_rows(
     states.accumulate(Groups::One(0), &arguments, selection, &eval.format)
 }
 
-/// In which of so many buckets a row is, the first ones larger by one where they cannot be equal.
+/// The bucket of a row for `ntile`. If the buckets cannot be equal, the first ones have one more
+/// row.
 fn bucket(row: usize, count: usize, buckets: i64) -> Result<Datum> {
     let buckets =
         usize::try_from(buckets).ok().filter(|buckets| *buckets > 0).ok_or_else(|| {
@@ -390,7 +393,7 @@ impl Operator for WindowRows {
                 self.reserve(cx)?;
                 return Ok(Progress::Yield);
             }
-            // A row takes part of the step, whatever is made of it.
+            // Each row uses budget, even if no call reads other rows.
             self.row += 1;
             if cx.take(1) == 0 {
                 break;

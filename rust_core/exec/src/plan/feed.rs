@@ -40,7 +40,7 @@ pub(crate) struct FedKeys {
 }
 
 impl KeyFeed {
-    /// See the fields.
+    /// Creates a feed that has no keys yet.
     pub fn new(
         positions: Vec<usize>,
         columns: Vec<u16>,
@@ -117,7 +117,7 @@ fn prefix_of(lookup: &Lookup, fed: &[&Column], row: usize) -> Vec<u8> {
 }
 
 impl FedKeys {
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.hashes.len() * size_of::<u64>() + self.prefix_bytes
     }

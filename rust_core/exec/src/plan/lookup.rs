@@ -114,7 +114,7 @@ fn constant_of(
     })
 }
 
-/// The column of `relation` that an expression is.
+/// The column number, if an expression is a plain column of `relation`.
 pub(crate) fn column_of(expr: &Expr, relation: u16) -> Option<u16> {
     plain_column(expr).filter(|(of, _)| *of == relation).map(|(_, attnum)| attnum)
 }

@@ -32,27 +32,27 @@ use crate::program::Source;
 /// The most tables of a query: operators nest as deep as joins do.
 const RELATIONS_MAX: usize = 500;
 
-/// Where the rows of a query come from, before grouping.
+/// The plan of a query's FROM and WHERE.
 #[derive(Debug)]
 pub(crate) enum Plan<'q> {
     /// One row without columns.
     OneRow,
     /// Rows of a relation under conditions on it alone, and the feeds of joins above.
     Scan { relation: u16, conditions: Vec<&'q Expr>, feeds: Vec<Arc<KeyFeed>> },
-    /// All rows of a relation that is no table.
+    /// All rows of a derived relation.
     Derived(&'q Derived),
-    /// Pairs of rows.
+    /// A join.
     Join(Box<Join<'q>>),
-    /// Each row of an input with the rows that are made for it.
+    /// A lateral join: each input row with the rows that are produced for it.
     Each {
-        /// Whether a row for which there are none is kept, with NULLs.
+        /// Whether an input row without a match is kept, padded with NULLs.
         keeps_lonely: bool,
         input: Box<Plan<'q>>,
         derived: &'q Derived,
-        /// What holds of the pairs.
+        /// The join conditions.
         conditions: Vec<&'q Expr>,
     },
-    /// Rows under conditions.
+    /// A filter.
     Filter { input: Box<Plan<'q>>, conditions: Vec<&'q Expr> },
 }
 
@@ -62,11 +62,11 @@ pub(crate) struct Join<'q> {
     pub kind: JoinKind,
     pub left: Plan<'q>,
     pub right: Plan<'q>,
-    /// Equal sides, the left one over the left.
+    /// The equated expressions, left side first.
     pub keys: Vec<(&'q Expr, &'q Expr)>,
-    /// What else holds of pairs.
+    /// The other join conditions.
     pub residual: Vec<&'q Expr>,
-    /// Whether it is the right side whose rows it keeps: of a join that keeps some of one side.
+    /// Whether a left, semi or anti join preserves its right side instead of its left.
     pub is_turned: bool,
     /// The scans of the left side that get the keys of the right side.
     pub feeds: Vec<Arc<KeyFeed>>,
@@ -85,14 +85,14 @@ impl<'q> Plan<'q> {
         }
     }
 
-    /// Which step of its query it is.
+    /// Its role, which identifies it within its query.
     pub fn role(&self) -> Role {
         let (left, right) = self.place();
         let is_filter = matches!(self, Self::Filter { .. });
         if is_filter { Role::Kept(left, right) } else { Role::Rows(left, right) }
     }
 
-    /// A relation of each side: no other join has both so.
+    /// One relation of each side. No other join has the same pair.
     fn place(&self) -> (u16, u16) {
         match self {
             Self::OneRow => (u16::MAX, u16::MAX),
@@ -110,31 +110,31 @@ impl<'q> Plan<'q> {
 struct Condition<'q> {
     expr: &'q Expr,
     relations: Set<u16>,
-    /// If it is an equality that keys can stand for, its sides and what each reads. Kept, for joins
-    /// of hundreds of tables ask for them again and again.
+    /// For a hashable equality: its sides, and the relations that each reads. Cached, because joins
+    /// of hundreds of tables need them repeatedly.
     sides: Option<[(&'q Expr, Set<u16>); 2]>,
 }
 
-/// Something that is joined, not itself an inner join.
+/// An input of inner joins that is not itself an inner join.
 struct Item<'q> {
     tree: &'q JoinTree,
     relations: Set<u16>,
-    /// Others that must be there before it.
+    /// The relations that must be joined before it.
     needs: Set<u16>,
     conditions: Vec<Condition<'q>>,
 }
 
-/// Rows that are joined with others: what makes them, the relations that they are of, and how many they are.
+/// A planned input of a join, with its relations and its estimated rows.
 struct Side<'q> {
     plan: Plan<'q>,
     relations: Set<u16>,
     rows: Option<Estimate>,
 }
 
-/// The plan of FROM and WHERE, in a statement of these tables.
+/// Plans the FROM and WHERE of a query.
 ///
 /// # Errors
-/// `XX000` if FROM names a relation twice or one that is not there; `54001` for too many.
+/// `XX000` if FROM names a relation twice or names an unknown one; `54001` for too many relations.
 pub(crate) fn plan<'q>(query: &'q Query, with: &Estimator<'_>) -> Result<Plan<'q>> {
     check_relations(query, with.tables.len())?;
     // Without a join there is nothing to choose.
@@ -200,7 +200,7 @@ fn check_relations(query: &Query, tables: usize) -> Result<()> {
     Ok(())
 }
 
-/// The conditions that an AND asks for all of.
+/// Splits a condition into its conjuncts.
 fn split<'q>(condition: Option<&'q Expr>, into: &mut Vec<Condition<'q>>) {
     let Some(expr) = condition else { return };
     if let ExprKind::And(of) = &expr.kind {
@@ -221,7 +221,7 @@ fn relations_of(expr: &Expr) -> Set<u16> {
     sources.iter().filter_map(relation).collect()
 }
 
-/// Takes inner joins apart.
+/// Flattens inner joins into items and conditions.
 fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut Vec<Condition<'q>>) {
     if let JoinTree::Join { kind: JoinKind::Inner, left, right, on } = tree {
         flatten(left, items, conditions);
@@ -244,7 +244,7 @@ fn joined<'q>(
     }
     let mut open = Vec::new();
     for condition in conditions {
-        // One that reads nothing holds of all rows or of none: the first item checks it.
+        // A condition that reads no relation is checked by the first item.
         let item = items.iter_mut().find(|item| condition.relations.is_subset(&item.relations));
         match item {
             Some(item) => item.conditions.push(condition),
@@ -275,18 +275,18 @@ fn joined<'q>(
         };
         side.relations = both;
     }
-    // What reads a relation that is not in FROM does not compile.
+    // A condition on a relation that is not in FROM will fail to compile.
     filtered(side, &open)
 }
 
-/// Takes the item that is joined next to what there is.
+/// Removes and returns the next item to join.
 fn next_item<'q>(
     items: &mut Map<usize, Item<'q>>,
     home: &Map<u16, usize>,
     open: &[Condition<'q>],
     relations: &Set<u16>,
 ) -> Item<'q> {
-    // Of each condition the one item that it connects, instead of all conditions for each item.
+    // Find the item that each condition connects, instead of testing all conditions for each item.
     let item_of = |side: &Set<u16>| {
         let at = home.get(side.first()?)?;
         side.is_subset(&items.get(at)?.relations).then_some(*at)
@@ -300,7 +300,7 @@ fn next_item<'q>(
         over(a, b).or_else(|| over(b, a))
     };
     let at = open.iter().filter_map(connected).filter(&is_ready).min();
-    // What reads a relation that never comes is refused where it is compiled.
+    // An item that needs a missing relation is rejected when it is compiled.
     let at = at.or_else(|| items.keys().copied().find(&is_ready));
     let at = at.or_else(|| items.keys().next().copied()).expect("the caller has looked");
     items.remove(&at).expect("it is one of them")
@@ -329,7 +329,8 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
                 items.iter().flat_map(|item| item.relations.iter().copied()).collect()
             };
             let (left_relations, right_relations) = (all(&left_items), all(&right_items));
-            // In a full join a row of either side may come with NULLs, and is there in any case.
+            // A full join preserves both sides and pads both with NULLs, so nothing can be pushed
+            // into it.
             let is_preserved = *kind != JoinKind::Full;
             let (through, above): (Vec<_>, Vec<_>) =
                 item.conditions.into_iter().partition(|condition| {
@@ -415,7 +416,8 @@ fn join<'q>(
     filtered(Side { plan, relations, rows }, &nested)
 }
 
-/// Conditions without queries inside, which scans and joins check themselves, and the others.
+/// Separates the conditions without subqueries, which scans and joins check themselves, from the
+/// others.
 fn without_queries(conditions: Vec<Condition<'_>>) -> (Vec<Condition<'_>>, Vec<Condition<'_>>) {
     conditions.into_iter().partition(|condition| !condition.expr.has_subquery())
 }
@@ -435,15 +437,15 @@ fn filtered<'q>(side: Side<'q>, conditions: &[Condition<'q>]) -> Side<'q> {
     Side { plan, rows, ..side }
 }
 
-/// Conditions in the order in which a row is put to them. It is PostgreSQL's, for it decides whether
-/// a row comes to one that fails.
+/// Sorts conditions into PostgreSQL's evaluation order, which decides whether a row reaches a
+/// condition that raises an error.
 fn in_order<'q>(conditions: &[Condition<'q>]) -> Vec<&'q Expr> {
     let mut exprs: Vec<&Expr> = conditions.iter().map(|condition| condition.expr).collect();
     exprs.sort_by_cached_key(|expr| expr.rank());
     exprs
 }
 
-/// The two sides of an equality that keys can stand for, and the relations that each reads.
+/// The two sides of a hashable equality, and the relations that each reads.
 fn sides_of(expr: &Expr) -> Option<[(&Expr, Set<u16>); 2]> {
     let ExprKind::Call(procedure, sides) = &expr.kind else { return None };
     let [a, b] = sides.as_slice() else { return None };
@@ -454,7 +456,7 @@ fn sides_of(expr: &Expr) -> Option<[(&Expr, Set<u16>); 2]> {
     sides.iter().all(|(_, read)| !read.is_empty()).then_some(sides)
 }
 
-/// The two sides of an equality between two sets of relations, if keys can stand for it.
+/// The two sides of a hashable equality between two sets of relations.
 fn equated<'q>(
     condition: &Condition<'q>,
     left: &Set<u16>,
@@ -467,18 +469,18 @@ fn equated<'q>(
     (of_b.is_subset(left) && of_a.is_subset(right)).then_some((b, a))
 }
 
-/// Which step of a query an operator is.
+/// Identifies an operator among the steps of its query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
-    /// It has the rows of a relation, given twice, or pairs: one relation of each side tells which.
+    /// A scan, with its relation given twice, or a join, with one relation of each side.
     Rows(u16, u16),
-    /// What conditions leave of those.
+    /// The filter above such a step.
     Kept(u16, u16),
     /// GROUP BY.
     Groups,
-    /// What HAVING leaves.
+    /// HAVING.
     KeptGroups,
-    /// OVER, one window after the other.
+    /// The window at this position.
     Window(usize),
     /// DISTINCT.
     Distinct,

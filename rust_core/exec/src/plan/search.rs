@@ -57,7 +57,7 @@ pub(super) fn best<'q>(
     let mut graph = Graph::new(loose, conditions, with);
     let tree = graph.exhaustive().unwrap_or_else(|| graph.greedy());
     let side = graph.build(tree, f64::INFINITY, with);
-    // What reads a relation that is not in FROM does not compile.
+    // A condition on a relation that is not in FROM will fail to compile.
     filtered(side, &graph.open.into_iter().map(|(_, it)| it).collect::<Vec<_>>())
 }
 

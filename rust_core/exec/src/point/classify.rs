@@ -1,4 +1,4 @@
-//! Which statements are point plans.
+//! Decides which statements can run as point plans.
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WhenTaken};
@@ -19,12 +19,13 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         && query.with.is_empty()
         && query.windows.is_empty()
         && query.analysis.is_none();
-    // Keys that are looked up are evaluated again with their rows; the rows of an INSERT are not.
+    // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
+    // rows of an INSERT are evaluated once.
     let is_insert = matches!(query.command, Command::Insert(_));
     if !plain || query.is_nested() || !(tables.is_empty() || is_insert) && query.draws() {
         return None;
     }
-    // What foreign keys want of rows that are there is not known before these are.
+    // The foreign key checks for existing rows are unknown until those rows are read.
     let concerns = tables.first().map(|table| Concerns::of(table, &query.command));
     let concerns = concerns.unwrap_or_default();
     if concerns.children || concerns.parents && !is_insert {
@@ -55,7 +56,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         Command::Select | Command::Update { .. } | Command::Delete => {
             let [JoinTree::Relation(0)] = query.from.as_slice() else { return None };
             let table = tables.first()?;
-            // A key that changes is a second key, which is not known before the row is read.
+            // A changed key is a second key, which is unknown until the row is read.
             if let Command::Update { assignments } = &query.command
                 && assignments.iter().any(|(attnum, _)| table.primary_key.contains(attnum))
             {
@@ -65,7 +66,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 return None;
             }
             let keys = keys(table, query.filter.as_ref()?)?;
-            // Of several rows those that a filter leaves out are not locked; which are taken changes.
+            // With several keys, only the rows that pass the filter may be locked. SKIP LOCKED
+            // depends on the locks at run time.
             let is_plain = query.sort.is_empty() && query.locks.is_empty() || keys.len() == 1;
             let skips = query.locks.iter().any(|lock| lock.taken == WhenTaken::Skip);
             (is_plain && !skips).then(|| made(Some(table), keys))
@@ -73,7 +75,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
     }
 }
 
-/// Where the parents of new rows are; `None` if a table is missing, which whoever runs it tells.
+/// Locates the parents of new rows; `None` if a table is missing, which the general executor
+/// reports.
 fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
     let keys = tables.first()?.foreign_keys.iter().enumerate();
     let parent = |(foreign_key, key): (usize, &ForeignKey)| {
@@ -147,7 +150,7 @@ fn is_equality(procedure: u32) -> bool {
     catalog::operators_named("=").any(|operator| operator.procedure == procedure)
 }
 
-/// A column of relation 0, by itself or under its other name (varchar as text).
+/// Whether an expression is this column of relation 0, ignoring casts that only relabel it.
 fn is_column(expr: &Expr, wanted: u16) -> bool {
     match &expr.kind {
         ExprKind::Column { relation: 0, attnum } => *attnum == wanted,

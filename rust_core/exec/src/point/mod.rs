@@ -21,19 +21,19 @@ use phantom_types::codec::row::RowLayout;
 use crate::entries::Indexes;
 use crate::foreign::ParentKey;
 
-/// Keys of one point plan: a step over them stays under a millisecond.
+/// The maximum number of keys in a point plan, which keeps its step under a millisecond.
 pub const KEYS_MAX: usize = 128;
-/// Rows that a point plan inserts.
+/// The maximum number of rows that a point plan inserts.
 pub const ROWS_MAX: usize = 128;
 
-/// Where a foreign key of new rows leads.
+/// The parent lookup for one foreign key of new rows.
 #[derive(Clone, Debug)]
 pub(crate) struct Parent {
-    /// Its place among those of the table.
+    /// The position of the foreign key among those of the table.
     pub foreign_key: usize,
     pub table: Arc<Table>,
     pub place: ParentKey,
-    /// Whether it is looked at when the transaction commits, if that is another time.
+    /// Whether the check is deferred to the commit, in a transaction of several statements.
     pub is_deferred: bool,
 }
 
@@ -51,6 +51,6 @@ pub struct PointPlan {
     pub(crate) indexes: Indexes,
     /// Of INSERT: where the parents of its rows must be, one for each foreign key.
     pub(crate) parents: Vec<Parent>,
-    /// Where the table's columns lie in its rows.
+    /// The row layout of the table.
     pub(crate) layout: RowLayout,
 }

@@ -16,29 +16,30 @@ use crate::foreign::{missing_parent, mixed_nulls};
 use crate::keys::{check_same_key, key_of};
 use crate::storage::{RowWrite, Seen, StoredRow};
 
-/// Bytes that are copied in a step.
+/// The number of copied bytes that cost one step of the meter.
 const BYTES_A_STEP: usize = 4;
 
-/// One execution of a point plan. Where its meter runs out it can be run again with another.
+/// One execution of a point plan. If its meter runs out, it can be repeated with a larger one.
 pub struct PointRun<'a> {
     plan: &'a PointPlan,
     parameters: &'a [Datum],
     eval: &'a EvalContext,
 }
 
-/// What a point plan touches, known before anything is read.
+/// The keys that a point plan touches, which are known before any read.
 #[derive(Clone, Debug, Default)]
 pub struct Touched {
     keys: Vec<Vec<u8>>,
-    /// Of INSERT: what it wants to have in unique indexes, by their places, each once, sorted.
+    /// For INSERT: its unique index entries with the positions of their indexes, sorted and
+    /// distinct.
     entries: Vec<(usize, Vec<u8>)>,
-    /// Of INSERT: the parents that its rows refer to, by their places in the plan, each once, sorted.
+    /// For INSERT: the keys of its parents with their positions in the plan, sorted and distinct.
     parents: Vec<(usize, Vec<u8>)>,
-    /// Whether some of the plan's parents are looked at later.
+    /// Whether deferred foreign keys are left to the commit.
     defers: bool,
-    /// Of INSERT: its rows, in their order.
+    /// For INSERT: its rows, in order.
     rows: Vec<NewRow>,
-    /// What making them did to sequences.
+    /// The side effects of computing those rows.
     news: SequenceNews,
 }
 
@@ -47,12 +48,12 @@ pub struct Touched {
 struct NewRow {
     key: Vec<u8>,
     values: Vec<Datum>,
-    /// One for each index of the plan that it has one in.
+    /// Its entry in each index of the plan, if it has one.
     entries: Vec<Option<Entry>>,
 }
 
 impl NewRow {
-    /// Its places where another row may want to be, by the places of their indexes.
+    /// Its contended entries, each with the position of its index.
     fn compared(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
         self.entries.iter().enumerate().filter_map(|(at, entry)| {
             let entry = entry.as_ref().filter(|entry| entry.is_compared)?;
@@ -67,7 +68,7 @@ impl Touched {
         &self.keys
     }
 
-    /// What making its rows did to sequences.
+    /// The side effects of computing its rows.
     pub fn news(&self) -> &SequenceNews {
         &self.news
     }
@@ -84,16 +85,16 @@ impl Touched {
     }
 }
 
-/// What a point plan did, given its rows.
+/// The outcome of a point plan.
 #[derive(Debug)]
 pub struct Effect {
     /// The rows that it returns.
     pub rows: Batch,
     /// The rows that it found (SELECT) or writes.
     pub count: u64,
-    /// What it writes, each with what it saw.
+    /// Its writes, each with the state that was read.
     pub writes: Vec<RowWrite>,
-    /// Whether it rests on rows that it does not write.
+    /// Whether it depends on rows that it does not write.
     pub refers: bool,
 }
 
@@ -108,8 +109,8 @@ impl PointPlan {
         self.query.is_write()
     }
 
-    /// The relations that it touches, with the keys there, in the order in which it wants what it finds; and
-    /// whether it only refers to what is there.
+    /// The relations and keys to read, in the order that `effect` expects. The flag is true for a
+    /// parent, which is only referenced.
     pub fn places<'t>(
         &'t self,
         touched: &'t Touched,
@@ -128,12 +129,11 @@ impl PointPlan {
 }
 
 impl PointRun<'_> {
-    /// What it touches. Rows of a table without a primary key are written under `hidden_keys`, one
-    /// for each. Where it `defers`, some foreign keys are looked at when its transaction commits.
+    /// Computes the keys that it touches. A table without a primary key takes one of `hidden_keys`
+    /// per row. If `defers` is set, deferred foreign keys are left to the commit.
     ///
     /// # Errors
-    /// What evaluating the key's expressions answers; for a new row `54000`, if its key is over
-    /// 8 KiB, and `23502`.
+    /// Those of the key expressions. For a new row, `23502`, and `54000` if its key is over 8 KiB.
     pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<Touched> {
         let rows = self.new_rows(hidden_keys)?;
         let mut keys = match &self.plan.query.command {
@@ -183,10 +183,10 @@ impl PointRun<'_> {
         self.plan.table.as_ref().expect("only SELECT without FROM has no table")
     }
 
-    /// What the plan does, given what stands in each of its places.
+    /// Computes the outcome, given the row found at each of `places`.
     ///
     /// # Errors
-    /// What its expressions answer; `23505` for an INSERT of a key that is taken.
+    /// Those of its expressions; `23505` for an INSERT of a duplicate key.
     pub fn effect(&self, touched: &Touched, found: &[Option<StoredRow>]) -> Result<Effect> {
         let places = touched.keys.len() + touched.entries.len() + touched.parents.len();
         assert_eq!(places, found.len(), "each key was looked up");
@@ -228,7 +228,7 @@ impl PointRun<'_> {
         Ok(effect)
     }
 
-    /// Whether new rows have their parents: rows that were there, or others of the statement.
+    /// Checks that the new rows have parents, either stored or inserted by this statement.
     fn check_parents(
         &self,
         touched: &Touched,
@@ -253,7 +253,7 @@ impl PointRun<'_> {
             if found.is_some() || effect.writes.iter().any(is_it) {
                 continue;
             }
-            // One that was passed over refers to nothing.
+            // A skipped row references nothing.
             let is_written = |row: &&NewRow| {
                 parent.place.key(&row.values).as_ref() == Some(key)
                     && effect.writes.iter().any(|write| write.key == row.key)
@@ -324,7 +324,7 @@ impl PointRun<'_> {
         }
     }
 
-    /// The entries of a row go, as far as its new values have others.
+    /// Deletes the entries of a row that its new values change.
     fn leave(
         &self,
         old: &[Datum],
@@ -455,7 +455,8 @@ impl PointRun<'_> {
         Ok(())
     }
 
-    /// Where a new row must be the only one: the place among what was looked up, and the index.
+    /// The keys that must be unique for a new row: the position of each among the lookups, and its
+    /// index.
     fn wanted<'t>(
         &'t self,
         touched: &'t Touched,
@@ -470,7 +471,7 @@ impl PointRun<'_> {
         std::iter::once((own, None)).chain(entries)
     }
 
-    /// What ON CONFLICT DO UPDATE makes of a row; `None` if it stays as it is.
+    /// Applies ON CONFLICT DO UPDATE to a row; `None` if it stays unchanged.
     fn upserted(
         &self,
         update: &Upsert,
@@ -497,7 +498,8 @@ impl PointRun<'_> {
         Ok(RowWrite { table: self.table().clone(), key, row: Some(bytes), seen })
     }
 
-    /// Values are copied into a row. Until then a large one may stand in many places at no cost.
+    /// Charges the meter for copying values into a row. Until then, a large value can be shared at
+    /// no cost.
     fn copies(&self, values: &[Datum]) -> Result<()> {
         let bytes: usize = values.iter().map(Datum::heap_bytes).sum();
         self.eval.meter.spend(bytes / BYTES_A_STEP)?;
@@ -518,7 +520,7 @@ impl PointRun<'_> {
     }
 }
 
-/// The row that is there, relation 0, and the one that was to be inserted.
+/// The existing row as relation 0, and the excluded row.
 struct Both<'a> {
     old: &'a [Datum],
     excluded: (u16, &'a [Datum]),
@@ -531,7 +533,7 @@ impl Columns for Both<'_> {
     }
 }
 
-/// A row with new values, which are over `columns`.
+/// A row with the assignments applied, which are evaluated over `columns`.
 fn updated<C: Columns + ?Sized>(
     (old, columns): (&[Datum], &C),
     assignments: &[(u16, Expr)],

@@ -11,22 +11,22 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, codec, format};
 use super::{InSet, Instruction, Keep, Op, Operand, Program, Shape, Source};
 use crate::program::Failures;
 
-/// What expressions are compiled with.
+/// The context for compiling expressions.
 #[derive(Clone, Copy)]
 pub(crate) struct Compiler<'a> {
     /// The statement's parameters, which are constants here.
     pub parameters: &'a [Datum],
     /// The statement's time and session.
     pub eval: &'a EvalContext,
-    /// The errors of queries in expressions, where there may be some.
+    /// The errors of subqueries, if the expressions may have subqueries.
     pub failures: Option<&'a Failures>,
 }
 
 impl Compiler<'_> {
-    /// The program of an expression over batches of a shape.
+    /// Compiles an expression over batches of a shape.
     ///
     /// # Errors
-    /// `XX000` for an expression that the binder would not make.
+    /// `XX000` for an expression that the binder would not produce.
     pub fn compile(&self, expr: &Expr, shape: &Shape) -> Result<Program> {
         let mut builder = Builder {
             compiler: self,
@@ -83,7 +83,7 @@ fn expect_type(expr: &Expr, ty: TypeId, what: &str) -> Result<()> {
     Err(Error::internal(format!("{what} has type {}, not {ty}", expr.ty)))
 }
 
-/// Numbers that are given out and taken back.
+/// An allocator of reusable numbers.
 #[derive(Default)]
 struct Pool {
     made: usize,
@@ -112,12 +112,12 @@ struct Builder<'a> {
     registers: Pool,
     selections: Pool,
     truths: Pool,
-    /// What the step before computed, and its type, until it is read.
+    /// The result and type of the previous step, until it is read.
     previous: Option<(Operand, TypeId)>,
 }
 
 impl Builder<'_> {
-    /// Emits what computes an expression for the rows of a slot.
+    /// Emits the code that computes an expression for the rows of a slot.
     fn expr(&mut self, expr: &Expr, at: usize) -> Result<Operand> {
         if !TypeId::ALL.contains(&expr.ty) && expr.ty.enumeration().is_none() {
             return Err(Error::internal(format!("no value has {}", expr.ty)));
@@ -141,7 +141,7 @@ impl Builder<'_> {
             ExprKind::Call(oid, arguments) => self.call(*oid, arguments, expr.ty, at),
             ExprKind::CastByText(of) => self.cast_by_text(of, expr.ty, at),
             ExprKind::Relabel(of) | ExprKind::Collate(_, of) => {
-                // Only the result of a program shows its type, so a name costs nothing here.
+                // Only the program's result carries a type, so relabelling needs no instruction.
                 expect_type(of, expr.ty, "what is relabelled")?;
                 self.expr(of, at)
             }
@@ -191,7 +191,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Emits the error of a subquery, for the rows for which it had one.
+    /// Emits an instruction that raises a subquery's error for the rows that have one.
     fn raise(&mut self, subquery: u16, at: usize) {
         if let Ok((place, _)) = self.shape.find(Source::Failure(subquery))
             && let Some(failures) = self.compiler.failures
@@ -211,7 +211,7 @@ impl Builder<'_> {
         Ok(self.emit(Op::Extreme { greatest, of: operands, ty }, at, &used))
     }
 
-    /// Emits what the tree would have that the steps were made of.
+    /// Emits the same code as for the operator chain that the steps replaced.
     fn steps(&mut self, steps: &[Expr], ty: TypeId, at: usize) -> Result<Operand> {
         let mut last = None;
         for step in steps {
@@ -279,7 +279,7 @@ impl Builder<'_> {
         Ok(self.emit(Op::CastByText { of, ty }, at, &[of]))
     }
 
-    /// The values of operands that are constants, all of them.
+    /// The values of the operands, if all are constants.
     fn values_of(&self, operands: &[Operand]) -> Option<Vec<Datum>> {
         let value = |operand: &Operand| match operand {
             Operand::Constant(at) => self.constants.get(*at).cloned(),
@@ -320,7 +320,7 @@ impl Builder<'_> {
         Ok(self.truth(truth, (open, at)))
     }
 
-    /// Takes a value into account; the slot of the rows that stay open.
+    /// Emits one operand of a connective, and returns the slot of the rows that remain undecided.
     fn decide(
         &mut self,
         truth: usize,
@@ -342,7 +342,7 @@ impl Builder<'_> {
         value
     }
 
-    /// Gives back a slot unless it is the outer one.
+    /// Frees a slot, unless it is the outer one.
     fn close(&mut self, slot: usize, outer: usize) {
         if slot != outer {
             self.selections.give(slot);
@@ -535,9 +535,9 @@ fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Proc
     let wanted: Vec<TypeId> = (0..types.len()).map_while(wanted).collect();
     let takes = |(wanted, ty): (&TypeId, &TypeId)| wanted.is_pseudo() || same_form(*wanted, *ty);
     let returns = |meaning: Meaning| match meaning.type_of(procedure.ret) {
-        // Some casts are told what to make.
+        // Some casts receive their result type from the call.
         Some(returned) => returned == TypeId::ANY || same_form(returned, ret),
-        // What no argument tells is an array, of whatever was asked for.
+        // If no argument determines the result type, any array type is allowed.
         None => ret.is_array(),
     };
     let fits = counted
@@ -550,7 +550,7 @@ fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Proc
     Ok(procedure)
 }
 
-/// A value of another type by its text; NULL stays.
+/// Casts a value through its text form. NULL stays NULL.
 pub(super) fn cast_by_text(value: Option<&Datum>, ty: TypeId, eval: &EvalContext) -> Result<Datum> {
     let Some(value) = value.filter(|value| !value.is_null()) else { return Ok(Datum::Null) };
     let mut text = String::new();

@@ -35,7 +35,7 @@ use crate::key_table::KeyTable;
 enum Operand {
     /// A column of the batch.
     Column(usize),
-    /// What an instruction computed.
+    /// The result of an instruction.
     Register(usize),
     /// The same value for every row.
     Constant(usize),
@@ -93,12 +93,12 @@ enum Op {
         keep: Keep,
         into: usize,
     },
-    /// Lets every row of a connective be undecided.
+    /// Marks every row of a connective as undecided.
     Begin {
         truth: usize,
         decides: bool,
     },
-    /// Takes one operand of a connective into account; rows that it leaves open go into a slot.
+    /// Applies one operand of a connective, and puts the undecided rows into a slot.
     Decide {
         truth: usize,
         of: Operand,
@@ -109,12 +109,12 @@ enum Op {
     Truth {
         truth: usize,
     },
-    /// Ends with the first error that a row of the selection has.
+    /// Raises the first subquery error among the selected rows.
     Raise {
         numbers: Operand,
         failures: Failures,
     },
-    /// Each row from the piece in whose slot it is; NULL where it is in none.
+    /// Takes each row from the piece whose slot contains it, or NULL if none does.
     Choose {
         pieces: Vec<(usize, Operand)>,
         ty: TypeId,
@@ -130,7 +130,7 @@ struct Instruction {
     out: usize,
 }
 
-/// Constants that IN looks among.
+/// The constants of an IN list.
 #[derive(Debug, Default)]
 struct InSet {
     keys: KeyTable,
@@ -155,7 +155,7 @@ pub(crate) struct Program {
     result: Operand,
     ty: TypeId,
     registers: Vec<Option<Column>>,
-    /// What each register took of the meter.
+    /// The bytes that each register has charged to the meter.
     grown: Vec<usize>,
     /// Slots from 1; slot 0 is the caller's.
     selections: Vec<Vec<u32>>,
@@ -163,7 +163,7 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Shows a column of the batch.
+    /// A program that returns a column of the batch.
     pub fn column(at: usize, ty: TypeId) -> Self {
         Self {
             instructions: Vec::new(),
@@ -191,11 +191,11 @@ impl Program {
         }
     }
 
-    /// Its values for the rows of `selection`; in other rows they are unspecified.
+    /// Evaluates it for the rows of `selection`. Other rows are unspecified. The result's bytes
+    /// stay charged to the meter.
     ///
     /// # Errors
-    /// What its functions answer for a row of the selection; `53200` where its values need more than
-    /// the meter has. The meter holds the bytes of the column then.
+    /// Those of its functions for a selected row; `53200` if its values exceed the meter.
     pub fn run(
         &mut self,
         columns: &[Column],
@@ -217,7 +217,7 @@ impl Program {
             Operand::Constant(at) => self.constant_column(at, rows, held, eval),
             Operand::Register(at) => Ok(self.take_register(at, held, eval)),
         });
-        // What only the program has seen is gone, and what a register had of the meter.
+        // Drop the intermediate values, and reset their charges.
         self.registers.fill(None);
         self.grown.fill(0);
         let column = column?;
@@ -302,5 +302,5 @@ fn column_at(columns: &[Column], at: usize) -> &Column {
     columns.get(at).expect("the compiler checked the columns against the shape")
 }
 
-/// The errors of the queries in a statement's expressions, by the numbers that columns have.
+/// The errors of a statement's subqueries, indexed by the numbers in their error columns.
 pub(crate) type Failures = Arc<JobMutex<Vec<Error>>>;

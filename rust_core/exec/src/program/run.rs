@@ -14,7 +14,7 @@ use super::compile::cast_by_text;
 use super::{InSet, Instruction, Keep, Op, Operand, Program, Truth, column_at};
 use crate::program::Failures;
 
-/// What instructions read: everything of a program but the slots that one may write.
+/// The state that instructions read: all of a program except the slot being written.
 struct Frame<'a> {
     columns: &'a [Column],
     registers: &'a [Option<Column>],
@@ -34,7 +34,7 @@ impl Program {
         for Instruction { op, selection: slot, out } in instructions.iter() {
             let frame = Frame { columns, registers, constants, eval };
             if let Op::Narrow { into, .. } | Op::Decide { into, .. } = op {
-                // The slot that is written is apart from the one that is read.
+                // Take the output slot out, so that the input slot can be borrowed.
                 let mut rows = take_slot(selections, *into);
                 rows.clear();
                 let from = slot_of(selections, *slot, selection);
@@ -77,7 +77,7 @@ impl Program {
                 op => frame.compute(op, rows)?,
             };
             *registers.get_mut(*out).expect("the compiler counted registers") = Some(column);
-            // What was there before is gone only now.
+            // The register's previous value was only just dropped, so release its charge now.
             let grown = grown.get_mut(*out).expect("as many as registers");
             let taken = eval.meter.held() - held;
             eval.meter.settle(held + taken - std::mem::replace(grown, taken));
@@ -286,7 +286,7 @@ impl<'a> Frame<'a> {
             for row in chosen.iter() {
                 *piece_of.get_mut(row).expect("a slot's rows are the batch's") = piece;
             }
-            // What computes the value of an empty slot was passed over.
+            // The instructions for an empty slot were skipped, so its operand has no value.
             arguments.push((!chosen.is_empty()).then(|| self.argument(*operand)));
         }
         fill(ty, rows, self.eval, |row| {
@@ -314,7 +314,7 @@ fn truth_of(argument: Argument<'_>, row: usize) -> Option<bool> {
     }
 }
 
-/// A boolean column with `f` of the rows that count; `None` is NULL.
+/// A boolean column with `f` of each selected row; `None` is NULL.
 fn booleans(rows: Selection<'_>, mut f: impl FnMut(usize) -> Option<bool>) -> Column {
     let mut values = vec![false; rows.of()];
     let mut nulls = Nulls::none(rows.of());
@@ -335,7 +335,7 @@ fn truth_column(truths: &[Truth]) -> Column {
     })
 }
 
-/// A column with `f` of the rows that count and NULL in the others.
+/// A column with `f` of each selected row, and NULL in the others.
 fn fill<'a>(
     ty: TypeId,
     rows: Selection<'_>,

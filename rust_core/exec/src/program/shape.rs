@@ -4,7 +4,7 @@ use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_types::TypeId;
 
-/// What a column of a batch shows.
+/// The value that a column of a batch holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     /// A column of a relation, by its 1-based number.
@@ -19,12 +19,12 @@ pub(crate) enum Source {
     Aggregate(u16),
     /// The value of a query in an expression, by its number.
     Subquery(u16),
-    /// The number of the error that such a query ended with, instead of a value.
+    /// The number of the error that such a subquery raised instead of a value.
     Failure(u16),
 }
 
 impl Source {
-    /// What an expression reads directly.
+    /// The source that an expression reads directly.
     pub fn of(expr: &Expr) -> Option<Self> {
         match &expr.kind {
             ExprKind::Column { relation, attnum } => Some(Self::Column(*relation, *attnum)),
@@ -35,7 +35,7 @@ impl Source {
         }
     }
 
-    /// All that some expressions read.
+    /// All sources that some expressions read.
     pub fn of_all<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Set<Self> {
         let mut sources = Set::new();
         for expr in exprs {
@@ -75,10 +75,10 @@ impl Shape {
         &self.types
     }
 
-    /// Where a source is, and its type.
+    /// The position and type of a source.
     ///
     /// # Errors
-    /// `XX000` for one that is not there: the query names a column that its FROM lacks.
+    /// `XX000` if it is missing, because the query names a column that its FROM lacks.
     pub fn find(&self, source: Source) -> Result<(usize, TypeId)> {
         let at = self.places.get(&source).copied();
         at.and_then(|at| Some((at, *self.types.get(at)?)))

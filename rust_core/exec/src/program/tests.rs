@@ -136,10 +136,10 @@ impl Maker {
         Expr { kind, ty, typmod: -1 }
     }
 
-    /// A call of any function of the catalog that returns the type, the same each time, and whose
-    /// results are small.
+    /// A call of a random deterministic function that returns the type, and whose results are
+    /// small.
     fn call(&mut self, ty: TypeId, depth: u32) -> Expr {
-        // A modifier is a constant of the binder's, not any number.
+        // A modifier must be a constant from the binder, not an arbitrary number.
         let is_usable = |name: &str| !matches!(name, "repeat" | "lpad" | "rpad" | "varchar");
         let fits: Vec<_> = PROCEDURES
             .iter()
@@ -202,7 +202,7 @@ fn programs_say_what_scalar_says_row_for_row() {
             panic!("seed {seed}: {expr:?}: {error}");
         });
         let ran = program.run(batch.columns(), batch.selection(), &eval);
-        // As steps it says the same, whatever of it is one.
+        // The flattened form must give the same results.
         let mut steps = expr.clone();
         depth::flatten(&mut steps, 1, 0).expect("it is shallow");
         let stepped: Vec<_> =

@@ -18,7 +18,7 @@ use crate::row_store::compare_across;
 /// The most runs that are merged at once.
 const FAN_IN_MAX: usize = 256;
 
-/// See the module.
+/// The sorted runs of an external sort, and the state of their merge.
 pub(crate) struct SortedRuns {
     file: Arc<dyn SpillFile>,
     types: Vec<TypeId>,

@@ -5,17 +5,17 @@ use phantom_types::{TypeId, quoted};
 
 use super::Query;
 
-/// How a query that runs tells of that, in place of its rows.
+/// The options of EXPLAIN, for a query that returns its plan instead of its rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of its own, and no state")]
 pub struct Analysis {
-    /// What its relations are called.
+    /// The names of the query's relations.
     pub names: RelationNames,
     /// FORMAT JSON.
     pub is_json: bool,
     /// TIMING: how long each step took.
     pub has_times: bool,
-    /// SUMMARY: how long all of it took.
+    /// SUMMARY: the total planning and execution times.
     pub has_summary: bool,
     /// COSTS: how many rows were expected.
     pub has_costs: bool,
@@ -23,7 +23,7 @@ pub struct Analysis {
     pub mode: AnalysisMode,
 }
 
-/// What a query with an `Analysis` does. The numbers are those of the codec.
+/// The mode of a query with an `Analysis`. The discriminants are part of the encoding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AnalysisMode {
     /// It runs, and returns its plan with measurements.
@@ -35,7 +35,7 @@ pub enum AnalysisMode {
     Task = 2,
 }
 
-/// What the relations of a statement are called where they stand, and their columns.
+/// The alias and the column names of each relation in a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RelationNames(pub Map<u16, (String, Vec<String>)>);
 
@@ -45,7 +45,7 @@ impl RelationNames {
         self.0.get(&relation).map(|(name, _)| name.clone()).unwrap_or_default()
     }
 
-    /// The name of a column of it.
+    /// The name of a relation's column.
     pub fn column(&self, relation: u16, attnum: u16) -> String {
         let Some((name, columns)) = self.0.get(&relation) else { return format!("${attnum}") };
         let column = columns.get(usize::from(attnum).wrapping_sub(1));
@@ -63,7 +63,7 @@ impl Analysis {
 }
 
 impl Query {
-    /// The types of the columns that it returns.
+    /// The column types of the query's result.
     pub fn returned_types(&self) -> Vec<TypeId> {
         match &self.analysis {
             Some(analysis) if analysis.mode != AnalysisMode::Task => vec![analysis.ty()],
@@ -71,7 +71,7 @@ impl Query {
         }
     }
 
-    /// Gives it and all queries inside it numbers of their own.
+    /// Assigns a distinct number to this query and to each query inside it.
     pub fn give_numbers(&mut self) {
         fn number(query: &mut Query, next: &mut u32) {
             query.number = *next;

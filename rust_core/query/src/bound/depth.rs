@@ -14,23 +14,23 @@ use phantom_types::TypeId;
 
 use super::{Expr, ExprKind, JoinTree, Query, Rows};
 
-/// The deepest query that leaves the parse pool. A level takes up to 1 KiB of stack where little is
-/// optimised, and the thread of a node has the process's own stack, of 8 MiB as a rule.
+/// The maximum depth of a query that leaves the parse pool. One level takes up to 1 KiB of stack in
+/// a lightly optimised build, and a node's main thread usually has 8 MiB.
 pub const DEPTH_MAX: usize = 1_000;
 
-/// The stack of a thread that walks bound queries, in bytes: many times what `DEPTH_MAX` takes, for
-/// operators of joins nest too.
+/// The stack size of a thread that walks bound queries. It is many times what `DEPTH_MAX` needs,
+/// because join operators nest too.
 pub const STACK_BYTES: usize = 16 << 20;
 
 /// The longest chain that stays a tree.
 const CHAIN_MIN: usize = 32;
 
-/// As how many levels a query inside another counts: whoever walks it goes through several calls, and
-/// so do the operators that are made of it.
+/// The number of levels that a subquery counts as. Walking one takes several nested calls, and so
+/// do its operators.
 pub(crate) const QUERY_LEVELS: usize = 10;
 
-/// Makes long chains flat, and refuses what is too deep even so. It recurses itself no deeper than
-/// that.
+/// Flattens long operator chains, and rejects a query that is still too deep. Its own recursion
+/// obeys the same limit.
 ///
 /// # Errors
 /// `54001` past `DEPTH_MAX`.
@@ -38,7 +38,7 @@ pub fn bound(query: &mut Query) -> Result<()> {
     within(query, 0)
 }
 
-/// The same of an expression by itself.
+/// Like `bound`, for a single expression.
 ///
 /// # Errors
 /// As `bound`.
@@ -90,7 +90,7 @@ fn check(depth: usize) -> Result<()> {
     Err(too_complex("The statement nests", DEPTH_MAX))
 }
 
-/// Makes chains of more than `chain_min` operators flat, in all of an expression at some depth.
+/// Flattens each chain of more than `chain_min` operators in an expression that is at `depth`.
 pub fn flatten(expr: &mut Expr, depth: usize, chain_min: usize) -> Result<()> {
     check(depth)?;
     let mut length = 0;
@@ -113,7 +113,7 @@ pub fn flatten(expr: &mut Expr, depth: usize, chain_min: usize) -> Result<()> {
     result
 }
 
-/// Makes the chain that an expression is into steps.
+/// Converts an operator chain into `ExprKind::Steps`.
 fn take_apart(expr: &mut Expr) {
     let (ty, typmod) = (expr.ty, expr.typmod);
     let previous = |ty, typmod| Expr { kind: ExprKind::Previous, ty, typmod };
@@ -129,7 +129,7 @@ fn take_apart(expr: &mut Expr) {
     expr.kind = ExprKind::Steps(steps);
 }
 
-/// The operand on which an expression is the next operator of a chain.
+/// The operand through which an expression continues a chain, if it does.
 fn chained(expr: &Expr) -> Option<&Expr> {
     let of = match &expr.kind {
         ExprKind::Call(_, of) if expr.ty != TypeId::BOOL => of.first()?,
@@ -154,7 +154,7 @@ fn chained_mut(expr: &mut Expr) -> Option<&mut Expr> {
     }
 }
 
-/// The error of what nests deeper than so many levels.
+/// The error for nesting deeper than `levels`.
 pub fn too_complex(what: &str, levels: usize) -> Error {
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
         .with_detail(format!("{what} deeper than {levels} levels."))

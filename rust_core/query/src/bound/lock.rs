@@ -4,36 +4,37 @@ use std::fmt::{self, Display, Formatter};
 
 use super::{JoinTree, Query, Rows};
 
-/// The rows of one relation that a query returns are locked.
+/// A lock on those rows of one relation that a query returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowLock {
     /// The relation, a table in the query's FROM, or in that of a subquery there.
     pub relation: u16,
-    /// How much is left to others.
+    /// The lock mode.
     pub strength: LockStrength,
-    /// What happens where others have a row.
+    /// The action for a row that another transaction has locked.
     pub taken: WhenTaken,
 }
 
-/// How much a row lock leaves to others; each covers those before it.
+/// The mode of a row lock. Each mode includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LockStrength {
     /// FOR KEY SHARE.
     KeyShare,
     /// FOR SHARE.
     Share,
-    /// FOR NO KEY UPDATE, and what UPDATE takes.
+    /// FOR NO KEY UPDATE, which UPDATE also takes.
     NoKeyUpdate,
-    /// FOR UPDATE, and what DELETE takes.
+    /// FOR UPDATE, which DELETE also takes.
     Update,
 }
 
-/// What happens to a row that others have locked; of two wishes for one row the later one here wins.
+/// The action for a row that another transaction has locked. If two clauses apply to one row, the
+/// later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WhenTaken {
-    /// The statement waits for them.
+    /// The statement waits for the lock.
     Wait,
-    /// SKIP LOCKED: it is left out.
+    /// SKIP LOCKED: the row is left out.
     Skip,
     /// NOWAIT: the statement fails.
     Fail,
@@ -85,7 +86,7 @@ impl Query {
         found
     }
 
-    /// Adds what it and the queries inside it lock.
+    /// Collects the locks of this query and of the queries inside it.
     pub fn locks_inside(&self, into: &mut Vec<RowLock>) {
         into.extend(&self.locks);
         self.for_each_query(&mut |query| query.locks_inside(into));

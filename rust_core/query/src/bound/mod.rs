@@ -40,22 +40,21 @@ pub const PARAMETERS_MAX: usize = 65_535;
 /// A bound statement that reads or writes rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
-    /// What it does.
+    /// The kind of statement.
     pub command: Command,
-    /// The tables of the whole statement; `Column::relation` counts into them. Empty in a query that
-    /// is inside another.
+    /// The tables of the whole statement, indexed by `Column::relation`. Empty in a nested query.
     pub relations: Vec<Relation>,
     /// The relation that it writes: 0, except in a write of WITH.
     pub target: u16,
-    /// The queries of WITH, each after those that it names.
+    /// The queries of WITH, each after those that it references.
     pub with: Vec<Common>,
-    /// What FROM joins; several items are a cross product, none is one row without columns.
+    /// The FROM items. Several form a cross product, and none gives one row without columns.
     pub from: Vec<JoinTree>,
     /// WHERE; rows for which it is not true are left out.
     pub filter: Option<Expr>,
     /// GROUP BY and aggregates; `Some` also for an aggregate without GROUP BY.
     pub grouping: Option<Grouping>,
-    /// What OVER computes of the rows, or of the groups.
+    /// The windows, which are computed over the rows or the groups.
     pub windows: Vec<Window>,
     /// The select list, then hidden columns that only sort keys need; of a write, RETURNING.
     pub targets: Vec<Target>,
@@ -71,27 +70,27 @@ pub struct Query {
     pub offset: Option<Expr>,
     /// WITH TIES: rows that sort like the last one within the limit are returned too.
     pub with_ties: bool,
-    /// What it locks of the rows that it returns, each relation once.
+    /// The locks on returned rows, at most one per relation.
     pub locks: Vec<RowLock>,
-    /// What is not false of any row that it writes, over relation 0 as the row will be.
+    /// The CHECK constraints on written rows. Relation 0 is the new row.
     pub checks: Vec<Checked>,
     /// The generated columns of the written table: number and value, over relation 0 as in `checks`.
     pub generated: Vec<(u16, Expr)>,
-    /// What indexes of its tables are over that is no column.
+    /// The expressions and predicates of the indexes of its tables.
     pub indexes: Vec<IndexFormulas>,
-    /// Tables whose rows change with those that it writes, as foreign keys have it.
+    /// The tables that the actions of foreign keys may change.
     pub dependents: Vec<Dependent>,
-    /// Foreign keys, by their OIDs, that its transaction checks at another time than they say.
+    /// The OIDs of the foreign keys whose timing the transaction has changed from the declared one.
     pub switched: Vec<u32>,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
-    /// EXPLAIN ANALYZE: what it returns in place of its rows is how it ran.
+    /// Set for EXPLAIN ANALYZE, which returns the plan instead of the rows.
     pub analysis: Option<Analysis>,
-    /// Which of the queries of its statement it is, where that is counted (`give_numbers`).
+    /// The query's number within its statement, if `give_numbers` has run.
     pub number: u32,
 }
 
-/// What a query does with the rows that it finds.
+/// The action of a query on the rows that it finds.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// Returns them.
@@ -105,24 +104,26 @@ pub enum Command {
     },
     /// Removes the rows of its target.
     Delete,
-    /// Makes rules hold of the rows of relation 0 that it has got since they were written: writes the entries
-    /// of indexes, given by their OIDs.
+    /// Applies new indexes and constraints, given by their OIDs, to the existing rows of relation
+    /// 0.
     Enforce(Vec<u32>),
-    /// Looks whether foreign keys hold, given by their OIDs, that were not looked at when their rows were written.
+    /// Checks deferred foreign keys, given by their OIDs.
     Settle(Vec<u32>),
-    /// Finds out what is in relation 0, and writes that down: in these columns, or in all if it names none.
+    /// Computes and stores the statistics of these columns of relation 0, or of all if the list is
+    /// empty.
     Analyze(Vec<u32>),
 }
 
-/// What INSERT writes.
+/// The rows and the conflict handling of an INSERT.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Insert {
-    /// Each row: an expression for each column of the table, in its order; they use parameters but
-    /// no columns. With a FROM it is one row, over the columns of that.
+    /// For each row, one expression per table column. Without FROM they read only parameters. With
+    /// FROM there is one row, which reads the columns of FROM.
     pub rows: Vec<Vec<Expr>>,
-    /// ON CONFLICT DO NOTHING: a row whose key is there already is passed over.
+    /// ON CONFLICT DO NOTHING: a row whose key already exists is skipped.
     pub skip_conflicts: bool,
-    /// What a conflict is about: unique indexes by their OIDs, 0 for the primary key; empty is all of them.
+    /// The conflict target: the OIDs of unique indexes, with 0 for the primary key. Empty means
+    /// all.
     pub arbiters: Vec<u32>,
     /// ON CONFLICT DO UPDATE.
     pub update: Option<Upsert>,
@@ -133,41 +134,42 @@ pub struct Insert {
 pub struct Checked {
     /// Its name.
     pub name: String,
-    /// A row of which it is false is refused.
+    /// A row is rejected if this is false.
     pub condition: Expr,
 }
 
-/// What an index is over that is no column: relation 0 is a row of its table, whichever that is in the query.
+/// The expressions and the predicate of an index. Relation 0 is a row of the indexed table,
+/// whatever number that table has in the query.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct IndexFormulas {
     /// The index's OID.
     pub index: u32,
-    /// What stands in place of its columns of number 0, in key order.
+    /// The expressions of the keys with column number 0, in key order.
     pub expressions: Vec<Expr>,
-    /// A row of which it is not true has no entry.
+    /// The predicate: only rows for which it is true have an entry.
     pub condition: Option<Expr>,
 }
 
-/// What is to be known of a table whose rows get other values when their parents go or change. Relation 0 is a
-/// row of it.
+/// The expressions needed to update a table through the action of a foreign key. Relation 0 is a
+/// row of that table.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Dependent {
     /// The table's OID.
     pub table: u32,
-    /// What is not false of any of its rows.
+    /// Its CHECK constraints.
     pub checks: Vec<Checked>,
-    /// What columns get by SET DEFAULT: their numbers, and the values.
+    /// The values for SET DEFAULT, by column number.
     pub defaults: Vec<(u16, Expr)>,
     /// Its generated columns: number and value.
     pub generated: Vec<(u16, Expr)>,
 }
 
-/// What happens to a row whose key an INSERT has as well.
+/// ON CONFLICT DO UPDATE: the change to an existing row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Upsert {
     /// The relation whose columns are those of the row that was to be inserted.
     pub excluded: u16,
-    /// Column number and new value, over the row that is there and the other.
+    /// Column number and new value, over the existing row and the excluded row.
     pub assignments: Vec<(u16, Expr)>,
     /// WHERE: a row for which it is not true stays as it is.
     pub filter: Option<Expr>,
@@ -182,38 +184,38 @@ pub struct Relation {
     pub version: u32,
 }
 
-/// How FROM items come together.
+/// A FROM item, or a join of such items.
 #[derive(Clone, Debug, PartialEq)]
 pub enum JoinTree {
     /// All rows of a table.
     Relation(u16),
-    /// Rows that are no table's.
+    /// The rows of anything but a table.
     Derived(Box<Derived>),
     /// Pairs of rows for which `on` is true.
     Join {
-        /// Which rows it keeps.
+        /// The join type.
         kind: JoinKind,
         /// The preserved side of a left join.
         left: Box<JoinTree>,
         /// The other side.
         right: Box<JoinTree>,
-        /// ON, or what USING and NATURAL stand for; `None` is a cross join.
+        /// The condition of ON, USING or NATURAL; `None` is a cross join.
         on: Option<Expr>,
     },
 }
 
-/// Which rows without a partner a join keeps.
+/// The type of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinKind {
-    /// None.
+    /// Only matching pairs.
     Inner,
-    /// Those of the left side, with NULLs on the right.
+    /// Also unmatched left rows, with NULLs on the right.
     Left,
-    /// Those of both sides, with NULLs on the other.
+    /// Also unmatched rows of both sides, with NULLs on the other side.
     Full,
-    /// None, and each row of the left side once, without the right one.
+    /// Each left row that has a match, once, without right columns.
     Semi,
-    /// Those of the left side alone, without the right one.
+    /// Each left row that has no match, without right columns.
     Anti,
 }
 
@@ -237,9 +239,9 @@ pub struct Aggregate {
     pub arguments: Vec<Expr>,
     /// Whether equal arguments count once.
     pub distinct: bool,
-    /// ORDER BY: in which order it takes its rows. Targets count the arguments, then `keys`.
+    /// The ORDER BY of its input. A key's `target` indexes the arguments followed by `keys`.
     pub sort: Vec<SortKey>,
-    /// What it sorts by that is no argument, over columns.
+    /// The sort expressions that are not arguments.
     pub keys: Vec<Expr>,
     /// FILTER (WHERE ..): rows for which it is not true are left out.
     pub filter: Option<Expr>,
@@ -249,7 +251,7 @@ pub struct Aggregate {
     pub phase: Phase,
 }
 
-/// The OIDs of the aggregates whose value shows the order of their rows.
+/// The OIDs of the aggregates whose result depends on the order of their input.
 pub fn listing_aggregates() -> impl Iterator<Item = u32> {
     phantom_agg::AGGREGATES.iter().filter(|it| it.function.shows_order()).map(|it| it.oid)
 }
@@ -263,25 +265,25 @@ pub struct Target {
     pub name: String,
     /// Whether it serves a sort key only and is not sent.
     pub hidden: bool,
-    /// The table and column number that it shows unchanged; (0, 0) for anything computed.
+    /// The table and column number of a plain column reference; (0, 0) for a computed value.
     pub origin: (u32, u16),
 }
 
 /// One ORDER BY key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SortKey {
-    /// Which target, hidden ones included.
+    /// The index of the target, counting hidden ones.
     pub target: u16,
     /// DESC.
     pub descending: bool,
-    /// NULLS FIRST; by default that is what DESC does.
+    /// NULLS FIRST, which is the default for DESC.
     pub nulls_first: bool,
 }
 
 /// A typed expression.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expr {
-    /// What it is.
+    /// The form of the expression.
     pub kind: ExprKind,
     /// The type of its value.
     pub ty: TypeId,
@@ -311,9 +313,9 @@ pub enum ExprKind {
     Call(u32, Vec<Expr>),
     /// A cast through the text form of a value: `OUT` of the source, `IN` of the target.
     CastByText(Box<Expr>),
-    /// A change of the type's name alone (text and varchar).
+    /// A cast that changes only the type, as from `varchar` to `text`.
     Relabel(Box<Expr>),
-    /// COLLATE. The binder takes it out when it knows what it means for the functions above.
+    /// COLLATE. The binder removes it after choosing the functions that depend on it.
     Collate(Collate, Box<Expr>),
     /// True unless one is false; NULL if none is false and one is NULL.
     And(Vec<Expr>),
@@ -334,9 +336,9 @@ pub enum ExprKind {
     },
     /// The first that is not NULL.
     Coalesce(Vec<Expr>),
-    /// NULL if the equality function says true of both, else the first.
+    /// NULL if the equality function is true for the two operands, else the first operand.
     NullIf(u32, Box<Expr>, Box<Expr>),
-    /// GREATEST or LEAST of what is not NULL; the function is the type's `<`.
+    /// GREATEST or LEAST of the operands that are not NULL.
     Extreme {
         /// GREATEST, not LEAST.
         greatest: bool,
@@ -348,9 +350,9 @@ pub enum ExprKind {
     In {
         /// The equality function.
         equal: u32,
-        /// What is looked for.
+        /// The value to look for.
         needle: Box<Expr>,
-        /// Where.
+        /// The candidates.
         list: Vec<Expr>,
     },
     /// `needle operator ANY (array)`: whether the operator's function is true of the needle and some
@@ -360,37 +362,37 @@ pub enum ExprKind {
         procedure: u32,
         /// ALL, not ANY: whether it is true of every element.
         all: bool,
-        /// What stands on the left.
+        /// The left operand.
         needle: Box<Expr>,
         /// The array.
         array: Box<Expr>,
     },
-    /// One after the other, never empty; the value is that of the last. `depth` makes them of long
-    /// chains of operators, which as trees would be as deep as they are long.
+    /// A non-empty sequence of steps, whose value is that of the last. `depth` converts long
+    /// operator chains to this form, because their trees would be too deep.
     Steps(Vec<Expr>),
     /// The value of the step before, which each of `Steps` but the first reads once.
     Previous,
-    /// A query whose rows come to one value.
+    /// A subquery that yields one value.
     Subquery(Box<Subquery>),
 }
 
-/// What COLLATE says.
+/// A COLLATE clause.
 #[derive(Clone, Copy, Debug)]
 pub struct Collate {
     /// The collation.
     pub collation: Collation,
-    /// Where it stands, in bytes of the text; `None` if it is not written there, and not explicit.
+    /// Its byte offset in the text; `None` for an implicit collation.
     pub location: Option<i32>,
 }
 
 impl PartialEq for Collate {
-    /// Equal expressions are equal wherever they stand.
+    /// Ignores the offset, so that equal expressions at different places compare equal.
     fn eq(&self, other: &Self) -> bool {
         (self.collation, self.location.is_some()) == (other.collation, other.location.is_some())
     }
 }
 
-/// What IS asks. The negated forms are `Not` of these.
+/// The test of an IS expression. Negated tests are wrapped in `Not`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Test {
     /// IS NULL.
@@ -429,7 +431,7 @@ impl Expr {
         found
     }
 
-    /// How many expressions it is made of, itself and those of queries inside included.
+    /// The number of nodes in the expression, including those of subqueries.
     pub fn size(&self) -> usize {
         let mut size = match &self.kind {
             ExprKind::Subquery(subquery) => 1 + subquery.nested.query.size(),
@@ -439,13 +441,12 @@ impl Expr {
         size
     }
 
-    /// Where it stands among the conditions of a row: those that no column decides come first, then
-    /// the cheap ones.
+    /// The sort key for ordering conditions: first those that read no columns, then the cheapest.
     pub fn rank(&self) -> (bool, usize) {
         (self.reads_columns(), self.calls())
     }
 
-    /// What evaluating it costs, in calls, as PostgreSQL estimates it.
+    /// The cost of evaluation in function calls, as PostgreSQL estimates it.
     fn calls(&self) -> usize {
         let mut of_operands = 0;
         self.for_each_operand(&mut |operand| of_operands += operand.calls());
@@ -456,7 +457,8 @@ impl Expr {
             | ExprKind::Extreme { .. } => 1,
             ExprKind::CastByText(_) => 2,
             ExprKind::In { list, .. } => list.len().div_ceil(2),
-            // How many elements there are is not known; ten is what PostgreSQL takes them for.
+            // The number of elements is unknown. PostgreSQL assumes ten, and that half are
+            // compared.
             ExprKind::AnyOf { .. } => 5,
             _ => 0,
         };

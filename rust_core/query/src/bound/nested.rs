@@ -12,41 +12,42 @@ use phantom_types::TypeId;
 
 use super::{Command, Expr, ExprKind, JoinTree, Query, Target};
 
-/// The first number of a relation that is no table.
+/// The first number of a relation that is not a table.
 pub const DERIVED: u16 = 0x8000;
 
 /// A query inside another.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Nested {
-    /// It; its own `relations` and `parameters` are empty, for those are the statement's.
+    /// The query. Its `relations` and `parameters` are empty, because the statement has them.
     pub query: Query,
-    /// What it reads of the rows around it.
+    /// Its outer references.
     pub outer: Vec<Outer>,
 }
 
-/// A value from around a nested query.
+/// A value that a nested query takes from the enclosing query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outer {
-    /// The relation that it stands for inside.
+    /// The relation number by which the nested query refers to it.
     pub relation: u16,
-    /// The column that it stands for inside.
+    /// The column number by which the nested query refers to it.
     pub attnum: u16,
-    /// It, over the rows around the query.
+    /// The value, as an expression of the enclosing query.
     pub value: Expr,
 }
 
 /// A query in an expression.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Subquery {
-    /// Its number in the statement. Copies of an expression share it, for they have one value.
+    /// Its number in the statement. Copies of an expression share the number, because they have the
+    /// same value.
     pub number: u16,
-    /// What its rows come to.
+    /// How its rows are reduced to a value.
     pub kind: SubqueryKind,
     /// The query, of one visible column.
     pub nested: Nested,
 }
 
-/// What the rows of a query in an expression come to.
+/// How the rows of a subquery are reduced to a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubqueryKind {
     /// The value of the only row, NULL without one.
@@ -59,7 +60,7 @@ pub enum SubqueryKind {
     All,
 }
 
-/// Rows of FROM that are no table's.
+/// A FROM item that is not a table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Derived {
     /// Its number, from `DERIVED` on.
@@ -81,7 +82,7 @@ pub enum Rows {
     Set {
         /// UNION, INTERSECT or EXCEPT.
         operation: SetOperation,
-        /// Whether equal rows stay apart.
+        /// ALL: duplicates are kept.
         all: bool,
         /// At least two.
         of: Vec<Query>,
@@ -90,7 +91,8 @@ pub enum Rows {
     Common(u16),
     /// The rows of a fragment of the distributed plan, by its number. Only the planner makes it.
     Gathered(u16),
-    /// The rows of functions side by side, for each row of what they read; one that has ended is NULL.
+    /// Set-returning functions, evaluated side by side for each input row. Those that end early are
+    /// padded with NULLs.
     Calls {
         /// At least one.
         of: Vec<SetCall>,
@@ -110,14 +112,14 @@ pub struct SetCall {
     pub types: Vec<TypeId>,
 }
 
-/// How the rows of two queries come together.
+/// A set operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetOperation {
-    /// Those of both.
+    /// The rows of both queries.
     Union,
-    /// Those of the first that are in the second.
+    /// The rows of the first query that are also in the second.
     Intersect,
-    /// Those of the first that are not in the second.
+    /// The rows of the first query that are not in the second.
     Except,
 }
 
@@ -126,23 +128,23 @@ pub enum SetOperation {
 pub struct Common {
     /// Its number in the statement.
     pub number: u16,
-    /// It. What it reads of rows around the WITH stands there as their columns.
+    /// The query. Its outer references remain columns of the enclosing queries.
     pub query: Query,
-    /// WITH RECURSIVE: how its rows go on.
+    /// The recursive part of WITH RECURSIVE.
     pub recursion: Option<Recursion>,
 }
 
-/// What a recursive query makes of its own rows, again and again until there are no more.
+/// The recursive part of a query, which is repeated until it yields no rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Recursion {
-    /// UNION ALL; else rows that were there before are left out.
+    /// UNION ALL. Otherwise rows that were seen before are dropped.
     pub all: bool,
-    /// The query. What it reads under the number of the whole are the rows that were made last.
+    /// The query. A reference to the enclosing `Common` reads the rows of the previous iteration.
     pub query: Query,
 }
 
 impl Nested {
-    /// A query with what it reads of the rows around it.
+    /// Wraps a query, and finds its outer references.
     pub fn of(query: Query) -> Self {
         let (mut own, mut read) = (Set::new(), Map::new());
         gather(&query, &mut own, &mut read);
@@ -153,8 +155,8 @@ impl Nested {
 }
 
 impl JoinTree {
-    /// The relations that it joins, and those that functions and queries in it read beside them: they
-    /// must be there before it.
+    /// Returns the relations in this tree, and the other relations that its functions and
+    /// subqueries read. The latter must be joined first.
     pub fn relations(&self) -> (Set<u16>, Set<u16>) {
         let (mut own, mut read) = (Set::new(), Set::new());
         let mut note = |expr: &Expr| {
@@ -224,14 +226,14 @@ fn columns_of(expr: &Expr, read: &mut Map<(u16, u16), Expr>) {
 }
 
 impl Expr {
-    /// Whether it has a query inside.
+    /// Whether it contains a subquery.
     pub fn has_subquery(&self) -> bool {
         self.any(&mut |expr| matches!(expr.kind, ExprKind::Subquery(_)))
     }
 }
 
 impl Query {
-    /// The relations of FROM that are no tables.
+    /// The FROM items that are not tables.
     pub fn derived(&self) -> impl Iterator<Item = &Derived> {
         let mut pending: Vec<&JoinTree> = self.from.iter().collect();
         std::iter::from_fn(move || {
@@ -246,7 +248,7 @@ impl Query {
         })
     }
 
-    /// How many expressions it and the queries inside are made of.
+    /// The size of the query and its subqueries, in expression nodes.
     pub fn size(&self) -> usize {
         let mut size = 1;
         self.for_each_expr(&mut |expr| size += expr.size());

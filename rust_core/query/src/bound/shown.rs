@@ -11,7 +11,7 @@ use phantom_types::{Datum, NO_TYPMOD, SessionFormat, TypeId, format, quoted};
 
 use super::{Expr, ExprKind, Test};
 
-/// Procedures of ours that the grammar has signs for.
+/// Internal procedures that are printed with special syntax.
 const OF_ELEMENTS: u32 = 9020;
 const OF_ARRAYS: u32 = 9021;
 const SUBSCRIPT: u32 = 9022;
@@ -21,13 +21,13 @@ const ARRAY_CAST: u32 = 9024;
 const ARRAY_LIMIT: u32 = 9025;
 const NOW: u32 = 1299;
 
-/// How far CASE moves what is inside it.
+/// The indentation of the branches of CASE.
 const INDENT: usize = 4;
 
-/// Says what is read is called: columns, parameters, groups, queries.
+/// Returns the name of a column, parameter, group value or subquery.
 pub type Names<'a> = dyn Fn(&Expr) -> String + 'a;
 
-/// Prints an expression; `brief` leaves out brackets that change nothing.
+/// Prints an expression; `brief` omits redundant parentheses.
 pub fn shown(expr: &Expr, brief: bool, names: &Names<'_>) -> String {
     let mut printer = Printer { out: String::new(), brief, names, indent: 0, previous: None };
     printer.expr(expr);
@@ -47,13 +47,13 @@ pub fn is_call(expr: &Expr) -> bool {
     }
 }
 
-/// What an expression looks like to whoever decides on brackets.
+/// The syntactic class of an expression, which decides whether it needs parentheses.
 enum Form<'a> {
-    /// It is one word, or has brackets of its own.
+    /// A single token, or a form with its own brackets.
     Word,
-    /// It is as its operand is.
+    /// A cast, which has the class of its operand.
     Cast(&'a Expr),
-    /// An operator; its name if it has two sides.
+    /// An operator, with its name if it is binary.
     Operator(Option<&'static str>),
     /// IS NULL and its like.
     Test,
@@ -69,10 +69,10 @@ enum Connective {
     Not,
 }
 
-/// What stands around an expression.
+/// The parent of an expression.
 #[derive(Clone, Copy)]
 enum Around {
-    /// An operator with this name, and whether it is the left side.
+    /// An operator's name, and whether the expression is its left operand.
     Operator(Option<&'static str>, bool),
     Connective(Connective),
     Other,
@@ -138,7 +138,8 @@ impl Printer<'_> {
         self.out.write_fmt(text).expect("a String takes every write");
     }
 
-    /// An operand, in brackets if it needs some there. Who prints all brackets has them already.
+    /// Prints an operand. In brief mode, adds parentheses if it needs them; otherwise it prints its
+    /// own.
     fn inside(&mut self, expr: &Expr, around: Around) {
         if self.brief && !is_simple(expr, around) {
             self.out.push('(');
@@ -182,7 +183,7 @@ impl Printer<'_> {
         self.out.push(')');
     }
 
-    /// A value; as an operand of a cast it goes without the name of its type.
+    /// Prints a constant. The operand of a cast is printed without its type.
     fn constant(&mut self, value: &Datum, expr: &Expr, typed: bool) {
         let ty = expr.ty;
         let is_unknown = ty == TypeId::UNKNOWN;
@@ -222,7 +223,7 @@ impl Printer<'_> {
     /// `operand::type`
     fn cast(&mut self, of: &Expr, to: &Expr) {
         match &of.kind {
-            // Its modifier is applied to a literal that has the type already.
+            // The cast only applies a modifier to a literal that already has the type.
             ExprKind::Const(value) if of.ty == to.ty && of.typmod == NO_TYPMOD => {
                 self.constant(value, of, false);
             }
@@ -243,7 +244,7 @@ impl Printer<'_> {
             }
             _ if is_today(expr) => self.out += "CURRENT_DATE",
             (_, [of, ..]) if is_cast(oid, of, arguments.len(), expr.ty) => match &of.kind {
-                // To a type and its modifier is one step.
+                // A change of type followed by a modifier is printed as one cast.
                 ExprKind::Relabel(inner) | ExprKind::CastByText(inner) if arguments.len() > 1 => {
                     self.cast(inner, expr);
                 }
@@ -277,7 +278,8 @@ impl Printer<'_> {
         }
     }
 
-    /// `array[i]`, `array[i:j]`; of ends the first of `indices` says which there are.
+    /// Prints `array[i]` or `array[i:j]`. For a slice, the first of `indices` is a mask of the
+    /// given bounds.
     fn subscripts(&mut self, oid: u32, of: &Expr, indices: &[Expr]) {
         let is_named = matches!(of.kind, ExprKind::Column { .. });
         if is_named {
@@ -327,7 +329,7 @@ impl Printer<'_> {
         match &of.kind {
             ExprKind::Is(test, of) => self.test(*test, of, "NOT "),
             ExprKind::In { equal, needle, list } => self.member(*equal, needle, list, true),
-            // So `<> ALL` is bound.
+            // This is the bound form of `<> ALL`.
             ExprKind::AnyOf { procedure, all: false, needle, array }
                 if operator_name(*procedure, 2) == Some("=") =>
             {
@@ -362,7 +364,7 @@ impl Printer<'_> {
                 values.first().and_then(|value| value.ty.array()).unwrap_or(TypeId::TEXT_ARRAY);
             Expr { kind: ExprKind::Call(OF_ELEMENTS, values), ty, typmod: NO_TYPMOD }
         };
-        // It makes an array of what the values come to, which the operator may see as another.
+        // PostgreSQL builds the array from the values' own type, and casts it for the operator.
         let own = |value: &Expr| match &value.kind {
             ExprKind::Relabel(of) if of.ty == TypeId::VARCHAR => Some((**of).clone()),
             _ => None,
@@ -405,7 +407,7 @@ impl Printer<'_> {
         self.word("END");
     }
 
-    /// A word of CASE, on a line of its own.
+    /// Prints a keyword of CASE on a new line.
     fn word(&mut self, word: &str) {
         let end = self.out.trim_end_matches(' ').len();
         self.out.truncate(end);
@@ -467,7 +469,7 @@ fn is_today(expr: &Expr) -> bool {
         if expr.ty == TypeId::DATE && matches!(&**of, [Expr { kind: ExprKind::Call(NOW, _), .. }]))
 }
 
-/// The name of the operator that a function is behind.
+/// The name of the operator that a function implements.
 fn operator_name(oid: u32, operands: usize) -> Option<&'static str> {
     let oid = procedure_of(oid)?.oid;
     let mut rows = catalog::OPERATORS.iter();
@@ -476,7 +478,7 @@ fn operator_name(oid: u32, operands: usize) -> Option<&'static str> {
     row.map(|row| row.name)
 }
 
-/// A function, as it is without a collation that knows few letters.
+/// Looks a function up. A variant for ASCII collations is replaced by the ordinary function.
 fn procedure_of(oid: u32) -> Option<&'static Procedure> {
     const WITH_TWIN: [u32; 4] = [870, 871, 1633, 1634];
     let twin = WITH_TWIN.into_iter().find(|known| catalog::of_ascii(*known) == Some(oid));
@@ -493,7 +495,7 @@ fn is_cast(oid: u32, of: &Expr, arguments: usize, to: TypeId) -> bool {
     }
 }
 
-/// A type as a cast names it: without a modifier `character` would be one letter.
+/// The name of a type in a cast. Plain `character` would mean `character(1)`.
 fn type_name(ty: TypeId, typmod: i32) -> String {
     match ty {
         TypeId::BPCHAR if typmod < 0 => "bpchar".to_owned(),

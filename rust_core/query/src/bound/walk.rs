@@ -10,7 +10,7 @@ use phantom_types::{Category, TypeId};
 use super::nested::Rows;
 use super::{Command, Expr, ExprKind, JoinTree, Query};
 
-/// Makes the walks once for readers and once for those that change what they meet.
+/// Defines the traversals, once for shared and once for mutable references.
 macro_rules! walks {
     (
         $operands:ident, $exprs:ident, $parts:ident, $queries:ident, $in_expr:ident,
@@ -217,7 +217,7 @@ walks!(
 );
 
 impl Expr {
-    /// Whether its value is another one each time: it calls a volatile function.
+    /// Whether it calls a volatile function.
     pub fn draws(&self) -> bool {
         self.any(&mut |expr| match &expr.kind {
             ExprKind::Call(oid, _) => catalog::procedure(*oid)
@@ -228,13 +228,14 @@ impl Expr {
 }
 
 impl Expr {
-    /// Whether it has the same value for a row whenever and by whomever it is evaluated.
+    /// Whether its value depends only on the row, and not on the time or the session.
     pub fn is_immutable(&self) -> bool {
         let is_settled = |oid: &u32| {
             let procedure = catalog::procedure(*oid);
             procedure.is_some_and(|procedure| procedure.volatility == Volatility::Immutable)
         };
-        // What a time or a name is as text depends on settings and on the catalog; arrays hold any type.
+        // The text form of times and of OID aliases depends on settings and on the catalog. Arrays
+        // may hold either.
         let is_of_session = |ty: TypeId| {
             matches!(ty.category(), Category::DateTime | Category::TimeSpan)
                 || ty.is_registered()
@@ -256,14 +257,14 @@ impl Expr {
 }
 
 impl Query {
-    /// Whether some query is inside it.
+    /// Whether it contains another query.
     pub fn is_nested(&self) -> bool {
         let mut found = false;
         self.for_each_query(&mut |_| found = true);
         found
     }
 
-    /// Whether a value of it is another one each time: it calls a volatile function.
+    /// Whether any of its expressions calls a volatile function.
     pub fn draws(&self) -> bool {
         let mut found = false;
         self.for_each_expr(&mut |expr| found = found || expr.draws());

@@ -7,20 +7,20 @@ use phantom_types::TypeId;
 
 use super::{Expr, SortKey};
 
-/// Rows that are looked at together, and what is computed of them.
+/// A window definition, and the calls over it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Window {
     /// Its number, from `DERIVED` on.
     pub relation: u16,
-    /// PARTITION BY: rows with equal values are beside each other.
+    /// PARTITION BY.
     pub partition: Vec<Expr>,
-    /// What ORDER BY reads.
+    /// The expressions of ORDER BY.
     pub order: Vec<Expr>,
-    /// ORDER BY; targets count `order`.
+    /// The keys of ORDER BY. Their `target` indexes `order`.
     pub sort: Vec<SortKey>,
-    /// The rows that count for a row, of those beside it.
+    /// The frame.
     pub frame: Frame,
-    /// What is computed.
+    /// The calls over this window.
     pub calls: Vec<WindowCall>,
 }
 
@@ -37,14 +37,14 @@ pub struct WindowCall {
     pub ty: TypeId,
 }
 
-/// Which rows beside a row count for it.
+/// A window frame: the rows of the partition that a call sees for each row.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
-    /// ROWS; else RANGE, where rows that ORDER BY finds equal have equal frames.
+    /// True for ROWS. In RANGE mode, peers in ORDER BY have the same frame.
     pub by_rows: bool,
-    /// Where it begins.
+    /// The start of the frame.
     pub start: FrameEnd,
-    /// Where it ends.
+    /// The end of the frame.
     pub end: FrameEnd,
 }
 
@@ -53,24 +53,24 @@ pub struct Frame {
 pub enum FrameEnd {
     /// UNBOUNDED PRECEDING
     First,
-    /// So many rows before the row: int8, without columns.
+    /// `n PRECEDING`, where `n` is an int8 that reads no columns.
     Before(Expr),
     /// CURRENT ROW
     Current,
-    /// So many rows behind the row.
+    /// `n FOLLOWING`
     Behind(Expr),
     /// UNBOUNDED FOLLOWING
     Last,
 }
 
 impl Window {
-    /// What it reads of the rows, or of the groups.
+    /// The expressions that it evaluates for each row or group.
     pub fn operands(&self) -> impl Iterator<Item = &Expr> {
         let of_calls = self.calls.iter().flat_map(|call| call.arguments.iter().chain(&call.filter));
         self.partition.iter().chain(&self.order).chain(of_calls)
     }
 
-    /// The same, to be changed.
+    /// Like `operands`, but mutable.
     pub fn operands_mut(&mut self) -> impl Iterator<Item = &mut Expr> {
         let of_calls = self
             .calls

@@ -1,4 +1,5 @@
-//! The writes of a statement: its own, and those in its WITH. Only the outermost query has such.
+//! The writes of a statement: its own, and those in its WITH. Only the outermost query can have
+//! them.
 
 use phantom_base::Set;
 use phantom_base::sync::Arc;
@@ -18,7 +19,7 @@ impl Query {
         all.filter(|query| !matches!(query.command, Command::Select))
     }
 
-    /// How many row ids this write needs, in a statement of these tables.
+    /// The number of row ids that this write needs. `tables` are those of the statement.
     pub fn hidden_keys_wanted(&self, tables: &[Arc<Table>]) -> usize {
         match (&self.command, tables.get(usize::from(self.target))) {
             (Command::Insert(insert), Some(it)) if it.primary_key.is_empty() => insert.rows.len(),
@@ -48,7 +49,8 @@ impl Query {
         self.with.get(at).is_some_and(|common| common.query.is_write())
     }
 
-    /// The positions of the queries of WITH that one of them, or the query itself, reads directly or not.
+    /// The positions of the WITH queries that `reader` reads, directly or indirectly. `None` is the
+    /// query itself.
     fn needed_by(&self, reader: Option<usize>) -> Set<usize> {
         let mut numbers = Set::new();
         match reader.and_then(|at| self.with.get(at)) {
@@ -66,7 +68,7 @@ impl Query {
         needed
     }
 
-    /// Adds the numbers of the queries of WITH that it names, at any depth.
+    /// Collects the numbers of the WITH queries that it references, at any depth.
     fn add_read(&self, numbers: &mut Set<u16>) {
         numbers.extend(self.derived().filter_map(|derived| match derived.rows {
             Rows::Common(number) => Some(number),

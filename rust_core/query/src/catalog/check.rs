@@ -14,8 +14,8 @@ enum Part<'a> {
     Column(u16),
 }
 
-/// The parts of a condition. What is in quotes names no columns; two quotes for one end a part and
-/// begin the next.
+/// Splits a stored expression into text and column references. Quoted text has no references, and a
+/// doubled quote is treated as two adjacent quoted parts.
 fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -33,7 +33,7 @@ fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
     })
 }
 
-/// The numbers of the columns in a text, each once, as they come.
+/// The distinct column numbers in a text, in order of appearance.
 fn columns(text: &str) -> Vec<u16> {
     let mut columns = Vec::new();
     for part in parts(text) {
@@ -46,7 +46,7 @@ fn columns(text: &str) -> Vec<u16> {
     columns
 }
 
-/// A text as it stands in a statement about its table.
+/// Replaces the column numbers in a text with the column names.
 fn named(text: &str, table: &Table) -> String {
     parts(text).fold(String::new(), |text, part| match part {
         Part::Text(part) => text + part,
@@ -56,7 +56,7 @@ fn named(text: &str, table: &Table) -> String {
     })
 }
 
-/// A text with other numbers for its columns.
+/// Maps the column numbers in a text through `number`.
 fn renumbered(text: &str, number: &impl Fn(u16) -> u16) -> String {
     parts(text).fold(String::new(), |text, part| match part {
         Part::Text(part) => text + part,
@@ -64,7 +64,7 @@ fn renumbered(text: &str, number: &impl Fn(u16) -> u16) -> String {
     })
 }
 
-/// What follows the quoted OID of a relation in a stored expression.
+/// The text that follows the quoted OID of a relation in a stored expression.
 pub const REGCLASS_CAST: &str = "::regclass";
 
 impl Column {
@@ -87,12 +87,12 @@ impl Check {
         Self { oid: 0, name: self.name.clone(), condition, shown, is_unproven: false }
     }
 
-    /// The numbers of its columns, each once, as they come.
+    /// Its distinct column numbers, in order of appearance.
     pub fn columns(&self) -> Vec<u16> {
         columns(&self.condition)
     }
 
-    /// Its condition as it stands in a statement about its table; a brief one has few brackets.
+    /// The condition with column names; `brief` omits redundant parentheses.
     pub fn text(&self, table: &Table, brief: bool) -> String {
         named(if brief { &self.shown } else { &self.condition }, table)
     }
@@ -105,19 +105,19 @@ impl Formula {
         Self { text: renumbered(&self.text, number), shown: renumbered(&self.shown, number) }
     }
 
-    /// The numbers of its columns, each once, as they come.
+    /// Its distinct column numbers, in order of appearance.
     pub fn columns(&self) -> Vec<u16> {
         columns(&self.text)
     }
 
-    /// It as it stands in a statement about its table; a brief one has few brackets.
+    /// The expression with column names; `brief` omits redundant parentheses.
     pub fn text(&self, table: &Table, brief: bool) -> String {
         named(if brief { &self.shown } else { &self.text }, table)
     }
 }
 
 impl KeyExpression {
-    /// It as it stands among the keys of its index.
+    /// The expression as it is written in the key list of an index.
     pub fn text(&self, table: &Table, brief: bool) -> String {
         let text = self.formula.text(table, brief);
         if self.is_call { text } else { format!("({text})") }
@@ -125,7 +125,7 @@ impl KeyExpression {
 }
 
 impl Table {
-    /// Whether a constraint of it has this name.
+    /// Whether the table has a constraint of this name.
     pub fn has_constraint(&self, name: &str) -> bool {
         self.primary_key_name == name
             || self.checks.iter().any(|check| check.name == name)

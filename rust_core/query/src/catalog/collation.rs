@@ -4,10 +4,10 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-/// A collation that this release has.
+/// A supported collation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Collation {
-    /// The database's.
+    /// The default collation of the database.
     Default,
     /// `C`
     C,
@@ -20,7 +20,7 @@ pub enum Collation {
 }
 
 impl Collation {
-    /// All of them.
+    /// All supported collations.
     pub const ALL: [Self; 5] = [Self::Default, Self::C, Self::Posix, Self::CUtf8, Self::UcsBasic];
 
     /// Its `collname`.
@@ -34,21 +34,21 @@ impl Collation {
         }
     }
 
-    /// The one of this name.
+    /// The supported collation of this name.
     pub fn known(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|known| known.name() == name)
     }
 
-    /// Whether only letters of ASCII have two cases.
+    /// Whether case mapping is limited to ASCII.
     pub fn is_ascii(self) -> bool {
         matches!(self, Self::C | Self::Posix | Self::UcsBasic)
     }
 
-    /// The collation that a name means, its schema before it or not.
+    /// Resolves a collation name, which may be qualified.
     ///
     /// # Errors
-    /// `42704` for a name and `3F000` for a schema that do not exist, `0A000` for a collation that
-    /// PostgreSQL has beside ours, `42601` for too long a name.
+    /// `42704` for an unknown name, `3F000` for an unknown schema, `0A000` for an unsupported
+    /// collation of PostgreSQL, and `42601` for too many dotted names.
     pub fn named(words: &[&str], database: &str) -> Result<Self> {
         let (schema, name) = match *words {
             [name] => ("", name),
@@ -83,8 +83,8 @@ impl Collation {
     }
 }
 
-/// Whether a name has the form that PostgreSQL gives ICU's: a language, perhaps a script and
-/// a region, and `x-icu`. There are some eight hundred.
+/// Whether a name has the form of PostgreSQL's roughly 800 ICU collations: a language, an optional
+/// script and region, and `x-icu`.
 fn is_of_icu(name: &str) -> bool {
     let Some(tag) = name.strip_suffix("-x-icu") else { return false };
     let mut parts = tag.split('-');

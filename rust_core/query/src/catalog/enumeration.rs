@@ -14,12 +14,12 @@ use super::Access;
 use super::descriptor::{counted, skip};
 use super::namespace::CATALOG_SET;
 
-/// An enumerated type that somebody has made.
+/// A user-defined enum type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enumeration {
     /// Its OID; never reused.
     pub oid: u32,
-    /// Raised by each change.
+    /// Incremented by each change.
     pub version: u32,
     /// The schema that it is in.
     pub schema: String,
@@ -27,14 +27,14 @@ pub struct Enumeration {
     pub name: String,
     /// Its labels by their positions, which are above 0.
     pub labels: Arc<[Label]>,
-    /// What COMMENT ON says of it.
+    /// The text of COMMENT ON.
     pub comment: Option<String>,
-    /// Whose it is.
+    /// Its owner and grants.
     pub access: Access,
 }
 
 impl Enumeration {
-    /// Fields of its CBOR form behind those that all objects have.
+    /// The number of CBOR fields after those that all objects have.
     const OWN_FIELDS: u64 = 3;
 
     /// The type of its values.
@@ -42,7 +42,8 @@ impl Enumeration {
         TypeId(self.oid)
     }
 
-    /// Where types of a schema have their names: tables may have the same ones. No user's schema is called so.
+    /// The reserved schema that holds the type names of `schema`, so that they do not collide with
+    /// table names.
     pub fn names_of(schema: &str) -> String {
         format!("pg_type.{schema}")
     }

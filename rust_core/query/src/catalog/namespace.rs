@@ -7,29 +7,29 @@ use minicbor::{Decoder, Encoder};
 use super::Access;
 use super::descriptor::{counted, skip};
 
-/// The colocation set of what has no rows of its own: that of the catalog.
+/// The colocation set of the catalog, which is also that of objects without rows.
 pub const CATALOG_SET: u32 = 1;
 
-/// A schema that somebody has made. Those that every database has (`phantom_types::SCHEMAS`) are there
-/// without one; what one says of `public` holds.
+/// A user-created schema. The built-in ones (`phantom_types::SCHEMAS`) exist without a descriptor,
+/// but a descriptor for `public` overrides its defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Namespace {
     /// Its OID; never reused.
     pub oid: u32,
-    /// Raised by each change.
+    /// Incremented by each change.
     pub version: u32,
     /// Its name.
     pub name: String,
-    /// What COMMENT ON says of it.
+    /// The text of COMMENT ON.
     pub comment: Option<String>,
-    /// `public`, which every database has, was dropped: that is kept as long as nobody makes it anew.
+    /// Records that the built-in schema `public` was dropped, until it is created again.
     pub is_dropped: bool,
-    /// Whose it is, and what others may do with it; `None` is as every database has it.
+    /// Its owner and grants; `None` means the built-in defaults.
     pub access: Option<Access>,
 }
 
 impl Namespace {
-    /// Fields of its CBOR form behind those that all objects have.
+    /// The number of CBOR fields after those that all objects have.
     const OWN_FIELDS: u64 = 3;
 
     pub(super) fn write(

@@ -19,16 +19,16 @@ use super::namespace::{CATALOG_SET, Namespace};
 use super::roles::Role;
 use super::roles::database::Database;
 
-/// The kind of a schema; tables and sequences have those before it.
+/// The kind tag of a schema. Tables and sequences have the lower tags.
 pub(super) const NAMESPACE: u8 = 3;
-/// That of a role.
+/// The kind tag of a role.
 pub(super) const ROLE: u8 = 8;
-/// That of an enumerated type.
+/// The kind tag of an enum type.
 pub(super) const ENUMERATION: u8 = 9;
-/// That of a database.
+/// The kind tag of a database.
 pub(super) const DATABASE: u8 = 10;
 
-/// Something that the catalog describes.
+/// A catalog object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "most are tables")]
 pub enum Object {
@@ -86,7 +86,7 @@ impl Object {
         }
     }
 
-    /// Raised by each change.
+    /// Its version, which each change increments.
     pub fn version(&self) -> u32 {
         match self {
             Self::Table(table) => table.version,
@@ -105,7 +105,7 @@ impl Object {
         }
     }
 
-    /// The table that it is.
+    /// The table, if it is one.
     pub fn table(&self) -> Option<&Table> {
         match self {
             Self::Table(table) => Some(table),
@@ -122,7 +122,7 @@ impl Object {
         }
     }
 
-    /// The names that it takes, each with the schema that has it: a table takes those of its indexes too.
+    /// The qualified names that it occupies. Those of a table include the names of its indexes.
     pub fn names(&self) -> Vec<(String, String)> {
         match self {
             Self::Table(table) => {
@@ -176,7 +176,7 @@ fn encoded(
     bytes
 }
 
-/// What a descriptor says it is of.
+/// Reads the kind tag of a descriptor.
 fn kind(bytes: &[u8]) -> Result<u8, DecodeError> {
     let mut input = Decoder::new(bytes);
     counted(&mut input)?;

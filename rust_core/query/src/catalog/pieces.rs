@@ -30,7 +30,7 @@ impl<K: Ord + Clone, V: Clone> Pieces<K, V> {
         Arc::make_mut(self.pieces.entry(piece).or_default()).insert(key, value);
     }
 
-    /// Takes a key out; the value that it had.
+    /// Removes a key, and returns its value.
     pub fn remove(&mut self, piece: u32, key: &K) -> Option<V> {
         let found = self.pieces.get_mut(&piece).filter(|entries| entries.contains_key(key))?;
         let entries = Arc::make_mut(found);

@@ -12,7 +12,7 @@ use phantom_types::{Datum, TypeId};
 use super::descriptor::{Hnsw, Table, counted, skip};
 use super::{Collation, Distribution};
 
-/// An index, or what keeps a UNIQUE constraint.
+/// An index, which may back a UNIQUE constraint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Index {
     /// Its OID; never reused.
@@ -23,15 +23,15 @@ pub struct Index {
     pub name: String,
     /// Its columns in key order.
     pub keys: Vec<IndexKey>,
-    /// Whether no two rows have equal values in all of them, NULLs aside.
+    /// Whether it is unique. Rows with NULLs are exempt, unless `nulls_are_equal`.
     pub is_unique: bool,
-    /// Whether it is that of a UNIQUE constraint, and goes with it.
+    /// Whether it backs a UNIQUE constraint, and is dropped with it.
     pub is_constraint: bool,
     /// NULLS NOT DISTINCT: two NULLs are equal too.
     pub nulls_are_equal: bool,
-    /// What stands in place of its columns of number 0, in key order.
+    /// The expressions of the keys with column number 0, in key order.
     pub expressions: Vec<KeyExpression>,
-    /// WHERE: rows of which it is not true have no entries.
+    /// The predicate: only rows for which it is true have entries.
     pub condition: Option<Formula>,
     /// `USING hnsw`: the index has no entries, and replicas derive it from the rows.
     pub hnsw: Option<Hnsw>,
@@ -39,7 +39,7 @@ pub struct Index {
     pub included: Vec<u16>,
 }
 
-/// A column of an index. Its order is what DDL says of it; entries ascend, whatever it is.
+/// A key column of an index. The order is only recorded: entries are always ascending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexKey {
     /// The column's number; 0 is an expression.
@@ -50,26 +50,25 @@ pub struct IndexKey {
     pub nulls_first: bool,
 }
 
-/// Something over the columns of a table, as it stands in a statement; `$3` is the third column, whatever
-/// it is called.
+/// A stored expression over the columns of a table, as SQL text in which `$3` is the third column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Formula {
-    /// With all brackets.
+    /// The fully parenthesized text.
     pub text: String,
-    /// With no more than are needed, as it is shown to people.
+    /// The text for display, without redundant parentheses.
     pub shown: String,
 }
 
-/// A key of an index that is no column.
+/// An index key that is an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyExpression {
-    /// What it is called where the index is shown as a relation.
+    /// Its column name in the system catalogs.
     pub name: String,
     /// The type of its values.
     pub ty: TypeId,
     /// Their collation.
     pub collation: Collation,
-    /// What it is.
+    /// The expression.
     pub formula: Formula,
     /// Whether it is a call, which needs no brackets in an index.
     pub is_call: bool,
@@ -82,17 +81,15 @@ pub struct Check {
     pub oid: u32,
     /// Its name, which no other constraint of the table has.
     pub name: String,
-    /// What is not false of any row, as it stands in a statement; `$3` is the third column, whatever it
-    /// is called.
+    /// The condition, as SQL text in which `$3` is the third column.
     pub condition: String,
-    /// The same with no more brackets than are needed, as it is shown to people.
+    /// The condition for display, without redundant parentheses.
     pub shown: String,
-    /// NOT VALID: it may be false of rows that are older than it.
+    /// NOT VALID: older rows may violate it.
     pub is_unproven: bool,
 }
 
-/// A FOREIGN KEY constraint: rows have NULL in one of the columns, or there is a row of the parent with
-/// equal values.
+/// A FOREIGN KEY constraint. Each row has a NULL in one of its columns, or matches a parent row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ForeignKey {
     /// Its OID; never reused.
@@ -103,19 +100,20 @@ pub struct ForeignKey {
     pub columns: Vec<u16>,
     /// The OID of the table that is referred to.
     pub parent: u32,
-    /// The columns there, one for each: those of its primary key or of a unique index, in some order.
+    /// The referenced columns, matching `columns`. They are those of the parent's primary key or of
+    /// a unique index, in any order.
     pub parent_columns: Vec<u16>,
-    /// What becomes of rows whose parent is deleted.
+    /// ON DELETE.
     pub on_delete: Referential,
-    /// What becomes of rows whose parent gets other values.
+    /// ON UPDATE.
     pub on_update: Referential,
-    /// Of its columns those that SET NULL and SET DEFAULT of ON DELETE are about; none are all.
+    /// The columns that ON DELETE SET NULL or SET DEFAULT changes; empty means all.
     pub set_columns: Vec<u16>,
     /// When it is checked.
     pub deferral: Deferral,
     /// MATCH FULL: a row has NULL in all of its columns, or in none.
     pub is_full: bool,
-    /// NOT VALID: rows that are older than it may be against it.
+    /// NOT VALID: older rows may violate it.
     pub is_unproven: bool,
 }
 
@@ -125,18 +123,18 @@ pub enum Deferral {
     /// At the end of each statement.
     #[default]
     Never,
-    /// DEFERRABLE: the same, unless SET CONSTRAINTS puts it off.
+    /// DEFERRABLE: at the end of each statement, unless SET CONSTRAINTS defers it.
     Possible,
-    /// INITIALLY DEFERRED: when its transaction commits, unless SET CONSTRAINTS asks for it before.
+    /// INITIALLY DEFERRED: at commit, unless SET CONSTRAINTS makes it immediate.
     Initial,
 }
 
-/// What COMMENT ON says of a table or of a part of it.
+/// A COMMENT ON a table or one of its parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Comment {
-    /// The system's relation that lists it: `pg_class`, or `pg_constraint`.
+    /// The OID of the system catalog that lists the object: `pg_class` or `pg_constraint`.
     pub class: u32,
-    /// Its OID there; that of its table for a column.
+    /// The object's OID; for a column, that of its table.
     pub oid: u32,
     /// The column's number; 0 for all else.
     pub column: u16,
@@ -144,19 +142,19 @@ pub struct Comment {
     pub text: String,
 }
 
-/// What a foreign key does to rows whose parent goes.
+/// The action of a foreign key when a referenced row is deleted or updated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Referential {
-    /// The statement is refused at its end.
+    /// The statement fails if references remain at its end.
     #[default]
     NoAction = 0,
-    /// The statement is refused.
+    /// The statement fails.
     Restrict = 1,
-    /// They go with it, or get its new values.
+    /// The referencing rows are deleted, or get the new values.
     Cascade = 2,
-    /// They get NULLs.
+    /// The referencing columns are set to NULL.
     SetNull = 3,
-    /// They get the defaults of their columns.
+    /// The referencing columns are set to their defaults.
     SetDefault = 4,
 }
 
@@ -172,14 +170,14 @@ impl Referential {
 
 type Written<W> = Result<(), EncodeError<<W as Write>::Error>>;
 
-/// What is said of a foreign key beside all else.
+/// The flag bits of a stored foreign key.
 const DEFERRABLE: u8 = 1;
 const DEFERRED: u8 = 2;
 const FULL: u8 = 4;
 const UNPROVEN: u8 = 8;
 
 impl Deferral {
-    /// What DEFERRABLE and INITIALLY DEFERRED say, or do not say.
+    /// The deferral that DEFERRABLE and INITIALLY DEFERRED specify.
     pub fn said(is_deferrable: bool, is_deferred: bool) -> Self {
         match (is_deferrable, is_deferred) {
             (false, _) => Self::Never,
@@ -188,7 +186,7 @@ impl Deferral {
         }
     }
 
-    /// It in a number, 1: deferrable, 2: initially deferred.
+    /// Its flag bits. 1: deferrable, 2: initially deferred.
     pub fn flags(self) -> u8 {
         match self {
             Self::Never => 0,
@@ -206,7 +204,7 @@ const DESCENDING: u8 = 1;
 const NULLS_FIRST: u8 = 2;
 
 impl Index {
-    /// Where its entries are: a relation beside the table, without columns of its own.
+    /// The descriptor of the relation that holds its entries. That relation has no columns.
     pub fn relation(&self, table: &Table) -> Table {
         Table {
             oid: self.oid,
@@ -225,7 +223,7 @@ impl Index {
         self.keys.iter().map(|key| key.column)
     }
 
-    /// Its keys in their order, with what stands in place of columns.
+    /// Its keys in order, each with its expression if it is not a column.
     #[inline]
     pub fn parts(&self) -> impl Iterator<Item = (IndexKey, Option<&KeyExpression>)> {
         let mut expressions = self.expressions.iter();
@@ -234,12 +232,12 @@ impl Index {
             .map(move |key| (*key, if key.column == 0 { expressions.next() } else { None }))
     }
 
-    /// Whether it is over columns alone, and has an entry of each row.
+    /// Whether it has neither expressions nor a predicate.
     pub fn is_plain(&self) -> bool {
         self.expressions.is_empty() && self.condition.is_none()
     }
 
-    /// Whether no two rows are equal in its columns, so that a foreign key can refer to them.
+    /// Whether it is a plain unique index, which a foreign key can reference.
     pub fn keeps_columns(&self) -> bool {
         self.is_unique && self.is_plain()
     }
@@ -250,13 +248,13 @@ impl Index {
         self.columns().filter(|column| *column != 0).chain(of_expressions).collect()
     }
 
-    /// The numbers of all columns that decide on the entry of a row.
+    /// The numbers of all columns that its keys and its predicate read.
     pub fn reads(&self) -> Vec<u16> {
         let of_condition = self.condition.iter().flat_map(Formula::columns);
         self.looked_up().into_iter().chain(of_condition).collect()
     }
 
-    /// What it keeps of expressions: those that it is over, and its condition.
+    /// Its key expressions and its predicate.
     pub fn formulas(&self) -> impl Iterator<Item = &Formula> {
         self.expressions.iter().map(|expression| &expression.formula).chain(&self.condition)
     }
@@ -322,7 +320,7 @@ pub fn more_fields<T>(hnsw: Option<Hnsw>, included: &[T]) -> u64 {
     if included.is_empty() { u64::from(hnsw.is_some()) } else { 2 }
 }
 
-/// Writes the last fields of an index, as far as it has them: the options of `hnsw`, and INCLUDE.
+/// Writes the optional last fields of an index: the options of `hnsw`, and INCLUDE.
 pub fn write_more<W: Write>(
     hnsw: Option<Hnsw>,
     included: &[impl minicbor::Encode<()>],
@@ -336,7 +334,7 @@ pub fn write_more<W: Write>(
     if included.is_empty() { Ok(()) } else { out.encode(included).map(drop) }
 }
 
-/// Writes what an index is over that is no column: [expression..], and its condition or null.
+/// Writes the key expressions of an index as an array, then its predicate or null.
 ///
 /// # Errors
 /// Those of the encoder.
@@ -437,31 +435,30 @@ impl Comment {
 }
 
 impl ForeignKey {
-    /// Whether every release knows all that it says.
+    /// Whether it uses only features that every release supports.
     pub fn is_plain(&self) -> bool {
         let sets_default = [self.on_delete, self.on_update].contains(&Referential::SetDefault);
         !sets_default && self.set_columns.is_empty() && self.flags() == 0
     }
 
-    /// What is told of it in one number, 1: deferrable, 2: initially deferred, 4: MATCH FULL,
-    /// 8: NOT VALID.
+    /// Its flag bits. 1: deferrable, 2: initially deferred, 4: MATCH FULL, 8: NOT VALID.
     pub fn flags(&self) -> u8 {
         let full = if self.is_full { FULL } else { 0 };
         self.deferral.flags() | full | if self.is_unproven { UNPROVEN } else { 0 }
     }
 
-    /// What becomes of rows whose parent goes, or changes.
+    /// The action for a deleted or an updated parent row.
     pub fn action(&self, by_delete: bool) -> Referential {
         if by_delete { self.on_delete } else { self.on_update }
     }
 
-    /// The columns that SET NULL and SET DEFAULT are about when a parent goes, or changes.
+    /// The columns that SET NULL or SET DEFAULT changes, for a deleted or an updated parent row.
     pub fn columns_set(&self, by_delete: bool) -> &[u16] {
         if by_delete && !self.set_columns.is_empty() { &self.set_columns } else { &self.columns }
     }
 
-    /// Writes [oid, name, columns, parent, its columns, on delete, on update], and as far as something is said of
-    /// them the columns that are set, and flags.
+    /// Writes [oid, name, columns, parent, parent columns, on delete, on update], then
+    /// `set_columns` and the flags if they are needed.
     ///
     /// # Errors
     /// Those of the encoder.
@@ -514,14 +511,14 @@ fn read_numbers(input: &mut Decoder<'_>) -> Result<Vec<u16>, DecodeError> {
 }
 
 impl ForeignKey {
-    /// What a row has in its columns.
+    /// A row's values in the referencing columns.
     #[inline]
     pub fn values<'r>(&self, row: &'r [Datum]) -> Vec<&'r Datum> {
         let value = |column: &u16| row.get(usize::from(*column) - 1);
         self.columns.iter().filter_map(value).collect()
     }
 
-    /// Whether a row has NULL in some of its columns and not in all, and may not.
+    /// Whether a row violates MATCH FULL, by having NULL in only some of the columns.
     #[inline]
     pub fn refuses_nulls(&self, row: &[Datum]) -> bool {
         let nulls = || self.values(row).into_iter().filter(|value| value.is_null()).count();

@@ -11,31 +11,31 @@ use super::descriptor::{counted, skip};
 
 /// The OID of `nextval`.
 pub const NEXTVAL: u32 = 1574;
-/// Those of `setval`.
+/// The OIDs of `setval`.
 pub const SETVAL: [u32; 2] = [1576, 1765];
-/// What a sequence shows as a relation: its last value, and whether that was given out.
+/// The OIDs of the functions that read `last_value` and `is_called`, for a sequence in FROM.
 pub const STATE: [u32; 2] = [9060, 9061];
 
-/// What CREATE SEQUENCE says.
+/// The parameters of a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sequence {
     /// The type that its values fit: int2, int4 or int8.
     pub ty: TypeId,
     /// The first value.
     pub start: i64,
-    /// What it begins with instead, since RESTART WITH.
+    /// The value of RESTART WITH, which replaces `start`.
     pub restart: Option<i64>,
-    /// From one value to the next; negative for one that descends, never 0.
+    /// The step between values: negative for a descending sequence, and never 0.
     pub increment: i64,
     /// The lowest value.
     pub min: i64,
     /// The highest value.
     pub max: i64,
-    /// Whether it begins anew behind the last one.
+    /// CYCLE: whether it wraps around after its last value.
     pub cycles: bool,
-    /// CACHE; shown, and of no effect: leaders set values aside by themselves.
+    /// CACHE. It is only recorded: leaders decide how many values to reserve.
     pub cache: i64,
-    /// The table and the column that it goes with, as that of a `serial` does.
+    /// OWNED BY: the table and the column, as for a `serial`.
     pub owner: Option<(u32, u16)>,
 }
 
@@ -64,10 +64,10 @@ impl Sequence {
         Ok(())
     }
 
-    /// Reads what `write` has written.
+    /// Reads the form that `write` produces.
     ///
     /// # Errors
-    /// For bytes that are none, or that could not be meant.
+    /// If the bytes are malformed or the parameters are invalid.
     pub fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let ty = TypeId::from_oid(input.u32()?);
@@ -90,8 +90,8 @@ impl Sequence {
         Ok(Self { ty, start, restart, increment, min, max, cycles, cache, owner })
     }
 
-    /// The values behind the last one that was set aside, or its first ones: up to `count`, and whether
-    /// they go to the end of the sequence.
+    /// Up to `count` values after `last`, the last reserved one. Returns the first value, the
+    /// number of values, and whether they reach the end of the sequence.
     pub fn following(&self, last: Option<i64>, count: u64) -> (i64, u64, bool) {
         let within = self.min..=self.max;
         let first = self.restart.unwrap_or(self.start);
@@ -100,7 +100,7 @@ impl Sequence {
             Some(first) => first,
             None if self.cycles && self.increment > 0 => self.min,
             None if self.cycles => self.max,
-            // It stands behind its last value.
+            // The sequence is exhausted.
             None => return (last.map_or(0, |last| last.wrapping_add(self.increment)), 0, true),
         };
         let end = if self.increment > 0 { self.max } else { self.min };
@@ -111,7 +111,7 @@ impl Sequence {
     /// The types that a sequence can have.
     pub const TYPES: [TypeId; 3] = [TypeId::INT2, TypeId::INT4, TypeId::INT8];
 
-    /// One of which nothing is said: from 1 up.
+    /// A sequence with the default options, which ascends from 1.
     pub fn of(ty: TypeId) -> Self {
         let max = Self::range_of(ty).1;
         let (start, restart, increment, min) = (1, None, 1, 1);

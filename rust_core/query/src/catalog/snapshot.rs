@@ -11,12 +11,12 @@ use super::system::{self, numbers};
 use super::{Database, Enumeration, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role};
 use crate::catalog::Statistics;
 
-/// Bits of an OID that tables of one piece differ in.
+/// The number of low OID bits that vary within one piece.
 const TABLE_BITS: u32 = 6;
-/// Pieces of the names, by their hash.
+/// The number of pieces in the map of names, which are assigned by hash.
 const NAME_PIECES: u64 = 1_024;
 
-/// The piece of a table: OIDs are given out in order, so that each fills up.
+/// The piece of an OID. OIDs are assigned in order, so the pieces fill up one by one.
 fn piece_of(oid: u32) -> u32 {
     oid >> TABLE_BITS
 }
@@ -27,12 +27,12 @@ fn name_piece((schema, name): &(String, String)) -> u32 {
     (hash % NAME_PIECES) as u32
 }
 
-/// Whether every database has a schema.
+/// Whether a schema is built in.
 fn is_systems(schema: &str) -> bool {
     SCHEMAS.iter().any(|(_, known)| *known == schema)
 }
 
-/// The OIDs of what goes with a table.
+/// The OIDs of a table's indexes and foreign keys.
 fn parts_of(table: &Table) -> impl Iterator<Item = u32> {
     let indexes = table.indexes.iter().map(|index| index.oid);
     indexes.chain(table.foreign_keys.iter().map(|key| key.oid))
@@ -45,7 +45,7 @@ fn index_names(table: &Table) -> impl Iterator<Item = (u32, &str)> {
     primary.into_iter().chain(table.indexes.iter().map(|index| (index.oid, index.name.as_str())))
 }
 
-/// All descriptors as of one applied index, or as a transaction sees them that has changed some.
+/// All descriptors at one applied index, possibly with a transaction's own changes.
 #[derive(Clone, Debug, Default)]
 pub struct CatalogSnapshot {
     version: u64,
@@ -56,11 +56,11 @@ pub struct CatalogSnapshot {
     databases: Pieces<u32, Arc<Database>>,
     /// The database from which it is seen, if that is not the first.
     seen_from: Option<u32>,
-    /// Of tables by their names and by those of their indexes, of schemas, of roles and of types.
+    /// The OIDs of all objects by qualified name. The name of an index maps to its table.
     names: Pieces<(String, String), u32>,
-    /// The tables of indexes and foreign keys, by the OIDs of these.
+    /// The OID of the table that owns each index and foreign key.
     owners: Pieces<u32, u32>,
-    /// What ANALYZE has found out about tables, by their OIDs.
+    /// The statistics of ANALYZE, by table OID.
     statistics: Pieces<u32, Arc<Statistics>>,
 }
 
@@ -70,18 +70,18 @@ impl CatalogSnapshot {
         self.version
     }
 
-    /// The table of that name, a user's or the system's.
+    /// The user table or system relation of that name.
     pub fn table(&self, schema: &str, name: &str) -> Option<&Arc<Table>> {
         if let Some(relation) = system::named(schema, name) {
             return Some(&relation.table);
         }
-        // Keys own their text, so a look-up owns its too: only plan-cache misses come here.
+        // The lookup has to allocate its key, but only plan cache misses come here.
         let key = (schema.to_owned(), name.to_owned());
         let table = self.table_by_oid(*self.names.get(name_piece(&key), &key)?);
         table.filter(|table| table.name == name)
     }
 
-    /// The table that has a name, or whose index has it.
+    /// The table that has this name, or has an index of this name.
     pub fn holder(&self, schema: &str, name: &str) -> Option<&Arc<Table>> {
         if let Some(relation) = system::named(schema, name) {
             return Some(&relation.table);
@@ -98,7 +98,7 @@ impl CatalogSnapshot {
         }
     }
 
-    /// The table of that OID, a user's or the system's.
+    /// The user table or system relation of that OID.
     pub fn table_by_oid(&self, oid: u32) -> Option<&Arc<Table>> {
         if oid < FIRST_USER_OID {
             return system::relation(oid).map(|relation| &relation.table);
@@ -106,8 +106,8 @@ impl CatalogSnapshot {
         self.tables.get(piece_of(oid), &oid)
     }
 
-    /// Whether a table is here as it is. A version does not say that alone: a transaction that is rolled
-    /// back leaves its versions to the next, whose tables may be others.
+    /// Whether the snapshot has exactly this descriptor. Comparing versions is not enough: after a
+    /// rollback, another transaction may reuse them for different tables.
     pub fn holds(&self, table: &Arc<Table>) -> bool {
         self.table_by_oid(table.oid).is_some_and(|now| Arc::ptr_eq(now, table) || now == table)
     }
@@ -150,20 +150,20 @@ impl CatalogSnapshot {
         Some((table, table.foreign_keys.iter().find(|key| key.oid == oid)?))
     }
 
-    /// What was said of the schema of that name.
+    /// The descriptor of the schema of that name, if it has one.
     pub fn namespace(&self, name: &str) -> Option<&Arc<Namespace>> {
-        // Most databases have none, and every statement asks.
+        // Most databases have none, and this runs for every statement.
         self.namespaces.values().next()?;
         let key = (String::new(), name.to_owned());
         self.namespace_by_oid(*self.names.get(name_piece(&key), &key)?)
     }
 
-    /// What was said of a schema, by its own OID.
+    /// The descriptor of a schema, by the descriptor's OID.
     pub fn namespace_by_oid(&self, oid: u32) -> Option<&Arc<Namespace>> {
         self.namespaces.get(piece_of(oid), &oid)
     }
 
-    /// All schemas with their OIDs: those that every database has, then those that somebody has made.
+    /// All schemas with their OIDs: the built-in ones, then those of users.
     pub fn schemas(&self) -> impl Iterator<Item = (u32, &str)> {
         let systems = SCHEMAS.iter().copied().filter(|(_, name)| self.has_schema(name));
         let others = self.namespaces.values().map(|it| (it.oid, it.name.as_str()));
@@ -175,7 +175,7 @@ impl CatalogSnapshot {
         self.namespace(name).map_or_else(|| is_systems(name), |it| !it.is_dropped)
     }
 
-    /// The OID of a schema, be it there or have been there.
+    /// The OID of a schema, even of a dropped built-in one.
     pub fn schema_oid(&self, name: &str) -> Option<u32> {
         let systems = SCHEMAS.iter().find(|(_, known)| *known == name).map(|(oid, _)| *oid);
         systems.or_else(|| self.namespace(name).map(|it| it.oid))
@@ -196,7 +196,7 @@ impl CatalogSnapshot {
         said.or_else(|| Role::known().iter().find(|role| role.oid == oid))
     }
 
-    /// All roles: those that every cluster has, and of which nobody has said anything, then others.
+    /// All roles: the built-in ones that have no catalog row, then the stored ones.
     pub fn roles(&self) -> impl Iterator<Item = &Arc<Role>> {
         self.known_roles().chain(self.roles.values())
     }
@@ -232,12 +232,12 @@ impl CatalogSnapshot {
         first.into_iter().chain(others)
     }
 
-    /// Whether there are others beside the first.
+    /// Whether there are databases other than the initial one.
     pub fn has_databases(&self) -> bool {
         self.databases.values().any(|it| it.oid != FIRST_DATABASE)
     }
 
-    /// What of all that there is somebody sees who is in a database.
+    /// The catalog as it is seen from one database.
     #[must_use]
     pub fn of_database(&self, database: u32) -> Self {
         let seen = self.objects().filter_map(|object| object.seen_from(database));
@@ -246,7 +246,7 @@ impl CatalogSnapshot {
         none.with(self.version, seen.map(|object| (object.oid(), Some(object))).collect())
     }
 
-    /// All that is described here.
+    /// All stored objects.
     pub fn objects(&self) -> impl Iterator<Item = Object> {
         let oids = self.tables.values().map(|it| it.oid);
         let oids = oids.chain(self.namespaces.values().map(|it| it.oid));
@@ -261,7 +261,7 @@ impl CatalogSnapshot {
         self.enumeration_named(&Enumeration::names_of(schema), name)
     }
 
-    /// The enumerated type that has a name where types have theirs (`Enumeration::names_of`).
+    /// The enum type of that name in a reserved schema (`Enumeration::names_of`).
     pub fn enumeration_named(&self, place: &str, name: &str) -> Option<&Arc<Enumeration>> {
         // Most databases have none.
         self.enumerations.values().next()?;
@@ -274,12 +274,12 @@ impl CatalogSnapshot {
         self.enumerations.get(piece_of(oid), &oid)
     }
 
-    /// Whether values of a type can be: of a user's it is there.
+    /// Whether a type exists: it is built in, or an enum type of this snapshot.
     pub fn has_type(&self, ty: TypeId) -> bool {
         ty.enumeration().is_none_or(|of| self.enumeration_by_oid(of.0).is_some())
     }
 
-    /// What a type is called by whoever looks in `public` only.
+    /// The name of a type, qualified unless it is built in or in `public`.
     pub fn type_name(&self, ty: TypeId) -> String {
         let found = ty.enumeration().and_then(|of| self.enumeration_by_oid(of.0));
         let Some(of) = found else { return ty.sql_name().to_owned() };
@@ -292,7 +292,7 @@ impl CatalogSnapshot {
         self.enumerations.values()
     }
 
-    /// Whether something has a name: in a schema, or as a schema.
+    /// Whether a qualified name is taken. An empty schema means the names of schemas.
     pub fn has_name(&self, key: &(String, String)) -> bool {
         let (schema, name) = key;
         if schema.is_empty() {
@@ -302,7 +302,7 @@ impl CatalogSnapshot {
         !is_of_others && self.names.get(name_piece(key), key).is_some()
     }
 
-    /// Whether there is anything of that OID: an index or a constraint too.
+    /// Whether any object has that OID, including indexes and foreign keys.
     pub fn has_object(&self, oid: u32) -> bool {
         self.owners.get(piece_of(oid), &oid).is_some()
             || self.tables.get(piece_of(oid), &oid).is_some()
@@ -313,7 +313,7 @@ impl CatalogSnapshot {
             || self.index_name(oid).is_some()
     }
 
-    /// What has that OID.
+    /// The object of that OID.
     pub fn object_by_oid(&self, oid: u32) -> Option<Object> {
         let table = self.tables.get(piece_of(oid), &oid).map(|it| Object::Table(Table::clone(it)));
         let namespace = || self.namespace_by_oid(oid).map(|it| Namespace::clone(it).into());
@@ -324,12 +324,12 @@ impl CatalogSnapshot {
         table.or_else(namespace).or_else(role).or_else(of_types).or_else(database)
     }
 
-    /// What is known of the table of that OID.
+    /// The statistics of the table of that OID.
     pub fn statistics_by_oid(&self, oid: u32) -> Option<&Arc<Statistics>> {
         self.statistics.get(piece_of(oid), &oid)
     }
 
-    /// The same after some changes of what is known of tables: `None` is a removed row.
+    /// A copy with changed statistics; `None` removes those of a table.
     #[must_use]
     pub fn with_statistics(&self, changes: Vec<(u32, Option<Arc<Statistics>>)>) -> Self {
         let mut next = self.clone();
@@ -382,7 +382,7 @@ impl CatalogSnapshot {
         next
     }
 
-    /// Takes out what has this OID.
+    /// Removes the object of this OID.
     fn forget(&mut self, oid: u32) {
         let Some(old) = self.object_by_oid(oid) else { return };
         for key in old.names() {
@@ -419,7 +419,8 @@ mod tests {
         assert_eq!(later.table("public", "trips").map(|t| (t.oid, t.version)), Some((oid, 2)));
         let dropped = later.with(5, vec![(oid, None::<Table>)]);
         assert!(dropped.table_by_oid(oid).is_none() && dropped.table("public", "trips").is_none());
-        // Another of its name may come in the entry that drops it, whichever has the lower number.
+        // One entry may drop a table and create another of the same name, with a lower or a higher
+        // OID.
         for other in [oid - 1, oid + 1] {
             let table = Table { oid: other, ..table.clone() };
             let replaced = first.with(4, vec![(oid, None), (other, Some(table.clone()))]);

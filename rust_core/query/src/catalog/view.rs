@@ -8,42 +8,42 @@ use minicbor::{Decoder, Encoder};
 
 use super::descriptor::{counted, skip};
 
-/// What makes a relation a view.
+/// The definition of a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
     /// Its query.
     pub text: String,
     /// The tables and views that the query names.
     pub tables: Vec<ViewTable>,
-    /// The enumerated types of which it names something.
+    /// The enum types that the query uses.
     pub types: Vec<ViewType>,
 }
 
-/// An enumerated type as a view sees it.
+/// An enum type as of a view's creation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewType {
-    /// The schema that it was in.
+    /// Its schema at that time.
     pub schema: String,
-    /// What it was called.
+    /// Its name at that time.
     pub name: String,
-    /// Which type that is.
+    /// Its OID.
     pub oid: u32,
-    /// The labels that there were, by their positions.
+    /// Its labels at that time, by position.
     pub labels: Vec<(u32, String)>,
 }
 
-/// A table as a view sees it.
+/// A table as of a view's creation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewTable {
-    /// The schema as it stands in the text.
+    /// The schema as written in the query.
     pub schema: String,
-    /// The name as it stands in the text.
+    /// The name as written in the query.
     pub name: String,
-    /// Which table that is.
+    /// Its OID.
     pub oid: u32,
-    /// The columns that there were, by their numbers, with their names of then.
+    /// The numbers and names of its columns at that time.
     pub columns: Vec<(u16, String)>,
-    /// The numbers of those that the query reads.
+    /// The numbers of the columns that the query reads.
     pub used: Vec<u16>,
 }
 

@@ -16,27 +16,27 @@ use phantom_types::{Column, TypeId, ValueRef, format};
 
 use crate::catalog::{self, ColumnStatistics, Valued};
 
-/// How many values are kept as common ones, and into how many parts the others are put.
+/// The maximum number of common values, and of histogram buckets.
 const TARGET: usize = 100;
-/// A longer value is only counted: what is kept of a column stays small.
+/// Longer values are only counted, to keep the statistics small.
 const BYTES_MAX: usize = 1024;
 
-/// Values of a sample that are equal.
+/// A run of equal values in the sorted sample.
 #[derive(Clone, Copy)]
 struct Run {
-    /// Where the first is, in the order of values.
+    /// The position of its first value in the sorted sample.
     first: usize,
     count: usize,
 }
 
-/// What was met in a sample.
+/// The values of one column in a sample.
 struct Met {
     rows: usize,
     nulls: usize,
     /// Values that are too long to be kept.
     long: usize,
     bytes: usize,
-    /// Keys of the others, each with its place among them and in the sample; sorted.
+    /// The sorted keys of the other values, each with its position among them and in the sample.
     found: Vec<(Vec<u8>, usize, usize)>,
 }
 
@@ -76,7 +76,8 @@ impl Met {
         self.nulls as f64 / self.rows as f64
     }
 
-    /// How many different values a table of so many rows has; if negative, for each row.
+    /// Estimates the number of distinct values in a table of `rows` rows. A negative result is a
+    /// fraction of the row count.
     fn distinct(&self, runs: &[Run], rows: f64) -> f64 {
         let repeated = runs.iter().filter(|run| run.count > 1).count();
         let distinct = if repeated == 0 {
@@ -88,13 +89,13 @@ impl Met {
             let (met, sampled) = (once + repeated as f64, (self.rows - self.nulls) as f64);
             let all = rows * (1.0 - self.null_part());
             let estimated = sampled * met / (sampled - once + once * sampled / all);
-            // Where the sample is the table, `all` may be short of what was met by a rounding.
+            // If the sample is the whole table, rounding may leave `all` below the number seen.
             estimated.min(all).max(met).round()
         };
         if distinct > 0.1 * rows { -(distinct / rows) } else { distinct }
     }
 
-    /// Of the most frequent runs as many as are common values.
+    /// Chooses the runs that count as common values.
     fn common(&self, runs: &[Run], (distinct, rows): (f64, f64)) -> Vec<Run> {
         let mut common: Vec<Run> = runs.iter().copied().filter(|run| run.count > 1).collect();
         common.sort_by_key(|run| std::cmp::Reverse(run.count));
@@ -111,7 +112,7 @@ impl Met {
             before -= count;
             let left = (1.0 - before / sampled - self.null_part()).clamp(0.0, 1.0);
             let others = (distinct - (common.len() - 1) as f64).max(1.0);
-            // The number of its rows in a sample without repetition has this variance.
+            // The variance of the value's count, for sampling without replacement.
             let of_all = rows * count / sampled;
             let variance = sampled * of_all * (rows - of_all) * (rows - sampled)
                 / (rows * rows * (rows - 1.0));
@@ -123,7 +124,7 @@ impl Met {
         common
     }
 
-    /// Places of values that lie evenly among those that are not common.
+    /// The positions of the histogram bounds among the values that are not common.
     fn bounds(runs: &[Run], common: &[Run]) -> Vec<usize> {
         let count = (runs.len() - common.len()).min(TARGET + 1);
         if count < 2 {
@@ -151,7 +152,7 @@ impl Met {
     }
 }
 
-/// What the values of a sample say of a column; `rows` is how many the table has. The sample is not empty.
+/// Computes the statistics of a column from a non-empty sample. `rows` is the table's row count.
 pub fn figures(
     (number, column): (u16, &catalog::Column),
     values: &Column,
@@ -173,7 +174,7 @@ pub fn figures(
         correlation: None,
     };
     if there == 0 || column.ty == TypeId::JSON {
-        // Nothing compares `json`.
+        // `json` has no ordering.
         return figures;
     }
     let runs = met.runs();
@@ -191,7 +192,8 @@ pub fn figures(
     figures
 }
 
-/// Bytes of a value of a type without a fixed length, as PostgreSQL stores it: what is short has a head of one byte.
+/// The size of a variable-length value as PostgreSQL stores it. Short values have a one-byte
+/// header.
 fn stored_bytes(value: ValueRef<'_>) -> usize {
     let sent = |value: ValueRef<'_>| {
         let mut bytes = Vec::new();
@@ -201,9 +203,9 @@ fn stored_bytes(value: ValueRef<'_>) -> usize {
     let bytes = match value {
         ValueRef::Text(text) | ValueRef::Padded(text) | ValueRef::Json(text) => text.len(),
         ValueRef::Bytes(bytes) => bytes.len(),
-        // What is sent has six bytes more in front of its digits.
+        // The wire format has six more bytes before the digits.
         ValueRef::Numeric(_) => sent(value).saturating_sub(6),
-        // What is sent says of each element how long it is.
+        // The wire format has a length before each element.
         ValueRef::Array(array) => sent(value).saturating_sub(4 * array.len()),
         _ => sent(value),
     };
@@ -253,7 +255,7 @@ mod tests {
         assert_eq!(found.bounds.len(), 101);
         let unique = of((0..20_000).map(Some), 2_000_000.0);
         assert_eq!(Some(unique.distinct), Some(-1.0));
-        // Of a hundred thousand a few are met twice.
+        // Out of 100,000 values, only a few are sampled twice.
         let mut random = phantom_base::SeededRandom::new(3);
         let mut draw = |_| Some(phantom_base::Random::below(&mut random, 100_000) as i32);
         let found = of((0..20_000).map(&mut draw), 2_000_000.0);

@@ -14,30 +14,30 @@ use crate::catalog::{CatalogSnapshot, Column, NOBODYS, Statistics, Table};
 pub use figures::figures;
 pub use sample::Sample;
 
-/// By how much a table may grow: files and memory hold rows differently, and old versions count until they are
-/// collected, so that less says nothing.
+/// The factor by which a table may grow before its statistics count as stale. Smaller changes are
+/// noise: files and memory store rows differently, and old versions count until they are collected.
 const GROWTH_MAX: u64 = 4;
-/// A table of so many bytes is small, whatever it was.
+/// Growth is measured from at least this size.
 const SMALL_BYTES: u64 = 1 << 20;
 /// The size from which a table without statistics can make a bad join order slow.
 const GUESSED_FROM_BYTES: u64 = 128 << 10;
 
-/// What is known of a table that a statement uses.
+/// The planner's estimate for a table of a statement.
 #[derive(Clone, Debug)]
 pub struct Known {
-    /// How many rows it has.
+    /// The estimated number of rows.
     pub rows: f64,
-    /// What else is known.
+    /// The table's statistics.
     pub of: Arc<Statistics>,
 }
 
 impl CatalogSnapshot {
-    /// What is known of a table, if it was ever analysed.
+    /// The statistics of a table, if it was ever analysed.
     pub fn statistics(&self, table: &Table) -> Option<&Arc<Statistics>> {
         self.statistics_by_oid(table.oid)
     }
 
-    /// Estimates for tables that take so many bytes now.
+    /// Returns estimates for tables, given their current sizes.
     ///
     /// If a table has no statistics or has outgrown them, its rows are guessed from its size, and
     /// `Statistics::rows` is `None`. That is not worth doing if all of the tables are small.

@@ -3,17 +3,17 @@
 
 use phantom_base::{Random, SeededRandom};
 
-/// So many rows tell 100 parts of a histogram apart with a small error, however large the table is (Chaudhuri,
-/// Motwani, Narasayya, "Random Sampling for Histogram Construction", 1998); PostgreSQL takes as many.
+/// The sample size, as in PostgreSQL. It gives a histogram of 100 buckets a small error for any
+/// table size (Chaudhuri, Motwani, Narasayya, "Random Sampling for Histogram Construction", 1998).
 const ROWS_MAX: usize = 30_000;
-/// Bytes of them all: of wide rows there are fewer.
+/// The maximum size of a sample. Fewer rows are kept if they are wide.
 const BYTES_MAX: usize = 32 << 20;
 
-/// See the module.
+/// A uniform random sample of a stream of rows.
 pub struct Sample {
-    /// The rows, each with how many were seen before it.
+    /// The sampled rows, each with its position in the stream.
     rows: Vec<(u64, Vec<u8>)>,
-    /// How many there may be.
+    /// The maximum number of rows.
     most: usize,
     bytes: usize,
     seen: u64,
@@ -21,7 +21,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// No rows yet. One seed draws the same rows each time.
+    /// An empty sample. The same seed selects the same rows.
     pub fn new(seed: u64) -> Self {
         let random = SeededRandom::new(seed);
         Self { rows: Vec::new(), most: ROWS_MAX, bytes: 0, seen: 0, random }
@@ -32,12 +32,12 @@ impl Sample {
         self.seen
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.bytes + self.rows.capacity() * size_of::<(u64, Vec<u8>)>()
     }
 
-    /// Sees a row.
+    /// Offers a row to the sample.
     pub fn add(&mut self, row: &[u8]) {
         let number = self.seen;
         self.seen += 1;
@@ -55,7 +55,7 @@ impl Sample {
         }
     }
 
-    /// Lets half of the rows go, whichever.
+    /// Drops a random half of the rows.
     fn halve(&mut self) {
         self.most = self.rows.len().div_ceil(2);
         while self.rows.len() > self.most {

@@ -4,26 +4,26 @@
 use crate::catalog::ColumnStatistics;
 
 impl ColumnStatistics {
-    /// How many different values there are in so many rows.
+    /// The estimated number of distinct values in a table of `rows` rows.
     pub fn distinct_in(&self, rows: f64) -> Option<f64> {
         let distinct = f64::from(self.distinct);
         let distinct = if distinct < 0.0 { -distinct * rows } else { distinct };
         (distinct > 0.0).then_some(distinct)
     }
 
-    /// The part of the rows whose values are neither NULL nor common ones.
+    /// The fraction of rows whose values are neither NULL nor common.
     pub fn others(&self) -> f64 {
         let common: f64 = self.common.iter().map(|(_, part)| f64::from(*part)).sum();
         (1.0 - f64::from(self.nulls) - common).max(0.0)
     }
 
-    /// The part of the rows that have a value.
+    /// The fraction of rows whose value has this key.
     pub fn equal_to(&self, key: &[u8], rows: f64) -> Option<f64> {
         if let Some((_, part)) = self.common.iter().find(|(of, _)| of.key == key) {
             return Some((*part).into());
         }
         if self.bounds.is_empty() {
-            // All others are too few to be told, or there are none.
+            // There are too few other values for a histogram, or none.
             return (!self.common.is_empty() || self.distinct != 0.0).then(|| self.others());
         }
         let is_inside = self.bounds.first().is_some_and(|first| first.key.as_slice() <= key)
@@ -35,7 +35,7 @@ impl ColumnStatistics {
         Some(self.others() / others.max(1.0))
     }
 
-    /// The part of the rows whose values come before one, or are that one.
+    /// The fraction of rows whose values sort before a key, or equal it if `is_included`.
     pub fn before(&self, key: &[u8], is_included: bool) -> f64 {
         let comes_before = |of: &[u8]| if is_included { of <= key } else { of < key };
         let common = self.common.iter().filter(|(of, _)| comes_before(&of.key));
@@ -53,8 +53,8 @@ impl ColumnStatistics {
     }
 }
 
-/// How far a key is on the way from one to another, from 0 to 1: keys sort as values do, so the bytes in which they
-/// differ first are about as far apart as these.
+/// Interpolates the position of a key between two others, from 0 to 1. Keys sort like their values,
+/// so their first differing bytes approximate the distance.
 fn place_between(key: &[u8], (low, high): (&[u8], &[u8])) -> f64 {
     let same = low.iter().zip(high).take_while(|(a, b)| a == b).count();
     let number = |key: &[u8]| {

@@ -13,65 +13,66 @@ use crate::operator::{Operator, Progress, StepContext};
 use crate::program::{Program, Source, narrow};
 use crate::row_store::RowStore;
 
-/// What makes the rows for a row.
+/// The producer of the rows for one input row.
 #[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
 pub(crate) enum Maker {
-    /// Functions, side by side; counted, if there is a column for that.
+    /// Set-returning functions, side by side. `counted` adds the column of WITH ORDINALITY.
     Calls { of: Vec<EachCall>, counted: bool },
-    /// A query; what it is handed are its last parameters. `exported` row identities follow its columns.
+    /// A query whose last parameters are its outer references. The `exported` row identities follow
+    /// its columns.
     Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
 }
 
 /// A call of a function that returns rows.
 pub(crate) struct EachCall {
     pub procedure: &'static SetProcedure,
-    /// Over the rows of the input.
+    /// The arguments, over the input's columns.
     pub arguments: Vec<Program>,
     pub types: Vec<TypeId>,
 }
 
-/// See the module.
+/// The configuration of an `Each`.
 pub(crate) struct EachParts {
     pub input: Box<dyn Operator>,
     pub maker: Maker,
     /// The types of the input's columns.
     pub left_types: Vec<TypeId>,
-    /// Those of the rows that are made.
+    /// The column types of the produced rows.
     pub types: Vec<TypeId>,
-    /// What holds of the pairs.
+    /// The join conditions.
     pub conditions: Vec<Program>,
-    /// Whether a row without any is kept, with NULLs.
+    /// Whether an input row without a match is kept, padded with NULLs.
     pub keeps_lonely: bool,
 }
 
-/// See the module.
+/// A lateral join.
 pub(crate) struct Each {
     parts: EachParts,
     left: Option<Left>,
     run: Option<Run>,
-    /// For what runs, whose operators come and go.
+    /// The account of the inner operators, which are rebuilt for each row.
     memory: Memory,
     /// Pairs that are not returned yet.
     pairs: RowStore,
     held: Reservation,
 }
 
-/// A batch whose rows have their turn one after the other.
+/// The input batch whose rows are being joined, one at a time.
 struct Left {
     batch: Batch,
-    /// What the maker reads of it.
+    /// The values that the maker reads, for each row.
     arguments: Vec<Column>,
     row: usize,
 }
 
-/// The rows for one row.
+/// The run for the current input row.
 struct Run {
     operator: Box<dyn Operator>,
     has_found: bool,
 }
 
 impl EachParts {
-    /// Whether what is made is what is returned.
+    /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
         let is_called = matches!(self.maker, Maker::Calls { .. });
         is_called && self.left_types.is_empty() && self.conditions.is_empty() && !self.keeps_lonely
@@ -79,7 +80,7 @@ impl EachParts {
 }
 
 impl Each {
-    /// See `EachParts`.
+    /// Creates the operator.
     pub fn new(parts: EachParts, memory: Memory) -> Self {
         let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
         Self {
@@ -112,7 +113,7 @@ impl Each {
         cx.memory.resize(&mut self.held, left + self.pairs.size_bytes())
     }
 
-    /// What makes the rows for a row.
+    /// Builds the operator that produces the rows for the current input row.
     fn made(&self, left: &Left, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
         let mut values = left.arguments.iter().map(|column| column.datum(left.row));
         match &self.parts.maker {
@@ -138,7 +139,7 @@ impl Each {
         }
     }
 
-    /// Keeps the pairs of a row with rows that were made for it.
+    /// Pairs the current input row with produced rows, and buffers the pairs that pass.
     fn pair(&mut self, made: Batch, cx: &StepContext<'_>) -> Result<()> {
         let left = self.left.as_ref().expect("they are made for a row of it");
         let rows = made.rows();
@@ -158,7 +159,7 @@ impl Each {
         Ok(())
     }
 
-    /// The row has had its turn.
+    /// Finishes the current input row.
     fn end_row(&mut self) {
         let run = self.run.take().expect("it has begun");
         let left = self.left.as_mut().expect("it is one of its rows");
@@ -174,7 +175,7 @@ impl Each {
         }
     }
 
-    /// The pairs that wait.
+    /// Takes the buffered pairs.
     fn take(&mut self) -> Batch {
         let pairs = self.pairs.slice(0..self.pairs.len());
         self.pairs.retain(&[]);
@@ -227,13 +228,13 @@ impl Operator for Each {
     }
 }
 
-/// The rows of one function, until it has ended, and the types of its columns.
+/// The remaining rows of one function, or `None` after its end, and its column types.
 type Called = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
 
 /// The rows of functions side by side, until all have ended.
 struct CallRows {
     calls: Vec<Called>,
-    /// How many rows there were, if they are counted.
+    /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
     held: Reservation,
 }

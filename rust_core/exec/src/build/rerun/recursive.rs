@@ -14,38 +14,38 @@ use crate::op::{Append, CommonRows};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::row_store::RowStore;
 
-/// See the module.
+/// The configuration of a `Recursive`.
 pub(crate) struct RecursiveParts {
-    /// What the first rows come from.
+    /// The non-recursive query.
     pub first: Box<dyn Operator>,
-    /// Under which number the query reads what was made.
+    /// The number under which the recursive query reads the working table.
     pub number: u16,
     pub all: bool,
-    /// What makes rows of rows.
+    /// The recursive query.
     pub query: Query,
     pub inputs: Inputs,
     pub types: Vec<TypeId>,
 }
 
-/// See the module.
+/// The operator of WITH RECURSIVE.
 pub(crate) struct Recursive {
-    /// What makes rows now; `None` before the next time begins.
+    /// The operator of the current iteration; `None` between iterations.
     running: Option<Box<dyn Operator>>,
     number: u16,
     query: Query,
     inputs: Inputs,
     types: Vec<TypeId>,
-    /// What was made this time.
+    /// The rows of the current iteration.
     made: RowStore,
-    /// All rows so far, where none is made twice.
+    /// The keys of all rows so far, unless it is UNION ALL.
     seen: Option<KeyTable>,
-    /// For what runs, whose operators come and go.
+    /// The account of the inner operators, which are rebuilt for each iteration.
     memory: Memory,
     held: Reservation,
 }
 
 impl Recursive {
-    /// See `RecursiveParts`.
+    /// Creates the operator.
     pub fn new(parts: RecursiveParts) -> Self {
         let RecursiveParts { first, number, all, query, inputs, types } = parts;
         Self {
@@ -61,9 +61,10 @@ impl Recursive {
         }
     }
 
-    /// Lets the query run over what was made; false if the rows of the step are used up.
+    /// Starts an iteration over the rows of the previous one. Returns false if the step's budget is
+    /// spent.
     fn begin(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        // A query that looks at no row takes part of a step as well, or it would never end.
+        // An iteration that reads no rows must also use budget, or the step might never end.
         if cx.take(1) == 0 {
             return Ok(false);
         }
@@ -77,7 +78,7 @@ impl Recursive {
         Ok(true)
     }
 
-    /// The rows of a batch that were not there before.
+    /// Drops the rows of a batch that were seen before.
     fn new_rows(&mut self, mut batch: Batch) -> Batch {
         let Some(seen) = &mut self.seen else { return batch };
         let (mut key, mut kept) = (Vec::new(), Vec::with_capacity(batch.rows()));

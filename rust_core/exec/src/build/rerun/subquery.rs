@@ -17,43 +17,43 @@ use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::program::Program;
 
-/// Bytes of remembered values after which all are forgotten.
+/// The size at which the memoised results are all dropped.
 const MEMO_BYTES: usize = 1 << 20;
 
-/// What a value is made by.
+/// The configuration of a `SubqueryColumn`.
 pub(crate) struct SubqueryParts {
     pub input: Box<dyn Operator>,
     pub kind: SubqueryKind,
     /// The type of the value.
     pub ty: TypeId,
-    /// The query; what it is handed are its last parameters.
+    /// The query. Its last parameters are its outer references.
     pub query: Query,
     pub inputs: Inputs,
-    /// What it is handed, over the rows of `input`.
+    /// The values of the outer references, over the rows of `input`.
     pub outer: Vec<Program>,
 }
 
-/// The rows of an input with two columns more: the value, and the number of the error.
+/// Appends two columns to its input: the subquery's value, and the number of its error.
 pub(crate) struct SubqueryColumn {
     parts: SubqueryParts,
-    /// Whether equal rows may have different values.
+    /// Whether the subquery is volatile, so that its results cannot be memoised.
     draws: bool,
     asking: Option<Asking>,
     run: Option<Run>,
-    /// For what runs, whose operators come and go.
+    /// The account of the inner operators, which are rebuilt for each run.
     memory: Memory,
     known: KeyTable,
     answers: Vec<Answer>,
     answer_bytes: usize,
-    /// Of its errors, which are kept until the statement ends.
+    /// The size of its errors, which are kept until the statement ends.
     failure_bytes: usize,
     held: Reservation,
 }
 
-/// What the query came to: a value, or the number of an error.
+/// The result of one run: a value, or the number of an error.
 type Answer = std::result::Result<Datum, i32>;
 
-/// A batch whose values are found one after the other.
+/// The input batch whose values are being computed, one row at a time.
 struct Asking {
     batch: Batch,
     outer: Vec<Column>,
@@ -61,18 +61,18 @@ struct Asking {
     errors: Column,
 }
 
-/// The query for one row.
+/// The run for the current row.
 struct Run {
     operator: Box<dyn Operator>,
-    /// Of a scalar query, its row; of others, whether one was NULL.
+    /// For a scalar subquery, its value so far. For ANY and ALL, set once a comparison was NULL.
     found: Option<Datum>,
 }
 
 impl SubqueryColumn {
-    /// See `SubqueryParts`.
+    /// Creates the operator.
     pub fn new(parts: SubqueryParts) -> Self {
         Self {
-            // Without values from outside it is one value for the whole statement.
+            // An uncorrelated subquery has one value for the whole statement.
             draws: !parts.outer.is_empty() && parts.query.draws(),
             asking: None,
             run: None,
@@ -105,7 +105,7 @@ impl SubqueryColumn {
         cx.memory.resize(&mut self.held, asking + known + self.answer_bytes + self.failure_bytes)
     }
 
-    /// Finds values on; whether the batch has all.
+    /// Computes more values, and returns whether the batch is complete.
     fn ask(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let mut key = Vec::with_capacity(32);
         while let Some(asking) = &mut self.asking {
@@ -147,7 +147,7 @@ impl SubqueryColumn {
         self.reserve(cx)
     }
 
-    /// Runs the query for a row; `None` if the step is over before it is.
+    /// Runs the subquery for a row; `None` if the step ends first.
     fn answer(&mut self, row: usize, cx: &mut StepContext<'_>) -> Result<Option<Answer>> {
         let held = cx.eval.meter.held();
         let answer = self.run(row, cx);
@@ -159,7 +159,7 @@ impl SubqueryColumn {
         cx.eval.meter.settle(held);
         Ok(Some(match answer {
             Ok(answer) => Ok(answer.expect("matched above")),
-            // What ends the statement is no row's.
+            // These errors end the statement, whether or not the value is read.
             Err(error) if is_of_statement(&error) => return Err(error),
             Err(error) => {
                 self.failure_bytes += size_of::<Error>() + error.message.len();
@@ -198,7 +198,7 @@ impl SubqueryColumn {
 }
 
 impl Run {
-    /// Looks at rows of the query; its value, if they decide it.
+    /// Consumes rows of the subquery, and returns its value if they decide it.
     fn take(&mut self, kind: SubqueryKind, batch: &Batch) -> Result<Option<Datum>> {
         let decides = match kind {
             SubqueryKind::Exists => return Ok(Some(Datum::Bool(true))),
@@ -223,7 +223,7 @@ impl Run {
         Ok(None)
     }
 
-    /// The value of a query whose rows have not decided it.
+    /// The value of a subquery that has ended without a deciding row.
     fn end(&mut self, kind: SubqueryKind) -> Datum {
         let otherwise = match kind {
             SubqueryKind::Scalar => Datum::Null,
@@ -234,7 +234,7 @@ impl Run {
     }
 }
 
-/// Whether an error is no answer of an expression: memory, cancelling, damage, bugs.
+/// Whether an error concerns the whole statement: memory, cancellation, I/O or an internal error.
 fn is_of_statement(error: &Error) -> bool {
     ["53", "57", "58", "XX"].iter().any(|class| error.sqlstate.as_str().starts_with(class))
 }

@@ -22,12 +22,12 @@ use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, Writer};
 use crate::storage::{RowSource, RowWrite, Seen};
 
-/// A table that takes no more bytes is read whole.
+/// A table up to this size is read in full.
 const WHOLE_BYTES: u64 = 64 << 20;
-/// How many places of a larger one are read, and about how many bytes each has.
+/// The number of places read in a larger table, and the approximate size of each.
 const PLACES: usize = 300;
 const PLACE_BYTES: u64 = 64 << 10;
-/// Into how many pieces a span is parted at once, and how often at most.
+/// The number of pieces per split of a range, and the maximum number of splits.
 const PIECES: usize = 64;
 const DEPTH_MAX: usize = 12;
 
@@ -35,20 +35,20 @@ const DEPTH_MAX: usize = 12;
 struct Place {
     start: Option<Vec<u8>>,
     end: Option<Vec<u8>>,
-    /// For how many such parts it stands.
+    /// The number of such parts that it represents.
     weight: f64,
 }
 
-/// See the module.
+/// The operator of ANALYZE.
 pub(crate) struct Analyze {
     table: Arc<Table>,
-    /// Those that are still to be looked at, the first one last.
+    /// The columns still to analyse, in reverse order.
     columns: Vec<u16>,
     layout: RowLayout,
     random: SeededRandom,
-    /// What is to be read, the first one last; `None` until it is chosen.
+    /// The places still to read, in reverse order; `None` until they are chosen.
     places: Option<Vec<Place>>,
-    /// How many there were.
+    /// The number of chosen places.
     chosen: usize,
     /// The place that is read, and its weight.
     source: Option<(Box<dyn RowSource>, f64)>,
@@ -60,7 +60,7 @@ pub(crate) struct Analyze {
 }
 
 impl Analyze {
-    /// Of a table, and of all its columns or some.
+    /// Analyses the given columns of a table, or all if the list is empty.
     pub fn new(table: &Arc<Table>, columns: &[u32]) -> Self {
         let is_meant = |(attnum, column): &(u16, &phantom_query::catalog::Column)| {
             !column.is_dropped && (columns.is_empty() || columns.contains(&u32::from(*attnum)))
@@ -86,7 +86,7 @@ impl Analyze {
         }
     }
 
-    /// Chooses what is read.
+    /// Chooses the places to read.
     fn choose(&mut self, cx: &StepContext<'_>) -> Result<Vec<Place>> {
         self.found.stored_bytes = cx.storage.size_bytes(&self.table, (None, None))?;
         if self.found.stored_bytes <= WHOLE_BYTES {
@@ -95,7 +95,7 @@ impl Analyze {
         let (mut places, mut taken) = (Vec::with_capacity(PLACES), Set::new());
         for _ in 0..PLACES {
             let place = self.draw(cx)?;
-            // The same rows twice would look like values that repeat.
+            // Reading a place twice would make its values look repeated.
             if taken.insert(place.start.clone()) {
                 places.push(place);
             }
@@ -125,7 +125,7 @@ impl Analyze {
         Ok(place)
     }
 
-    /// Reads on; whether all is read.
+    /// Continues reading, and returns whether all places are read.
     fn read(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let mut places = if let Some(places) = self.places.take() {
             places
@@ -161,12 +161,12 @@ impl Analyze {
         Ok(is_read)
     }
 
-    /// Looks at a column.
+    /// Computes the statistics of one column.
     fn look_at(&mut self, attnum: u16, cx: &mut StepContext<'_>) -> Result<()> {
         let rows = self.sample.rows();
         let at = usize::from(attnum) - 1;
         let values = self.layout.decode(&rows, &[at], self.layout.defaults())?;
-        // Each value stands there once more as its key.
+        // Each value is also held as its key.
         let bytes = self.sample.size_bytes() + 3 * values.size_bytes();
         cx.memory.resize(&mut self.held, bytes)?;
         let column = self.table.column(attnum).expect("it was counted off");
@@ -175,7 +175,7 @@ impl Analyze {
         Ok(())
     }
 
-    /// Puts what was found in the place of what was known.
+    /// Writes the new statistics over the stored ones.
     fn finish_with(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let (relation, key) = place_of(&self.table);
         let mut seen = Seen::Nothing;
@@ -199,14 +199,14 @@ impl Operator for Analyze {
         if !self.read(cx)? {
             return Ok(Progress::Yield);
         }
-        // Rows are whole numbers, though what some stand for is not.
+        // Weights are fractional, but a row count is whole.
         self.found.rows = self.found.rows.map(f64::round);
         if self.sample.seen() > 0
             && let Some(attnum) = self.columns.pop()
         {
             self.sample.sort();
             self.look_at(attnum, cx)?;
-            // That takes as long as some thousand rows.
+            // Analysing one column takes as long as reading thousands of rows.
             return Ok(Progress::Yield);
         }
         self.finish_with(cx)?;

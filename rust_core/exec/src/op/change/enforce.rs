@@ -21,18 +21,18 @@ const SORTED_MAX: usize = 2 << 20;
 /// Their largest size, in bytes.
 const SORTED_BYTES_MAX: usize = 256 << 20;
 
-/// What it is made of.
+/// The configuration of an `Enforce`.
 pub(crate) struct EnforceParts {
     pub table: Arc<Table>,
-    /// All rows.
+    /// All rows of the table.
     pub input: Box<dyn Operator>,
     /// Which column of the input has their keys.
     pub key: usize,
     /// The positions, in the table and in the input, of the columns that the rules read.
     pub columns: Vec<(usize, usize)>,
-    /// What gets its entries.
+    /// The indexes to backfill.
     pub indexes: Indexes,
-    /// Foreign keys, with the tables that they refer to, and where these are looked up.
+    /// The foreign keys to validate, each with its parent table and the key to look up there.
     pub parents: Vec<(ForeignKey, Arc<Table>, ParentKey)>,
 }
 
@@ -87,10 +87,10 @@ impl Place {
     }
 }
 
-/// See the module.
+/// The operator that backfills indexes and validates foreign keys.
 pub(crate) struct Enforce {
     parts: EnforceParts,
-    /// The places that are taken, of each index.
+    /// The contended keys seen so far, for each index.
     taken: Vec<KeyTable>,
     entries: Entries,
     is_read: bool,
@@ -100,7 +100,7 @@ pub(crate) struct Enforce {
 }
 
 impl Enforce {
-    /// See `EnforceParts`.
+    /// Creates the operator.
     pub fn new(parts: EnforceParts) -> Self {
         let taken = parts.indexes.iter().map(|_| KeyTable::default()).collect();
         let held = Reservation::new("Entries of indexes");
@@ -210,7 +210,7 @@ impl Writer for Enforce {
     }
 }
 
-/// The error for rows that are equal where an index wants them to differ.
+/// The error for duplicate values in a new unique index.
 fn cannot_create(table: &Table, index: &KeptIndex, row: &[Datum], eval: &EvalContext) -> Error {
     let name = &index.index.name;
     Error::new(sqlstate::UNIQUE_VIOLATION, format!("could not create unique index \"{name}\""))

@@ -23,9 +23,9 @@ use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::program::{Program, narrow};
 use crate::storage::{RowWrite, Seen, StoredRow};
 
-/// Where the rows come from.
+/// The source of the new rows.
 pub(crate) enum NewRows {
-    /// The rows of the command, an INSERT.
+    /// The rows listed in the INSERT.
     Written {
         query: Arc<Query>,
         parameters: Arc<[Datum]>,
@@ -36,14 +36,15 @@ pub(crate) enum NewRows {
     Found { input: Box<dyn Operator>, row: Vec<Program> },
 }
 
-/// What happens to a row whose key is taken.
+/// The action for a row whose key already exists.
 pub(crate) enum Taken {
-    /// It is an error.
+    /// Raise an error.
     Refuse,
-    /// It is passed over.
+    /// DO NOTHING.
     Skip,
-    /// The row that is there takes new values (0-based columns), if the conditions are true. They are
-    /// over its columns, then over those of the new one, then over those that `subqueries` appends.
+    /// DO UPDATE: assigns to 0-based columns of the existing row if the conditions hold. The
+    /// programs read the existing row, then the excluded row, then the columns that `subqueries`
+    /// appends.
     Update {
         assignments: Vec<(usize, Program)>,
         filter: Vec<Program>,
@@ -51,18 +52,19 @@ pub(crate) enum Taken {
     },
 }
 
-/// What an INSERT is made of.
+/// The configuration of an `InsertRows`.
 pub(crate) struct InsertParts {
     pub table: Arc<Table>,
     pub indexes: Indexes,
     pub rows: NewRows,
     pub taken: Taken,
-    /// What has to be taken for that: indexes by their OIDs, 0 for the primary key; empty is any. What else
-    /// is taken is an error.
+    /// The conflict target: index OIDs, with 0 for the primary key; empty means any. Other
+    /// conflicts are errors.
     pub arbiters: Vec<u32>,
-    /// Keys for rows of a table that has none: one for each written row, or one for all found ones.
+    /// Row ids for a table without a primary key: one per listed row, or one shared by all rows of
+    /// a query.
     pub hidden_keys: Vec<[u8; 12]>,
-    /// What is not false of any row that is written.
+    /// The CHECK constraints.
     pub checks: Vec<Checked>,
     pub generated: Vec<(u16, Expr)>,
     pub earlier: EarlierWrites,
@@ -70,11 +72,11 @@ pub(crate) struct InsertParts {
     pub returning: Vec<Program>,
 }
 
-/// See the module.
+/// The operator of INSERT.
 pub(crate) struct InsertRows {
     parts: InsertParts,
     layout: RowLayout,
-    /// How many rows have come.
+    /// The number of rows received so far.
     rows: usize,
     keys: KeyTable,
     writes: Vec<RowWrite>,
@@ -99,11 +101,12 @@ struct Conflict {
     old: Vec<Datum>,
 }
 
-/// What is in the way of a new row: the place of an index, none for the primary key; and who has it.
+/// A conflict: the position of the index, or `None` for the primary key, and the row that holds the
+/// key.
 type InTheWay = (Option<usize>, Holder);
 
 impl InsertRows {
-    /// See `InsertParts`.
+    /// Creates the operator.
     pub fn new(parts: InsertParts) -> Self {
         Self {
             layout: layout_of(&parts.table),
@@ -122,7 +125,7 @@ impl InsertRows {
         }
     }
 
-    /// Adds a row to the writes; the row that stands there then, unless nothing changed.
+    /// Adds a row to the writes. Returns the resulting row, unless nothing changed.
     fn insert(
         &mut self,
         mut values: Vec<Datum>,
@@ -158,7 +161,7 @@ impl InsertRows {
         Ok(Some(values))
     }
 
-    /// Who has the key of a new row, or its places in unique indexes.
+    /// Finds a row that conflicts with a new one, in the primary key or in a unique index.
     fn in_the_way(
         &self,
         key: &[u8],
@@ -179,7 +182,7 @@ impl InsertRows {
         Ok(found)
     }
 
-    /// Whether ON CONFLICT is about an index, or the primary key.
+    /// Whether ON CONFLICT covers an index; `None` is the primary key.
     fn is_arbiter(&self, at: Option<usize>) -> bool {
         let oid = at.map_or(0, |at| self.entries.indexes.get(at).index.oid);
         self.parts.arbiters.is_empty() || self.parts.arbiters.contains(&oid)
@@ -194,7 +197,7 @@ impl InsertRows {
             NewRows::Written { .. } => {
                 self.parts.hidden_keys.get(self.rows).ok_or_else(missing)?.to_vec()
             }
-            // They share one, which their number follows.
+            // The rows of a query share one id, followed by the row's number.
             NewRows::Found { .. } => {
                 let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
                 let number = u32::try_from(self.rows).expect("memory ends before numbers do");
@@ -235,7 +238,7 @@ impl InsertRows {
         Ok((key.clone(), self.seen_row(key, cx)?))
     }
 
-    /// A row that is in the way, which a transaction may only rest on if its snapshot shows it as it is.
+    /// Reads a conflicting row. Fails unless the transaction's snapshot has its newest version.
     fn seen_row(&self, key: &[u8], cx: &StepContext<'_>) -> Result<StoredRow> {
         let stored = cx.newest().get(&self.parts.table, key)?;
         let stored = stored.ok_or_else(|| names_no_row(&self.parts.table))?;
@@ -243,7 +246,8 @@ impl InsertRows {
         Ok(stored)
     }
 
-    /// DO UPDATE: changes the row that is in the way; the new row, if it did and need not wait.
+    /// Starts DO UPDATE on a conflicting row. Returns the new row, unless it is unchanged or waits
+    /// for subqueries.
     fn change(
         &mut self,
         excluded: &[Datum],
@@ -264,7 +268,7 @@ impl InsertRows {
         self.resume_conflict(cx)
     }
 
-    /// Continues a DO UPDATE that waits for its subqueries; the new row, if it is through and has made one.
+    /// Continues a DO UPDATE that waits for its subqueries. Returns the new row, once there is one.
     fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
         let (Taken::Update { subqueries: Some(subqueries), .. }, Some(_)) =
             (&mut self.parts.taken, &self.conflict)
@@ -276,7 +280,7 @@ impl InsertRows {
         self.update(conflict, &both, cx)
     }
 
-    /// Applies DO UPDATE, given the row that its expressions are over.
+    /// Applies DO UPDATE, given the input row of its expressions.
     fn update(
         &mut self,
         Conflict { key, version, old }: Conflict,
@@ -316,7 +320,7 @@ impl InsertRows {
         Ok(Some(new))
     }
 
-    /// The entries of a row go where its new values are.
+    /// Replaces a row's index entries with those of its new values.
     fn move_entries(
         &mut self,
         (old, old_key): (&[Datum], &[u8]),
@@ -339,7 +343,7 @@ impl InsertRows {
         Ok(())
     }
 
-    /// Inserts the next rows; those that RETURNING shows, and whether there may be more.
+    /// Inserts the next rows, and returns them for RETURNING; `None` at the end.
     fn insert_next(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
         let types = if self.parts.returning.is_empty() { &[] } else { self.layout.types() };
         let mut returned = Batch::with_types(types);
@@ -360,7 +364,7 @@ impl InsertRows {
             {
                 let exprs = insert.rows.get(at).expect("it is below their number");
                 let values = values(exprs, &parameters, cx)?;
-                // The row is of another account as soon as it is encoded.
+                // The encoded row has a reservation, so release it from the meter.
                 cx.eval.meter.settle(held);
                 self.keep(values, &mut returned, cx)?;
                 at += 1;

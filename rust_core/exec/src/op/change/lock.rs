@@ -14,7 +14,7 @@ use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::storage::LockedRow;
 
-/// What a noted row costs beside its key.
+/// The memory overhead of a recorded row, apart from its key.
 const ROW_BYTES: usize = 128;
 
 /// The rows that the queries of a statement lock, each once.
@@ -29,7 +29,7 @@ struct Noted {
     looked_for_children: bool,
 }
 
-/// The rows of a table in a batch.
+/// Locates the rows of one locked table in a batch.
 pub(crate) struct RowsOf {
     pub table: Arc<Table>,
     pub lock: RowLock,
@@ -52,22 +52,22 @@ impl LockedRows {
         noted.rows.insert(name, row);
     }
 
-    /// Notes that rows were looked for that refer to one which goes.
+    /// Records that the statement has searched for rows that reference a removed key.
     pub(super) fn look_for_children(&self) {
         self.0.lock().looked_for_children = true;
     }
 
-    /// Whether the statement rests on rows not being there, which nobody can lock.
+    /// Whether the statement relies on the absence of rows, which cannot be locked.
     pub fn looked_for_children(&self) -> bool {
         self.0.lock().looked_for_children
     }
 
-    /// Bytes of memory, for accounts.
+    /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
         self.0.lock().bytes
     }
 
-    /// All of them, once the statement is through.
+    /// Takes all rows, once the statement has finished.
     pub fn take(&self) -> Vec<LockedRow> {
         std::mem::take(&mut *self.0.lock()).rows.into_values().collect()
     }
@@ -83,14 +83,14 @@ impl RowsOf {
     }
 }
 
-/// The rows of an input without those that others have.
+/// The operator of SKIP LOCKED, which drops the rows that other transactions have locked.
 pub(crate) struct PassOver {
     input: Box<dyn Operator>,
     of: Vec<RowsOf>,
 }
 
 impl PassOver {
-    /// A row is left out if one of those that it is made of is taken.
+    /// A joined row is dropped if any of its source rows is locked.
     pub fn new(input: Box<dyn Operator>, mut of: Vec<RowsOf>) -> Self {
         of.retain(|rows| rows.lock.taken == WhenTaken::Skip);
         Self { input, of }
@@ -128,11 +128,11 @@ impl Operator for PassOver {
     }
 }
 
-/// The first columns of an input, whose rows are noted.
+/// Records the rows to lock, and returns the leading columns of its input.
 pub(crate) struct LockRows {
     input: Box<dyn Operator>,
     of: Vec<RowsOf>,
-    /// How many columns are shown.
+    /// The number of columns returned.
     width: usize,
     into: LockedRows,
 }

@@ -22,18 +22,18 @@ use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
 
-/// What a key of the result costs beside its bytes: a node of the map and the write itself.
+/// The memory overhead of a write: a node of the map, and the write itself.
 const WRITE_BYTES: usize = 160;
 
-/// What happens to a row.
+/// The change to each row.
 pub(crate) enum Change {
-    /// It goes.
+    /// The row is deleted.
     Delete,
     /// Columns (0-based) take new values.
     Update(Vec<(usize, Program)>),
 }
 
-/// A row that is on its way to another key.
+/// An updated row that awaits insertion under its new key.
 struct Moved {
     from: Arc<[u8]>,
     key: Arc<[u8]>,
@@ -41,38 +41,39 @@ struct Moved {
     row: Vec<u8>,
 }
 
-/// An entry of an index that is on its way, and the key of its row.
+/// A new index entry that awaits insertion, and the key of its row.
 struct Arrival {
     at: usize,
     entry: Entry,
     row: Arc<[u8]>,
 }
 
-/// What a change is made of.
+/// The configuration of a `Modify`.
 pub(crate) struct ModifyParts {
     pub table: Arc<Table>,
-    /// Those whose entries may change.
+    /// The indexes whose entries may change.
     pub indexes: Indexes,
     pub input: Box<dyn Operator>,
     /// Which columns of the input have the keys and the versions of the rows.
     pub key: usize,
     pub version: usize,
-    /// Which ones have the columns of the table, in its order; none for a DELETE that needs none.
+    /// The input positions of the table's columns, in table order; empty for a DELETE that needs
+    /// none.
     pub columns: Vec<usize>,
     pub change: Change,
     /// The generated columns that change (0-based), over the input with the new row.
     pub generated: Vec<(usize, Program)>,
     pub earlier: EarlierWrites,
-    /// What is not false of any row that is written.
+    /// The CHECK constraints.
     pub checks: Vec<Checked>,
     /// RETURNING, over the input with the new row in the place of the old one.
     pub returning: Vec<Program>,
 }
 
-/// What a key is to hold, and what was seen there.
+/// The new row under a key, or `None` to delete it, and the state that was read there.
 type Written = (Option<Vec<u8>>, Seen);
 
-/// See the module.
+/// The operator of UPDATE and DELETE.
 pub(crate) struct Modify {
     parts: ModifyParts,
     layout: RowLayout,
@@ -81,21 +82,21 @@ pub(crate) struct Modify {
     count: u64,
     writes: Map<Arc<[u8]>, Written>,
     moved: Vec<Moved>,
-    /// Where those were that have come, where other tables refer to this one.
+    /// The old keys of moved rows, by their new keys. Only kept if other tables reference this one.
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
     arriving: Vec<Arrival>,
     written_bytes: usize,
     /// The keys of writes that were taken before the end.
     taken: KeyTable,
-    /// What the writes take, and what is on its way to other keys.
+    /// The size of the writes, including the rows that await their new keys.
     writes_bytes: usize,
     held: Reservation,
     held_entries: Reservation,
 }
 
 impl Modify {
-    /// See `ModifyParts`.
+    /// Creates the operator.
     pub fn new(parts: ModifyParts) -> Self {
         let is_key = |column: usize| parts.table.is_key_column(column as u16 + 1);
         let changes_key = match &parts.change {
@@ -121,7 +122,7 @@ impl Modify {
         }
     }
 
-    /// Changes the rows of a batch; the batch of RETURNING.
+    /// Changes the rows of a batch, and returns the batch for RETURNING.
     fn change(&mut self, mut batch: Batch, cx: &mut StepContext<'_>) -> Result<Batch> {
         let mut entries = self.entries_of(&batch, cx)?.into_iter();
         if let Change::Update(assignments) = &mut self.parts.change {
@@ -176,7 +177,8 @@ impl Modify {
         self.parts.columns.iter().map(|at| batch.column(*at).datum(row)).collect()
     }
 
-    /// The entries of rows as they are, in the indexes that may change; none where no index does.
+    /// The current entries of each row in the indexes that may change; empty if there are no such
+    /// indexes.
     fn entries_of(&self, batch: &Batch, cx: &StepContext<'_>) -> Result<Vec<Vec<Option<Entry>>>> {
         if self.entries.indexes.is_empty() {
             return Ok(Vec::new());
@@ -190,13 +192,13 @@ impl Modify {
         (0..batch.rows()).map(entries).collect()
     }
 
-    /// Bytes of entries, for accounts.
+    /// The memory use of the entries in bytes.
     fn entry_bytes(&self) -> usize {
         let arriving = |it: &Arrival| size_of::<Arrival>() + it.entry.key.len();
         self.entries.size_bytes() + self.arriving.iter().map(arriving).sum::<usize>()
     }
 
-    /// The entries of a row go, as far as they change, and others are on their way.
+    /// Deletes the entries of a row that change, and queues their replacements.
     fn move_entries(
         &mut self,
         values: &[Datum],
@@ -215,7 +217,7 @@ impl Modify {
         Ok(())
     }
 
-    /// Puts an entry where its row has come.
+    /// Inserts a queued entry, after checking that its key is free.
     fn enter(&mut self, arrival: Arrival, cx: &StepContext<'_>) -> Result<()> {
         let Arrival { at, entry, row } = arrival;
         if self.entries.holder(at, Some(&entry), cx.newest())?.is_none() {
@@ -265,7 +267,7 @@ impl Modify {
             None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),
         };
         let seen = match self.writes.get(&moved.key) {
-            // The row that was there has gone elsewhere.
+            // The statement has vacated this key.
             Some((None, seen)) => *seen,
             None if !is_taken()? => Seen::Nothing,
             _ => return Err(duplicate_key(&self.parts.table, &moved.values, &cx.eval.format)),
@@ -321,7 +323,7 @@ impl Writer for Modify {
 
     fn take_writes(&mut self) -> Vec<RowWrite> {
         let is_through = self.is_read && self.moved.is_empty() && self.arriving.is_empty();
-        // A row that moves may come to the key of any other, and an entry that comes wants its row.
+        // A moved row may still take any other row's key, and a queued entry needs its row.
         if !is_through && (self.changes_key || !self.arriving.is_empty()) {
             return Vec::new();
         }

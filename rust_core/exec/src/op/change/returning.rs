@@ -19,7 +19,7 @@ pub(crate) struct Returning {
 }
 
 impl Returning {
-    /// See the fields.
+    /// Creates the operator.
     pub fn new(writer: Box<dyn Writer>, subqueries: SubqueryValues, targets: Vec<Program>) -> Self {
         Self { writer, subqueries, targets, is_supplied: false }
     }

@@ -16,7 +16,7 @@ use crate::op::{CommonRows, Watch};
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::storage::RowWrite;
 
-/// What a write costs here beside its bytes: a node of the map, and the key once more.
+/// The memory overhead of a write: a node of the map, and a copy of the key.
 const WRITE_BYTES: usize = 160;
 
 /// A query of the statement.
@@ -29,7 +29,7 @@ pub(crate) enum Part {
     Select(Box<dyn Operator>),
 }
 
-/// See the module. Its rows and its count are those of the statement's own query.
+/// Runs the parts of a statement in order. Its rows and its count are those of the main query.
 pub(crate) struct SeveralWrites {
     parts: VecDeque<Part>,
     written: EarlierWrites,

@@ -5,15 +5,16 @@ use phantom_types::{Batch, TypeId};
 
 use crate::operator::{Operator, Progress, StepContext};
 
-/// The first columns of each of several inputs.
+/// Concatenates the leading columns of several inputs.
 pub(crate) struct Append {
-    /// In reverse: the last is the next.
+    /// The remaining inputs, in reverse order.
     inputs: Vec<Box<dyn Operator>>,
     types: Vec<TypeId>,
 }
 
 impl Append {
-    /// Each input has columns of these types first, or of ones that lie in columns alike.
+    /// The leading columns of each input must have these types, or types with the same
+    /// representation.
     pub fn new(mut inputs: Vec<Box<dyn Operator>>, types: Vec<TypeId>) -> Self {
         inputs.reverse();
         Self { inputs, types }

@@ -10,7 +10,7 @@ use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 
-/// See the module.
+/// The operator of INTERSECT and EXCEPT.
 pub(crate) struct Combine {
     left: Box<dyn Operator>,
     right: Box<dyn Operator>,
@@ -50,7 +50,7 @@ impl Combine {
 
     /// Whether a row of the left side with this key is kept.
     fn keeps(&mut self, key: &[u8]) -> bool {
-        /// Without ALL: an equal row was met on the left.
+        /// Without ALL: marks a key that was already seen on the left.
         const MET: u64 = u64::MAX;
         let number = if self.all {
             self.keys.find(key)

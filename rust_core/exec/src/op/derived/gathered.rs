@@ -9,7 +9,7 @@ use phantom_types::TypeId;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::storage::Gathered;
 
-/// See the module.
+/// The operator that reads the rows of a fragment from the exchange.
 pub(crate) struct GatheredRows {
     pub fragment: u16,
     pub types: Vec<TypeId>,

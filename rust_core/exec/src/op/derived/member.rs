@@ -8,12 +8,12 @@ use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::program::Program;
 
-/// The rows of an input with one column more: whether a value of theirs is in the set.
+/// Appends to its input a column that says whether a value is in the set.
 pub(crate) struct MemberColumn {
     input: Box<dyn Operator>,
-    /// What is looked for.
+    /// The value to look for.
     needle: Program,
-    /// The query, of one column whose keys are the needle's; `None` once it is read.
+    /// The query, whose single column has the same keys as the needle; `None` once it is read.
     set: Option<Box<dyn Operator>>,
     keys: KeyTable,
     has_null: bool,
@@ -21,7 +21,7 @@ pub(crate) struct MemberColumn {
 }
 
 impl MemberColumn {
-    /// See the fields.
+    /// Creates the operator.
     pub fn new(input: Box<dyn Operator>, needle: Program, set: Box<dyn Operator>) -> Self {
         let (keys, held) = (KeyTable::default(), Reservation::new("Subquery"));
         Self { input, needle, set: Some(set), keys, has_null: false, held }

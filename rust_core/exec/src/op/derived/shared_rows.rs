@@ -11,11 +11,11 @@ use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::row_store::RowStore;
 
-/// See the module.
+/// The rows of a WITH query, computed on demand.
 pub(crate) struct CommonRows(JobMutex<State>);
 
 struct State {
-    /// What gives the rows that are still to come.
+    /// The producer of the remaining rows.
     input: Option<Box<dyn Operator>>,
     rows: RowStore,
     memory: Memory,
@@ -47,7 +47,7 @@ impl CommonRows {
     /// Appends rows of such a write.
     ///
     /// # Errors
-    /// `53200` if the query may not hold them.
+    /// `53200` if they exceed the query's memory.
     pub fn append(&self, batch: Batch) -> Result<()> {
         let mut state = self.0.lock();
         let State { rows, memory, held, .. } = &mut *state;
@@ -56,10 +56,10 @@ impl CommonRows {
         memory.resize(held, rows.size_bytes())
     }
 
-    /// Rows that are all there.
+    /// Wraps rows that are already complete.
     ///
     /// # Errors
-    /// `53200` if the query may not hold them.
+    /// `53200` if they exceed the query's memory.
     pub fn known(rows: RowStore, memory: &QueryMemory) -> Result<Arc<Self>> {
         let (mut memory, mut held) = (Memory::new(memory), Reservation::new("WITH RECURSIVE"));
         memory.resize(&mut held, rows.size_bytes())?;
@@ -67,14 +67,14 @@ impl CommonRows {
     }
 }
 
-/// One who reads them.
+/// An operator that reads the rows of a WITH query.
 pub(crate) struct CommonReader {
     common: Arc<CommonRows>,
     next: usize,
 }
 
 impl CommonReader {
-    /// From the first row on.
+    /// A reader that starts at the first row.
     pub fn new(common: Arc<CommonRows>) -> Self {
         Self { common, next: 0 }
     }
@@ -83,7 +83,8 @@ impl CommonReader {
 impl Operator for CommonReader {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
-        // Nobody else is there: a statement runs on one thread at a time, and no query reads itself.
+        // The lock is uncontended: a statement runs on one thread at a time, and no query reads
+        // itself.
         let mut state = self.common.0.lock();
         let State { input, rows, memory, held: kept } = &mut *state;
         while self.next == rows.len() {

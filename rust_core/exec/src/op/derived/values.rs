@@ -9,9 +9,9 @@ use phantom_types::{BATCH_ROWS, Batch, Datum, TypeId};
 use crate::operator::{Operator, Progress, StepContext};
 use crate::program::{Compiler, Shape};
 
-/// See the module.
+/// The operator of VALUES.
 pub(crate) struct ValueRows {
-    /// In reverse: the last is the next.
+    /// The remaining rows, in reverse order.
     rows: Vec<Vec<Expr>>,
     parameters: Arc<[Datum]>,
     types: Vec<TypeId>,
@@ -53,12 +53,12 @@ pub(crate) fn values(
     let one = Batch::new(Vec::new(), 1);
     let mut values = Vec::with_capacity(exprs.len());
     for expr in exprs {
-        // Most of a long list are such: they need no program.
+        // Most values in a long list are constants or parameters, and need no program.
         if let Some(value) = known(expr, parameters) {
             values.push(value.clone());
             continue;
         }
-        // Nor do those that are fitted into their columns.
+        // Nor do calls on such values, like the casts that fit them to their columns.
         let is_known = |expr: &Expr| known(expr, parameters).is_some();
         if matches!(&expr.kind, ExprKind::Call(_, arguments) if arguments.iter().all(is_known)) {
             values.push(Scope::new(parameters, cx.eval).value(expr, &NoColumns)?);

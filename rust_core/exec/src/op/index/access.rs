@@ -29,7 +29,7 @@ use crate::program::{Compiler, Shape};
 /// The most rows that are looked up through an index that conditions have chosen.
 pub(super) const LOOKED_UP_MAX: usize = 8_192;
 
-/// What a scan reads.
+/// An access path: the keys that a scan reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// The rows of these keys, in key order, each once.
@@ -38,29 +38,29 @@ pub(crate) enum Access {
     Prefixes(Vec<Vec<u8>>),
     /// All rows from `start`, included, to `end`, not included.
     Range {
-        /// `None` is from the first.
+        /// `None` starts at the first row.
         start: Option<Vec<u8>>,
-        /// `None` is to the last.
+        /// `None` ends at the last row.
         end: Option<Vec<u8>>,
     },
     /// The rows of a range in the wanted order.
     Sorted(Span, Sorted),
-    /// The rows that entries of an index name.
+    /// The rows that index entries point to.
     Index(Entries),
 }
 
 /// Entries of an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entries {
-    /// Where those are.
+    /// The relation of the index.
     pub relation: Arc<Table>,
-    /// Which are read, one after the other.
+    /// The parts of the index to read, in order.
     pub places: Vec<Place>,
-    /// In which order they name rows, if that is wanted.
+    /// The order in which the entries yield rows, if an order is needed.
     pub sorted: Option<Sorted>,
     /// The number of rows beyond which the index is abandoned.
     pub rows_max: usize,
-    /// What is read where that takes longer, or the snapshot is older than the index.
+    /// The fallback for when the index yields too many rows, or is newer than the snapshot.
     pub instead: Box<Access>,
 }
 
@@ -78,7 +78,7 @@ impl Access {
         Self::Keys(Vec::new())
     }
 
-    /// In which order it has rows, if that is wanted.
+    /// The order of its rows, if an order is needed.
     pub fn sorted(&self) -> Option<Sorted> {
         match self {
             Self::Keys(_) | Self::Prefixes(_) | Self::Range { .. } => None,
@@ -88,7 +88,7 @@ impl Access {
     }
 }
 
-/// What a scan of `relation` under `conditions`, which compiled, has to read.
+/// Chooses the access path for a scan of `relation`. The `conditions` must already have compiled.
 pub(crate) fn access(
     table: &Table,
     relation: u16,
@@ -108,7 +108,7 @@ pub(crate) fn access(
     Finder { table, relation: 0, conditions: &conditions, order: &order, compiler }.access(formulas)
 }
 
-/// What an index is over, if that is known.
+/// The key parts of an index; `None` if its expressions are not available.
 fn parts_of<'t>(index: &Index, formulas: Option<&'t IndexFormulas>) -> Option<Vec<Part<'t>>> {
     let mut expressions = formulas.into_iter().flat_map(|formulas| &formulas.expressions);
     let part = |column| match column {
@@ -118,20 +118,20 @@ fn parts_of<'t>(index: &Index, formulas: Option<&'t IndexFormulas>) -> Option<Ve
     index.columns().map(part).collect()
 }
 
-/// What conditions leave of a key.
+/// The restriction that conditions place on a key.
 struct Found {
     keys: Keys,
-    /// How many of the first parts they give the values of.
+    /// The number of leading parts whose values are fixed, to one value or to a list.
     fixed: usize,
-    /// How many of those have one value, and its key.
+    /// The number of those with a single value, and their encoded prefix.
     equal: usize,
     prefix: Vec<u8>,
-    /// On how many sides they bound the next one.
+    /// The number of bounds on the next part: 0, 1 or 2.
     bounds: usize,
 }
 
 impl Found {
-    /// How many parts are fixed, and on how many sides the next one is bounded, if it is read as one range.
+    /// The number of fixed parts, and of bounds on the next one, if the keys are read as one range.
     fn by_range(&self) -> (usize, usize) {
         let bounds = if self.fixed > self.equal { 2 } else { self.bounds };
         (self.equal, bounds)
@@ -139,15 +139,15 @@ impl Found {
 }
 
 enum Keys {
-    /// These, whole.
+    /// Exactly these keys.
     Whole(Vec<Vec<u8>>),
-    /// All that begin with one of these.
+    /// All keys with one of these prefixes.
     Under(Vec<Vec<u8>>),
     Span(Span),
 }
 
-/// A way to the rows by an index, and how good it is: whether it names one row, how many parts have values,
-/// whether the next is bounded, whether it is in the wanted order, on how many sides the next is bounded.
+/// A candidate index path, and its rank: whether it yields a single row, the number of fixed parts,
+/// whether the next is bounded, whether it has the wanted order, and the number of bounds.
 struct Way<'t> {
     worth: (bool, usize, bool, bool, usize),
     index: &'t Index,
@@ -163,7 +163,7 @@ impl Way<'_> {
     }
 }
 
-/// Takes the best of those that are meant, the first where some are alike.
+/// Removes and returns the best candidate that satisfies `is_meant`. The first one wins a tie.
 fn best<'t>(ways: &mut Vec<Way<'t>>, is_meant: impl Fn(&Way<'t>) -> bool) -> Option<Way<'t>> {
     let meant = ways.iter().enumerate().rev().filter(|(_, way)| is_meant(way));
     let (at, _) = meant.max_by_key(|(_, way)| way.worth)?;
@@ -183,7 +183,7 @@ pub(super) struct Finder<'a> {
     pub table: &'a Table,
     relation: u16,
     conditions: &'a [&'a Expr],
-    /// What the rows are to be sorted by.
+    /// The wanted sort order.
     pub order: &'a [(&'a Expr, SortKey)],
     compiler: &'a Compiler<'a>,
 }
@@ -219,7 +219,7 @@ impl Finder<'_> {
         ways.fold(by_key, |instead, way| way.access(table, instead))
     }
 
-    /// What is to be read of the table itself.
+    /// The access path through the table's own key.
     fn of_table(&self, key: &[Part<'_>], found: Found) -> Access {
         let span = match found.keys {
             Keys::Whole(keys) => return Access::Keys(keys),
@@ -242,7 +242,8 @@ impl Finder<'_> {
         }
     }
 
-    /// How rows are found by an index, beside the parts of the primary key; `None` if there are none.
+    /// The candidate path through an index, given the parts of the primary key; `None` if the index
+    /// does not help.
     fn way<'t>(&self, index: &'t Index, parts: &[Part<'_>], key: &[Part<'_>]) -> Option<Way<'t>> {
         let Found { keys, fixed, equal, prefix, bounds } = self.found(parts);
         let mut spans = match keys {
@@ -255,7 +256,7 @@ impl Finder<'_> {
                     sorted: None,
                 });
             }
-            // Rows may be equal in these: their keys stand behind.
+            // These values may repeat, so the entries have the row's key appended.
             Keys::Whole(keys) | Keys::Under(keys) => {
                 keys.iter().map(|key| Span::under(key)).collect()
             }
@@ -272,7 +273,7 @@ impl Finder<'_> {
         Some(Way { worth, index, places: spans.into_iter().map(Place::Span).collect(), sorted })
     }
 
-    /// Whether an index has an entry of each row that is wanted.
+    /// Whether an index has entries for all rows that the conditions accept.
     fn has_all_of(&self, index: &Index, formulas: Option<&IndexFormulas>) -> bool {
         let Some(condition) = formulas.and_then(|formulas| formulas.condition.as_ref()) else {
             return index.condition.is_none();
@@ -281,7 +282,7 @@ impl Finder<'_> {
         Premises { conditions: self.conditions, constant: &constant }.imply(condition)
     }
 
-    /// What conditions leave of a key with such parts.
+    /// The restriction that the conditions place on a key with these parts.
     fn found(&self, parts: &[Part<'_>]) -> Found {
         let (mut prefix, mut equal) = (Vec::new(), 0);
         for part in parts {
@@ -314,7 +315,7 @@ impl Finder<'_> {
         let spans = self.conditions.iter().filter_map(|it| self.span(*part, &prefix, it));
         let span = spans.fold(Span::under(&prefix), Span::and);
         let begins_later = span.start > prefix;
-        // That it is not NULL bounds nothing.
+        // Merely excluding NULL does not count as a bound.
         let ends_earlier = span.end.as_ref().is_some_and(|end| *end < first_null(&prefix));
         let bounds = usize::from(begins_later) + usize::from(ends_earlier);
         Found { keys: Keys::Span(span), fixed: equal, equal, prefix, bounds }
@@ -350,7 +351,7 @@ impl Finder<'_> {
         })
     }
 
-    /// A comparison of a part of a key with something.
+    /// Matches a comparison of a key part with another expression.
     pub fn compared<'e>(
         &self,
         part: Part<'_>,
@@ -369,7 +370,7 @@ impl Finder<'_> {
         part.is(expr, self.relation)
     }
 
-    /// A value that is known before any row is read and whose key is that of the part.
+    /// Evaluates a value that is known before the scan, if it encodes like the key part.
     pub fn known(&self, part: Part<'_>, value: &Expr) -> Option<Datum> {
         if !same_keys(part.ty(self.table)?, value.ty) {
             return None;
@@ -377,7 +378,7 @@ impl Finder<'_> {
         self.constant(value)
     }
 
-    /// The value of an expression over no columns: what reads one does not compile.
+    /// Evaluates a constant expression. One that reads a column does not compile, and gives `None`.
     pub fn constant(&self, value: &Expr) -> Option<Datum> {
         self.compiler.compile(value, &Shape::default()).ok()?.constant().cloned()
     }

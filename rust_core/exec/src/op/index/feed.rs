@@ -101,7 +101,7 @@ pub(crate) struct FedScan {
 }
 
 impl FedScan {
-    /// See `ScanParts`.
+    /// Creates the operator.
     pub fn new(parts: ScanParts, feeds: Vec<Arc<KeyFeed>>) -> Self {
         let held = Reservation::new("Join keys");
         Self { parts: Some(parts), feeds, scan: None, looked_up: None, held }

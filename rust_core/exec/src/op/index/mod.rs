@@ -29,7 +29,7 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
-/// A column of a key, or what stands in its place.
+/// A part of a key: a column or an expression.
 #[derive(Clone, Copy)]
 enum Part<'a> {
     Column(u16),
@@ -37,7 +37,7 @@ enum Part<'a> {
 }
 
 impl Part<'_> {
-    /// Whether an expression is the part, by itself or under another name of its type (varchar as text).
+    /// Whether an expression equals this part, ignoring casts that only relabel it.
     fn is(self, expr: &Expr, relation: u16) -> bool {
         match (&expr.kind, self) {
             (_, Self::Formula(formula)) if expr == formula => true,

@@ -91,20 +91,20 @@ enum Phase {
     End,
 }
 
-/// See the module.
+/// The scan for the rows nearest to a vector.
 pub(crate) struct NearestScan {
-    /// It has the rows that are read now.
+    /// The scan that reads the current rows.
     scan: Scan,
     is_reading: bool,
     phase: Phase,
     table: Arc<Table>,
     index: u32,
-    /// Empty if it is NULL.
+    /// The query vector; empty if it is NULL.
     vector: Arc<[f32]>,
     /// LIMIT plus OFFSET, and the sort that counts the rows.
     wanted: usize,
     sort: Presorted,
-    /// The ways that the conditions offer.
+    /// The access paths of the conditions.
     access: Access,
     named: Named,
     /// Whether `named` has the keys of all rows that can pass.
@@ -172,7 +172,7 @@ impl NearestScan {
         Ok(())
     }
 
-    /// Follows the ways that the conditions offer, and then begins the search.
+    /// Collects keys through the access paths of the conditions, and then starts the search.
     fn collect(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         while let Access::Index(entries) = &mut self.access {
             let named = &mut self.named;
@@ -218,7 +218,7 @@ impl NearestScan {
         Ok(())
     }
 
-    /// Has the next candidates read, or decides what follows them.
+    /// Starts reading the next candidates, or decides what follows them.
     fn read_candidates(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         let (passed, read) = (self.sort.rows(), self.returned.len());
         let missing = self.wanted.saturating_sub(passed);
@@ -259,7 +259,7 @@ impl NearestScan {
         self.is_reading = true;
     }
 
-    /// Has all rows read that can pass and were not returned.
+    /// Starts reading all remaining rows that can pass.
     fn read_rest(&mut self, cx: &StepContext<'_>) -> Result<()> {
         self.method = if self.count == 0 {
             "exact, without the index"

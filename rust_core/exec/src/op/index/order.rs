@@ -15,32 +15,32 @@ use super::span::{Span, first_null};
 /// The order in which a query wants the first rows of its only table.
 pub(crate) struct Order<'a> {
     keys: Vec<(&'a Expr, SortKey)>,
-    /// What becomes of it.
+    /// Receives the order that the scan achieves.
     pub presorted: Presorted,
 }
 
-/// How many of the first sort keys rows come in the order of: all that have come, and all that will.
+/// The number of leading sort keys by which all rows of a scan, past and future, are ordered.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Presorted(Arc<SortInput>);
 
-/// What a scan and the sort above it share.
+/// The state that a scan shares with the sort above it.
 #[derive(Debug, Default)]
 struct SortInput {
     keys: AtomicUsize,
     rows: AtomicUsize,
 }
 
-/// How keys are read so that rows come in some order.
+/// A way to read keys so that the rows come in a useful order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sorted {
-    /// How many of the first sort keys that is the order of.
+    /// The number of leading sort keys that this order satisfies.
     pub keys: usize,
-    /// From the last to the first.
+    /// Whether the keys are read backward.
     pub backward: bool,
 }
 
 impl Presorted {
-    /// How many there are.
+    /// The number of presorted keys.
     pub fn keys(&self) -> usize {
         self.0.keys.load(Ordering::Relaxed)
     }
@@ -60,7 +60,7 @@ impl Presorted {
 }
 
 impl<'a> Order<'a> {
-    /// That of a query which sorts the rows of one table to return the first.
+    /// The order of a query that sorts the rows of one table to return the first of them.
     pub fn of(query: &'a Query) -> Option<Self> {
         let is_of_rows = matches!(query.from.as_slice(), [JoinTree::Relation(_)])
             && query.grouping.is_none()
@@ -82,8 +82,8 @@ impl<'a> Order<'a> {
 }
 
 impl Finder<'_> {
-    /// How keys of these parts are read in the wanted order, where the first `equal` parts are the same in all
-    /// of them and make the `prefix`; and what is read one after the other.
+    /// How to read a key of these parts in the wanted order, and the spans to read in turn. The
+    /// first `equal` parts are fixed, and encode to `prefix`.
     pub fn sorted(
         &self,
         parts: &[Part<'_>],

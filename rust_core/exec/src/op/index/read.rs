@@ -24,12 +24,13 @@ use crate::storage::{RowSource, ScannedRow};
 
 /// The most bytes of row keys that are collected, for each row that may be looked up.
 pub(super) const KEY_BYTES: usize = 128;
-/// To look up one row takes as long as to read so many that lie behind each other.
+/// Looking up one row takes as long as scanning this many consecutive rows.
 const CLOSE: usize = 4;
-/// So many are read before that is judged; fewer than that are looked up.
+/// The number of rows read before judging whether rows are clustered. Fewer keys are always looked
+/// up.
 const CLOSE_FROM: usize = 64;
 
-/// The operator of a scan whose rows are wanted in an order.
+/// Creates the operator for a scan, given the order in which its rows are wanted.
 pub(crate) fn scan_rows(mut parts: ScanParts, order: Option<&Order<'_>>) -> Box<dyn Operator> {
     if matches!(parts.access, Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. }) {
         return Box::new(Scan::new(parts));
@@ -56,37 +57,37 @@ pub(crate) fn scan_rows(mut parts: ScanParts, order: Option<&Order<'_>>) -> Box<
     })
 }
 
-/// The keys of rows that entries name.
+/// The row keys collected from index entries.
 #[derive(Default)]
 pub(super) struct Named {
     pub keys: Vec<Vec<u8>>,
-    /// What they take, and those that were looked up.
+    /// The size of these keys, and of those already looked up.
     pub bytes: usize,
-    /// Which place is read, and from where.
+    /// The position of the place being read, and its open scan.
     pub at: usize,
     source: Option<Box<dyn RowSource>>,
 }
 
-/// A walk along the rows of the table, from the first that is named to the last.
+/// A scan of the table from the first collected key to the last, which tests for clustering.
 struct Walk {
     source: Box<dyn RowSource>,
-    /// Rows that it has passed, and how many of them are named.
+    /// The rows passed so far, and how many of them were among the collected keys.
     rows: usize,
     named: usize,
 }
 
-/// See the module.
+/// The operator that reads a table through an index.
 struct IndexScan {
-    /// It has the rows that are read now.
+    /// The scan that reads the current rows.
     scan: Scan,
     table: Arc<Table>,
-    /// What is read after those.
+    /// The access path for the rows after those.
     ahead: Option<Access>,
-    /// If an order is wanted.
+    /// Set if an order is wanted.
     presorted: Option<Presorted>,
-    /// Whether only the first are wanted, in any order.
+    /// Whether only the first rows are needed, in any order.
     takes_few: bool,
-    /// How many are looked up next, where a few are at a time.
+    /// The size of the next batch of lookups, if rows are fetched in small batches.
     rows: usize,
     named: Named,
     walk: Option<Walk>,
@@ -98,14 +99,14 @@ struct IndexScan {
 }
 
 impl IndexScan {
-    /// Says in which order all rows come, those before and those from here on.
+    /// Reports to the sort the order that holds for all rows, past and future.
     fn come_sorted(&self, sorted: Option<Sorted>) {
         if let Some(presorted) = &self.presorted {
             presorted.set(sorted.map_or(0, |sorted| sorted.keys));
         }
     }
 
-    /// Finds the rows that are read next; whether it has.
+    /// Selects the next rows to read. Returns false if the step's budget is spent first.
     fn find(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let Some(Access::Index(index)) = &mut self.ahead {
             let named = &mut self.named;
@@ -143,7 +144,7 @@ impl IndexScan {
         Ok(true)
     }
 
-    /// Has the rows read that are named, be they the last ones.
+    /// Starts looking up the collected keys. `are_last` means that no more follow.
     fn look_up(&mut self, sorted: Option<Sorted>, are_last: bool) {
         self.come_sorted(sorted);
         let mut keys = std::mem::take(&mut self.named.keys);
@@ -159,7 +160,8 @@ impl IndexScan {
         self.scan.read(Access::Keys(keys), None);
     }
 
-    /// Has all rows read that are named, as a range if they lie close together; whether that is known.
+    /// Starts reading the collected keys, as a range if they are clustered. Returns false if the
+    /// step's budget is spent before that is decided.
     fn read_close(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let keys = &mut self.named.keys;
         if self.walk.is_none() {
@@ -168,7 +170,7 @@ impl IndexScan {
         let (Some(first), Some(last)) = (keys.first(), keys.last()) else {
             unreachable!("they are enough to be judged");
         };
-        // The next key that there can be.
+        // The end is the smallest key after `last`.
         let (start, end) = (Some(first.clone()), Some([last.as_slice(), &[0]].concat()));
         if self.walk.is_none() {
             let source = cx.storage.scan(&self.table, start.as_deref(), end.as_deref())?;
@@ -193,7 +195,7 @@ impl IndexScan {
         Ok(true)
     }
 
-    /// Has the table read, without rows that have been.
+    /// Starts reading the table itself, skipping the rows already returned.
     fn read_table(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let (range, sorted) = match self.ahead.take().expect("there is more to be read") {
             Access::Sorted(span, sorted) => {
@@ -225,7 +227,7 @@ impl IndexScan {
 }
 
 impl Named {
-    /// Goes on to the next entry.
+    /// Reads the next entry.
     pub fn read(&mut self, index: &Entries, cx: &StepContext<'_>) -> Result<()> {
         let row = match index.places.get(self.at).expect("there is a place left") {
             Place::Key(key) => {
@@ -282,19 +284,19 @@ impl Operator for IndexScan {
     }
 }
 
-/// The rows of a source without those of some keys.
+/// Wraps a source so that it skips the rows with some keys.
 pub(super) fn without(source: Box<dyn RowSource>, returned: Set<Vec<u8>>) -> Box<dyn RowSource> {
     Box::new(Others { source, returned, row: Row::default() })
 }
 
-/// The rows of a table without some.
+/// A source that skips the rows already returned.
 struct Others {
     source: Box<dyn RowSource>,
     returned: Set<Vec<u8>>,
     row: Row,
 }
 
-/// A copy of the row that it stands at: a source lends its rows until it is asked again.
+/// A copy of the current row, because a source lends a row only until its next call.
 #[derive(Default)]
 struct Row {
     key: Vec<u8>,

@@ -10,7 +10,7 @@ use crate::implied::Comparison;
 /// The function of `LIKE` over texts.
 const TEXT_LIKE: u32 = 850;
 
-/// All keys from `start`, included, to `end`, not included; `None` is to the last.
+/// The keys from `start`, inclusive, to `end`, exclusive; `None` is unbounded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub start: Vec<u8>,
@@ -18,7 +18,7 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// All keys that begin so.
+    /// All keys with this prefix.
     pub fn under(prefix: &[u8]) -> Self {
         Self { start: prefix.to_vec(), end: codec::key::after_prefix(prefix) }
     }
@@ -27,7 +27,7 @@ impl Span {
         self.end.as_ref().is_some_and(|end| *end <= self.start)
     }
 
-    /// What is in both.
+    /// The intersection.
     pub fn and(self, other: Self) -> Self {
         let end = match (self.end, other.end) {
             (Some(a), Some(b)) => Some(a.min(b)),
@@ -36,7 +36,7 @@ impl Span {
         Self { start: self.start.max(other.start), end }
     }
 
-    /// From the first key of one of them to the last.
+    /// The smallest span that covers both.
     fn or(self, other: Self) -> Self {
         match (self.is_empty(), other.is_empty()) {
             (true, _) => other,
@@ -48,7 +48,7 @@ impl Span {
         }
     }
 
-    /// Those of it before a key, and the others.
+    /// Splits it into the keys before `at` and the rest.
     pub fn split(self, at: &[u8]) -> [Self; 2] {
         let ends_before = self.end.as_deref().is_some_and(|end| end <= at);
         let before = if ends_before { self.end.clone() } else { Some(at.to_vec()) };
@@ -57,7 +57,7 @@ impl Span {
     }
 }
 
-/// The first key under a prefix whose next value is NULL: nothing is behind NULL.
+/// The first key under a prefix whose next value is NULL. NULL sorts last.
 pub(super) fn first_null(prefix: &[u8]) -> Vec<u8> {
     with(prefix, &Datum::Null)
 }
@@ -69,8 +69,8 @@ pub(super) fn with(prefix: &[u8], value: &Datum) -> Vec<u8> {
 }
 
 impl Finder<'_> {
-    /// The keys that begin with `prefix` and whose next part a condition allows; `None` if it says nothing
-    /// of that.
+    /// The keys under `prefix` whose next part satisfies a condition; `None` if the condition does
+    /// not restrict that part.
     pub fn span(&self, part: Part<'_>, prefix: &[u8], condition: &Expr) -> Option<Span> {
         let values = || Span { end: Some(first_null(prefix)), ..Span::under(prefix) };
         let span = |operand| self.span(part, prefix, operand);
@@ -92,7 +92,7 @@ impl Finder<'_> {
                 let is_text = self.is_part(of, part) && part.ty(self.table)?.is_text();
                 let pattern = self.constant(pattern).filter(|_| is_text)?;
                 let beginning = pattern.as_str()?.split(['%', '_', '\\']).next()?;
-                // The key of a text is its bytes, and one more.
+                // The key of a text is its bytes and a terminator.
                 let beginning = [prefix, beginning.as_bytes()].concat();
                 Some(Span::under(&beginning).and(values()))
             }
@@ -102,7 +102,7 @@ impl Finder<'_> {
                 let start = with(prefix, &value);
                 let after = codec::key::after_prefix(&start);
                 Some(match comparison {
-                    // Nothing compares with NULL.
+                    // A comparison with NULL is never true.
                     _ if value.is_null() => {
                         Span { end: Some(prefix.to_vec()), ..Span::under(prefix) }
                     }

@@ -22,12 +22,12 @@ const COMMON_PART: usize = 8;
 /// The transient indexes of a statement, by relation and compared columns.
 pub(crate) type TransientIndexes = Arc<JobMutex<Map<(u16, Vec<usize>), TransientIndex>>>;
 
-/// See the module.
+/// A hash index from compared values to row keys, for one statement.
 pub(crate) struct TransientIndex {
     runs: u32,
     /// The scan that fills it, until that has ended.
     filling: Option<Scan>,
-    /// `None` if they did not fit.
+    /// `None` if the entries did not fit in memory.
     entries: Option<Entries>,
     /// It outlives the runs, and so has its own account.
     memory: Memory,
@@ -93,7 +93,7 @@ impl TransientIndex {
         }
     }
 
-    /// Continues to fill it; whether that is over.
+    /// Continues filling the index, and returns whether that has ended.
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let (Some(scan), Some(entries)) = (&mut self.filling, &mut self.entries) {
             match cx.within(&mut self.memory, |cx| scan.step(cx))? {

@@ -43,10 +43,10 @@ pub fn encode(query: &Query) -> Vec<u8> {
     writer.out.into_writer()
 }
 
-/// Reads the CBOR form. Well-formed is not yet valid: the executor checks types as it compiles.
+/// Decodes a query. The result may still be invalid: the executor checks types as it compiles.
 ///
 /// # Errors
-/// `XX000` for bytes that are no query of this format.
+/// `XX000` if the bytes are not a query of this format.
 pub fn decode(bytes: &[u8]) -> Result<Query, Error> {
     let mut reader = Reader { input: Decoder::new(bytes), depth: 0 };
     reader.query().map_err(|error| {
@@ -54,10 +54,10 @@ pub fn decode(bytes: &[u8]) -> Result<Query, Error> {
     })
 }
 
-/// Reads the CBOR form of one expression.
+/// Decodes one expression.
 ///
 /// # Errors
-/// `XX000` for bytes that are no expression.
+/// `XX000` if the bytes are not an expression.
 pub fn decode_expr(bytes: &[u8]) -> Result<Expr, Error> {
     let expr = Reader { input: Decoder::new(bytes), depth: 0 }.expr();
     expr.map_err(|error| Error::internal(format!("an expression does not decode: {error}")))

@@ -227,7 +227,7 @@ impl Reader<'_> {
         Ok(Nested { query, outer })
     }
 
-    /// Out of line, as `derived`: the frames of the levels around it must stay small.
+    /// Not inlined, like `derived`, to keep the stack frames of the recursion small.
     #[inline(never)]
     fn subquery(&mut self) -> Read<Box<Subquery>> {
         let number = self.input.u16()?;

@@ -81,7 +81,7 @@ impl Writer {
         self.rules(query, fields)
     }
 
-    /// What holds of rows that it writes, as far as there are so many fields.
+    /// Writes the constraints on written rows, and the fields after them, up to `fields`.
     fn rules(&mut self, query: &Query, fields: u64) -> Written {
         if fields > 16 {
             self.list(&query.checks, Self::check)?;
@@ -367,7 +367,7 @@ impl Writer {
             }
             ExprKind::CastByText(of) => self.open(tag::CAST_BY_TEXT, expr, 1)?.expr(of),
             ExprKind::Relabel(of) => self.open(tag::RELABEL, expr, 1)?.expr(of),
-            // Only a query that is still being bound has it.
+            // This occurs only while a query is being bound.
             ExprKind::Collate(_, of) => self.expr(of),
             ExprKind::And(of) => self.open(tag::AND, expr, 1)?.list(of, Self::expr),
             ExprKind::Or(of) => self.open(tag::OR, expr, 1)?.list(of, Self::expr),

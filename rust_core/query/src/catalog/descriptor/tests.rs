@@ -166,7 +166,7 @@ fn a_rule_over_no_column_is_refused() {
     let mut table = with_rules();
     table.indexes[0].keys[0].column = 4;
     assert!(Table::decode(&table.encode()).is_err());
-    // An expression that is not said, and a condition over no column.
+    // A key whose expression is missing, and a predicate over a column that does not exist.
     table.indexes[0].keys[0].column = 0;
     assert!(Table::decode(&table.encode()).is_err());
     let mut table = with_formulas();

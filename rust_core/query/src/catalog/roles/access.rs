@@ -12,33 +12,33 @@ use super::{Attribute, POSTGRES};
 use crate::catalog::descriptor::{counted, skip};
 use crate::catalog::{CatalogSnapshot, NOBODYS, Table};
 
-/// Whom everybody is.
+/// The OID that stands for PUBLIC.
 pub const PUBLIC_ROLE: u32 = 0;
-/// Whoever is a member of these reads, or writes, all rows.
+/// The roles `pg_read_all_data` and `pg_write_all_data`.
 const READS_ALL: u32 = 6181;
 const WRITES_ALL: u32 = 6182;
-/// Whoever owns the database is a member of it.
+/// The role `pg_database_owner`, of which the database's owner is an implicit member.
 pub(super) const DATABASE_OWNER: u32 = 6171;
 
-/// What somebody was granted by somebody.
+/// Privileges that one role has granted to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Who has it; 0 is everybody.
+    /// The role that holds the privileges; 0 is PUBLIC.
     pub grantee: u32,
-    /// Who gave it.
+    /// The role that granted them.
     pub grantor: u32,
-    /// The sum of its `Right`s.
+    /// The privileges, as a mask of `Right`s.
     pub rights: u16,
-    /// Of those that it may give to others.
+    /// The privileges that were granted WITH GRANT OPTION.
     pub options: u16,
 }
 
-/// The owner of an object, and what others may do.
+/// The owner of an object, and the privileges granted on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Its OID.
+    /// The OID of the owner.
     pub owner: u32,
-    /// What was granted, the owner's part too; `None` until somebody has granted or revoked something.
+    /// The grants, including the owner's; `None` until the first GRANT or REVOKE.
     pub grants: Option<Vec<Grant>>,
 }
 
@@ -49,12 +49,12 @@ impl Default for Access {
 }
 
 impl Access {
-    /// That of something new.
+    /// The access of a new object.
     pub fn of(owner: u32) -> Self {
         Self { owner, grants: None }
     }
 
-    /// That of a schema that every database has, as `initdb` leaves it.
+    /// The access of a built-in schema, as `initdb` sets it.
     pub fn of_known_schema(name: &str) -> Self {
         let owner = if name == "public" { DATABASE_OWNER } else { POSTGRES };
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
@@ -62,13 +62,13 @@ impl Access {
         Self { owner, grants: (name != "pg_toast").then_some(grants) }
     }
 
-    /// What was granted, or what an owner has until then.
+    /// The grants, which default to the privileges `all` for the owner.
     pub fn grants(&self, all: u16) -> Vec<Grant> {
         let owners = Grant { grantee: self.owner, grantor: self.owner, rights: all, options: 0 };
         self.grants.clone().unwrap_or_else(|| vec![owners])
     }
 
-    /// As PostgreSQL shows it: `grantee=rights/grantor`.
+    /// The grants in PostgreSQL's notation: `grantee=rights/grantor`.
     pub fn shown(&self, catalog: &CatalogSnapshot) -> Option<Vec<String>> {
         let name = |oid: u32| match catalog.role_by_oid(oid) {
             Some(role) => phantom_types::quoted(&role.name),
@@ -122,13 +122,13 @@ impl Access {
     }
 }
 
-/// The sum of all rights that there are to a table or a sequence.
+/// The mask of all privileges that apply to a table or a sequence.
 pub fn rights_to(table: &Table) -> u16 {
     if table.sequence.is_some() { Right::OF_SEQUENCES } else { Right::OF_TABLES }
 }
 
 impl CatalogSnapshot {
-    /// What a role may do with an object, of all that can be done with one.
+    /// The privileges of a role on an object. `all` is the mask of those that apply to the object.
     pub fn rights_of(&self, role: u32, access: &Access, all: u16) -> u16 {
         if self.is_superuser(role) {
             return all;
@@ -147,7 +147,7 @@ impl CatalogSnapshot {
         held & all
     }
 
-    /// What of it a role may give to others.
+    /// The privileges on an object that a role may grant to others.
     pub fn options_of(&self, role: u32, access: &Access, all: u16) -> u16 {
         if self.acts_for(role, access.owner) {
             return all;
@@ -158,7 +158,7 @@ impl CatalogSnapshot {
         own.fold(0, |of, it| of | it.options)
     }
 
-    /// What a role owns or was granted something of, in the words of whoever may not drop it therefore.
+    /// Describes the ownerships and grants that prevent dropping a role, for the error's detail.
     pub fn held_by(&self, role: u32) -> Vec<String> {
         let how = |access: &Access| match &access.grants {
             _ if access.owner == role => Some("owner of"),
@@ -189,7 +189,7 @@ impl CatalogSnapshot {
         all.into_iter().map(|(_, shown)| shown).collect()
     }
 
-    /// Who may do what with a table. What the system shows everybody reads, but for passwords.
+    /// The access of a table. PUBLIC may read the system relations, except those with passwords.
     pub fn access_of(&self, table: &Table) -> Access {
         let is_shown =
             table.colocation == NOBODYS && !matches!(&*table.name, "pg_authid" | "pg_shadow");
@@ -203,7 +203,7 @@ impl CatalogSnapshot {
         if is_shown { Access { owner: POSTGRES, grants } } else { table.access.clone() }
     }
 
-    /// Who may do what with a schema.
+    /// The access of a schema.
     pub fn access_of_schema(&self, name: &str) -> Access {
         let said = self.namespace(name).and_then(|it| it.access.clone());
         said.unwrap_or_else(|| Access::of_known_schema(name))

@@ -19,7 +19,7 @@ use crate::catalog::object::{DATABASE, Object};
 
 /// The OID of the database that every cluster has.
 pub const FIRST_DATABASE: u32 = 5;
-/// Stands before the number of a database; no schema has it in its name.
+/// Separates a stored schema name from its database's number. No schema name contains it.
 pub const PLACE_MARK: char = '\u{1}';
 
 /// A database.
@@ -27,23 +27,23 @@ pub const PLACE_MARK: char = '\u{1}';
 pub struct Database {
     /// Its OID; never reused.
     pub oid: u32,
-    /// Raised by each change.
+    /// Incremented by each change.
     pub version: u32,
     /// Its name.
     pub name: String,
-    /// What COMMENT ON says of it.
+    /// The text of COMMENT ON.
     pub comment: Option<String>,
-    /// Whose it is.
+    /// Its owner and grants.
     pub access: Access,
 }
 
 impl Database {
-    /// Where databases have their names. No user's schema is called so.
+    /// The reserved schema that holds the names of databases.
     pub const SCHEMA: &str = "pg_database";
-    /// Fields of its CBOR form behind those that all objects have.
+    /// The number of CBOR fields after those that all objects have.
     const OWN_FIELDS: u64 = 2;
 
-    /// The one that every cluster has.
+    /// The initial database, which every cluster has.
     pub fn first() -> &'static Arc<Self> {
         static FIRST: LazyLock<Arc<Database>> = LazyLock::new(|| {
             let (name, access) = ("postgres".to_owned(), Access::default());
@@ -52,13 +52,13 @@ impl Database {
         &FIRST
     }
 
-    /// What that is called.
+    /// The name of the initial database.
     pub fn first_name() -> Arc<str> {
         static NAME: LazyLock<Arc<str>> = LazyLock::new(|| Database::first().name.as_str().into());
         Arc::clone(&NAME)
     }
 
-    /// Who may do what with it: everybody may come in, until somebody says who may.
+    /// Its effective access. Until the first GRANT or REVOKE, PUBLIC has the default privileges.
     pub fn granted_access(&self) -> Access {
         let Access { owner, grants } = self.access.clone();
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
@@ -101,13 +101,13 @@ impl Database {
     }
 }
 
-/// The name of a schema as its database has it.
+/// A stored schema name without its database suffix.
 pub fn schema_shown(name: &str) -> &str {
     name.split(PLACE_MARK).next().unwrap_or_default()
 }
 
 impl Object {
-    /// The name that says which database it is in; what belongs to all has none.
+    /// The name that carries the database suffix; `None` for a cluster-wide object.
     fn place_mut(&mut self) -> Option<&mut String> {
         match self {
             Self::Table(table) => Some(&mut table.schema),
@@ -117,7 +117,7 @@ impl Object {
         }
     }
 
-    /// As it is stored that is in a database.
+    /// Converts an object of `database` to its stored form.
     #[must_use]
     pub fn put_into(mut self, database: u32) -> Self {
         let place = self.place_mut().filter(|name| !is_temporary(name));
@@ -128,7 +128,7 @@ impl Object {
         self
     }
 
-    /// As somebody sees it who is in a database; `None` if it is in another.
+    /// Converts a stored object to its form within `database`; `None` if it belongs to another one.
     pub fn seen_from(mut self, database: u32) -> Option<Self> {
         if let Some(name) = self.place_mut().filter(|name| !is_temporary(name)) {
             let of = name.split_once(PLACE_MARK);

@@ -20,36 +20,36 @@ use super::CatalogSnapshot;
 use super::descriptor::{counted, skip};
 use access::DATABASE_OWNER;
 
-/// The role that is there before any other, and is a superuser.
+/// The OID of the bootstrap superuser.
 pub const POSTGRES: u32 = 10;
 
-/// What a role may do by itself; members of it may not.
+/// An attribute of a role. Members do not inherit attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attribute {
-    /// Everything.
+    /// SUPERUSER: bypasses all privilege checks.
     Superuser = 1,
-    /// All that roles may do of which it is a member.
+    /// INHERIT: has the privileges of the roles that it is a member of.
     Inherit = 2,
-    /// Make, change and drop roles.
+    /// CREATEROLE: may create, alter and drop roles.
     CreateRole = 4,
-    /// Make databases.
+    /// CREATEDB: may create databases.
     CreateDb = 8,
-    /// Begin sessions.
+    /// LOGIN: may start sessions.
     Login = 16,
-    /// Begin replication.
+    /// REPLICATION: may start replication.
     Replication = 32,
-    /// Read rows that policies hide.
+    /// BYPASSRLS: ignores row security policies.
     BypassRls = 64,
 }
 
-/// A role of which another is a member.
+/// A membership in a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Membership {
-    /// Its OID.
+    /// The OID of that role.
     pub role: u32,
     /// WITH ADMIN OPTION.
     pub is_admin: bool,
-    /// Who has granted it.
+    /// The role that granted the membership.
     pub grantor: u32,
 }
 
@@ -58,29 +58,29 @@ pub struct Membership {
 pub struct Role {
     /// Its OID; never reused.
     pub oid: u32,
-    /// Raised by each change; 0 is one without a row.
+    /// Incremented by each change; 0 for a built-in role without a catalog row.
     pub version: u32,
     /// Its name.
     pub name: String,
-    /// The sum of its `Attribute`s.
+    /// A mask of `Attribute`s.
     pub attributes: u8,
-    /// How many sessions of it a node has at most; none for -1.
+    /// The maximum number of its sessions on one node; -1 is unlimited.
     pub connection_limit: i32,
-    /// When its password ends, in microseconds since 2000-01-01 UTC.
+    /// When its password expires, in microseconds since 2000-01-01 UTC.
     pub valid_until: Option<i64>,
-    /// What is kept of its password.
+    /// The verifier of its password.
     pub password: Option<String>,
     /// The roles that it is a member of.
     pub member_of: Vec<Membership>,
-    /// What its sessions begin with.
+    /// The initial settings of its sessions.
     pub settings: Vec<(String, String)>,
-    /// What COMMENT ON says of it.
+    /// The text of COMMENT ON.
     pub comment: Option<String>,
 }
 
-/// Those that every cluster has.
+/// The built-in roles.
 static KNOWN: LazyLock<Vec<Arc<Role>>> = LazyLock::new(|| {
-    /// Whoever may monitor is a member of these.
+    /// The roles that `pg_monitor` is a member of.
     const READERS: [u32; 3] = [3374, 3375, 3377];
     let role = |(oid, name): &(u32, &str)| {
         let member = |role: &u32| Membership { role: *role, is_admin: false, grantor: POSTGRES };
@@ -98,22 +98,22 @@ static KNOWN: LazyLock<Vec<Arc<Role>>> = LazyLock::new(|| {
 });
 
 impl Role {
-    /// The schema that has the names of roles, and no table.
+    /// The reserved schema that holds the names of roles.
     pub const SCHEMA: &str = "pg_authid";
-    /// Fields of its CBOR form behind those that all objects have.
+    /// The number of CBOR fields after those that all objects have.
     const OWN_FIELDS: u64 = 7;
 
-    /// Those that every cluster has, as they are until somebody changes them.
+    /// The built-in roles, in their initial state.
     pub fn known() -> &'static [Arc<Self>] {
         &KNOWN
     }
 
-    /// Whether it may do something by itself.
+    /// Whether it has an attribute.
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes & attribute as u8 != 0
     }
 
-    /// Whether it is one of those that every cluster has.
+    /// Whether it is a built-in role.
     pub fn is_known(&self) -> bool {
         ROLES.iter().any(|(oid, _)| *oid == self.oid)
     }
@@ -189,7 +189,7 @@ impl Role {
     }
 }
 
-/// Whether nothing stands there, which is passed over then.
+/// Skips a null, and returns whether there was one.
 fn is_null(input: &mut Decoder<'_>) -> Result<bool, DecodeError> {
     let is_null = input.datatype()? == Type::Null;
     if is_null {
@@ -199,8 +199,8 @@ fn is_null(input: &mut Decoder<'_>) -> Result<bool, DecodeError> {
 }
 
 impl CatalogSnapshot {
-    /// The roles that a role is a member of, itself among them. `follows` says whether what a role is a
-    /// member of counts.
+    /// A role and all roles that it is transitively a member of. Only the memberships of roles that
+    /// satisfy `follows` are followed.
     pub fn memberships(&self, role: u32, follows: impl Fn(&Role) -> bool) -> Set<u32> {
         let mut found = Set::from([role]);
         let mut next = vec![role];
@@ -210,7 +210,7 @@ impl CatalogSnapshot {
                 next.extend(others.filter(|other| found.insert(*other)));
             }
         }
-        // Of the first one superusers are, who may do everything.
+        // The bootstrap superuser needs no such membership.
         let owner = self.database().access.owner;
         if owner != POSTGRES && found.contains(&owner) {
             found.insert(DATABASE_OWNER);
@@ -218,21 +218,22 @@ impl CatalogSnapshot {
         found
     }
 
-    /// Whether a role may do all that another may: it is a superuser, or inherits that.
+    /// Whether `role` has the privileges of `other`: it is that role, a superuser, or inherits from
+    /// it.
     pub fn acts_for(&self, role: u32, other: u32) -> bool {
         role == other
             || self.is_superuser(role)
             || self.memberships(role, |it| it.has(Attribute::Inherit)).contains(&other)
     }
 
-    /// Whether a role may become another.
+    /// Whether `role` may SET ROLE to `other`.
     pub fn may_become(&self, role: u32, other: u32) -> bool {
         role == other
             || self.is_superuser(role)
             || self.memberships(role, |_| true).contains(&other)
     }
 
-    /// Whether a role may do everything.
+    /// Whether a role is a superuser.
     pub fn is_superuser(&self, role: u32) -> bool {
         self.role_by_oid(role).is_some_and(|role| role.has(Attribute::Superuser))
     }
@@ -273,7 +274,7 @@ mod tests {
             (oid, Some(Role { oid, version: 1, name, attributes, member_of, ..Role::default() }))
         };
         let inherits = Attribute::Inherit as u8;
-        // 4 is in 3, which is in 2, which does not inherit what 1 may do.
+        // 4 is a member of 3, and 3 of 2. 2 is a member of 1, but does not inherit.
         let all = vec![
             role(20_001, inherits, &[]),
             role(20_002, 0, &[20_001]),

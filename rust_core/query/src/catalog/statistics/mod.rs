@@ -12,49 +12,49 @@ use phantom_types::{Datum, TypeId, codec};
 
 use crate::catalog::{CATALOG_SET, Table};
 
-/// The number of the relation that has it, in the colocation set of the catalog.
+/// The number of the relation that stores statistics, in the catalog's colocation set.
 pub const STATISTICS: u32 = 10;
 
-/// The OID of PostgreSQL's relation of them.
+/// The OID of `pg_statistic`.
 const PG_STATISTIC: u32 = 2619;
 
-/// The schema in which ANALYZE names tables by their OIDs, and columns by their numbers: nobody can make it.
+/// The reserved schema in which an internal ANALYZE names tables by OID and columns by number.
 pub const BY_OID: &str = "pg_statistic";
 
-/// Bytes of a page, in which PostgreSQL tells sizes.
+/// PostgreSQL's page size, the unit in which sizes are shown.
 const PAGE_BYTES: f64 = 8192.0;
 
-/// What is known of a table.
+/// The statistics of a table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Statistics {
-    /// How many rows it has, about; `None` if it was emptied since.
+    /// The estimated number of rows; `None` if the table was emptied since.
     pub rows: Option<f64>,
-    /// About how many bytes they have.
+    /// The estimated size of the rows.
     pub bytes: f64,
-    /// About how many bytes they took where they lay, old versions included.
+    /// Their estimated size in storage, including old versions.
     pub stored_bytes: u64,
-    /// Its columns, as far as they were looked at, by their numbers.
+    /// The statistics of the analysed columns, sorted by column number.
     pub columns: Vec<ColumnStatistics>,
 }
 
-/// What is known of a column.
+/// The statistics of a column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnStatistics {
     /// Its number.
     pub column: u16,
-    /// Its type and the modifier of that: of another type nothing is known.
+    /// Its type and modifier. The statistics no longer apply if these change.
     pub ty: (TypeId, i32),
-    /// Which part of its values is NULL.
+    /// The fraction of NULLs.
     pub nulls: f32,
-    /// How many bytes the others have on average, as PostgreSQL would store them.
+    /// The average size of the other values in bytes, as PostgreSQL would store them.
     pub width: i32,
-    /// How many different ones there are: if negative, for each row; 0 is unknown.
+    /// The number of distinct values. If negative, it is a fraction of the row count; 0 is unknown.
     pub distinct: f32,
-    /// The most common values, each with the part of all rows that has it, the most common one first.
+    /// The most common values with their frequencies, in descending order of frequency.
     pub common: Vec<(Valued, f32)>,
-    /// Values that lie evenly among all others, the first and the last included.
+    /// The bounds of an equal-frequency histogram of the other values.
     pub bounds: Vec<Valued>,
-    /// How far the rows lie in the order of their values, from -1 to 1.
+    /// The correlation between row order and value order, from -1 to 1.
     pub correlation: Option<f32>,
 }
 
@@ -81,7 +81,7 @@ impl Statistics {
         (self.bytes / PAGE_BYTES).ceil() as i32
     }
 
-    /// What is known of a column of the table as it is now.
+    /// The statistics of a column, if they still match its type.
     pub fn column(&self, table: &Table, attnum: u16) -> Option<&ColumnStatistics> {
         let column = table.column(attnum).filter(|column| !column.is_dropped)?;
         let is_it =
@@ -89,13 +89,13 @@ impl Statistics {
         self.columns.iter().find(is_it)
     }
 
-    /// The same once the table was emptied.
+    /// The statistics after the table was emptied.
     #[must_use]
     pub fn emptied(&self) -> Self {
         Self { rows: None, bytes: 0.0, stored_bytes: 0, columns: self.columns.clone() }
     }
 
-    /// Takes over what was known of columns that were not looked at.
+    /// Copies from `old` the statistics of the columns that were not analysed this time.
     pub fn keep(&mut self, old: &Self, table: &Table) {
         let is_new = |of: &ColumnStatistics| self.columns.iter().any(|new| new.column == of.column);
         let kept = old.columns.iter().filter(|of| !is_new(of));
@@ -106,7 +106,7 @@ impl Statistics {
     }
 }
 
-/// The relation that has the statistics, and the key columns of those of a table.
+/// The relation that stores statistics, and the key of a table's row in it.
 pub fn place_of(table: &Table) -> (Arc<Table>, Vec<u8>) {
     let relation = Table {
         oid: PG_STATISTIC,

@@ -15,7 +15,7 @@ use phantom_types::{Datum, TypeId};
 
 use super::{ColumnStatistics, Statistics, Valued};
 
-/// The only format so far; what a newer release has written is not known here.
+/// The only format so far. Statistics in a newer format are ignored.
 const FORMAT: u32 = 1;
 
 type Out<'a> = Encoder<&'a mut Vec<u8>>;
@@ -40,10 +40,10 @@ impl Statistics {
         self.columns.iter().try_for_each(|column| column.write(out))
     }
 
-    /// Reads the CBOR form; `None` if it is of a newer release.
+    /// Decodes statistics; `None` if a newer release wrote them.
     ///
     /// # Errors
-    /// `XX001` for bytes that are none.
+    /// `XX001` for malformed bytes.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>> {
         Self::read(&mut Decoder::new(bytes)).map_err(|error| {
             Error::new(sqlstate::DATA_CORRUPTED, format!("statistics do not decode: {error}"))
@@ -125,7 +125,7 @@ fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v Valued>) -> Vec<u
 
 fn values_of(ty: TypeId, row: &[u8]) -> Read<Vec<Valued>> {
     let wrong = |_| minicbor::decode::Error::message("values that do not decode");
-    // How many there are stands behind the format.
+    // The number of columns follows the format byte.
     let count = row.get(1..3).and_then(|count| count.try_into().ok()).map_or(0, u16::from_le_bytes);
     let count = usize::from(count);
     if count > phantom_types::codec::row::COLUMNS_MAX {

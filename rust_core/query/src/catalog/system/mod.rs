@@ -22,26 +22,26 @@ use rows::Cell;
 
 const TEXT: &str = include_str!("relations.txt");
 
-/// The OID of `pg_stats`. Whoever may not read a table does not see it there.
+/// The OID of `pg_stats`, which hides the tables that the current role may not read.
 pub const STATS: u32 = 12_053;
 /// The OID of `pg_locks`.
 pub const LOCKS: u32 = 12_073;
 
-/// The colocation set of what no group has rows of.
+/// The colocation set of system relations, whose rows no group stores.
 pub const NOBODYS: u32 = 0;
-/// The version of all their descriptors. A release that changes a column raises it, so that nodes of
-/// two releases do not take each other's plans.
+/// The version of all system descriptors. A release that changes a column increments it, so that
+/// nodes of different releases reject each other's plans.
 const VERSION: u32 = 1;
 
-/// A relation of the system.
+/// A system relation.
 pub struct Relation {
     /// Its descriptor.
     pub table: Arc<Table>,
-    /// Whether PostgreSQL makes it of others.
+    /// Whether it is a view in PostgreSQL.
     pub is_view: bool,
-    /// What each column has in a row that does not say.
+    /// The default value of each column.
     pub defaults: Vec<Datum>,
-    /// Where its columns lie in a row.
+    /// Its row layout.
     pub layout: RowLayout,
 }
 
@@ -124,7 +124,7 @@ pub fn named(schema: &str, name: &str) -> Option<&'static Relation> {
     all.by_oid.get(all.by_name.get(&(schema, name))?)
 }
 
-/// All of them, by OID.
+/// All system relations, in OID order.
 pub fn all() -> impl Iterator<Item = &'static Relation> {
     relations().by_oid.values()
 }

@@ -9,7 +9,7 @@ const INDEX: u32 = 1 << 30;
 /// The bit of a constraint.
 const CONSTRAINT: u32 = 1 << 29;
 
-/// `pg_class`, as what refers to its rows names it.
+/// The OID of `pg_class`.
 pub const CLASSES: u32 = 1259;
 /// `pg_type`
 pub const TYPES: u32 = 1247;
@@ -42,7 +42,7 @@ pub fn constraint_of(table: u32) -> u32 {
     table | CONSTRAINT
 }
 
-/// The DEFAULT of a column. Nothing finds one by this number: it only has to be another one for each.
+/// The OID of a column's default. It is never looked up, and only has to be unique.
 pub fn default_of(table: u32, attnum: u16) -> u32 {
     (table << 11 | u32::from(attnum)) | INDEX | CONSTRAINT
 }

@@ -6,7 +6,7 @@ use phantom_types::{Array, Column, Datum, Interval, TypeId};
 
 use super::Relation;
 
-/// A value, as the type of its column wants it.
+/// A value that is converted to the type of its column.
 pub enum Cell<'a> {
     /// NULL.
     Null,
@@ -27,7 +27,7 @@ pub enum Cell<'a> {
 }
 
 impl Cell<'_> {
-    /// What a text means as a value of a type.
+    /// Parses a default value of type `ty`.
     pub fn read(ty: TypeId, text: &str) -> Datum {
         let cell = match ty {
             TypeId::BOOL => Cell::Flag(text == "t"),
@@ -72,7 +72,7 @@ impl Cell<'_> {
 fn list<'a>(ty: TypeId, cells: impl Iterator<Item = Cell<'a>>) -> Datum {
     let element = ty.element().expect("lists stand in columns of arrays");
     let values: Vec<Datum> = cells.map(|cell| cell.datum(element)).collect();
-    // The lists of catalogs have one dimension though they be empty.
+    // An `int2vector` or `oidvector` has one dimension even if it is empty.
     let array = if values.is_empty() && !ty.is_vector() {
         Array::empty(ty)
     } else {
@@ -140,14 +140,14 @@ pub fn texts(texts: &[String]) -> Cell<'_> {
     Cell::Texts(texts.iter().map(String::as_str).collect())
 }
 
-/// The rows of a relation, as they are made.
+/// A builder for the encoded rows of a system relation.
 pub struct Rows {
     relation: &'static Relation,
     encoded: Vec<Vec<u8>>,
 }
 
 impl Rows {
-    /// None yet.
+    /// An empty set of rows.
     pub fn of(relation: &'static Relation) -> Self {
         Self { relation, encoded: Vec::new() }
     }
@@ -161,7 +161,7 @@ impl Rows {
         let mut row = defaults.clone();
         let mut from = 0;
         for (name, value) in values {
-            // They come in the order of the columns, mostly.
+            // The values usually come in column order.
             let columns = table.columns.iter().enumerate();
             let mut around = columns.clone().skip(from).chain(columns.take(from));
             let (at, column) = around
@@ -176,7 +176,7 @@ impl Rows {
         Ok(())
     }
 
-    /// All of them.
+    /// Returns the encoded rows.
     pub fn finish(self) -> Arc<[Vec<u8>]> {
         self.encoded.into()
     }

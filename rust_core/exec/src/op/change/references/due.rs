@@ -22,17 +22,17 @@ use crate::op::change::LockedRows;
 use crate::operator::StepContext;
 use crate::storage::RowSource;
 
-/// What is to be looked at, by a table and the place of its foreign key.
+/// A pending check, with the OID of a table and the position of its foreign key.
 pub(super) enum Due {
-    /// All that the transaction has written.
+    /// Check all writes of the transaction that concern this foreign key.
     Key(u32, usize),
-    /// A row that it has written.
+    /// Check a written row of the child table.
     Row(u32, usize, Key),
-    /// A key that it has written where parents are looked for.
+    /// Check a written key of the parent.
     Parent(u32, usize, Key),
 }
 
-/// All rows of a table.
+/// A scan of the whole child table.
 pub(super) struct All {
     table: u32,
     foreign_key: usize,
@@ -40,7 +40,7 @@ pub(super) struct All {
 }
 
 impl References {
-    /// What looks at the foreign keys that a query names, and writes nothing itself.
+    /// Creates an operator that only checks the deferred foreign keys that a query lists.
     pub fn settling(
         query: &Query,
         (tables, formulas): (&[Arc<Table>], &Arc<[IndexFormulas]>),
@@ -83,7 +83,7 @@ impl References {
         }
     }
 
-    /// Finds out what the transaction has written that a foreign key is about.
+    /// Queues a check for each write of the transaction that concerns a foreign key.
     fn unfold(&mut self, (of, foreign_key): (u32, usize), cx: &StepContext<'_>) -> Result<()> {
         let table = self.table(of)?;
         let (_, place) = self.place(&table, foreign_key)?;
@@ -91,7 +91,7 @@ impl References {
         let (Some(rows), Some(parents)) = (rows, parents) else {
             let key = foreign_key_of(&table, foreign_key)?;
             if key.is_unproven {
-                // Which of its rows were there before nobody could tell.
+                // A full scan could not tell new violations from old ones.
                 let what = format!(
                     "deferring \"{}\", which is NOT VALID, in so large a transaction",
                     key.name
@@ -110,14 +110,15 @@ impl References {
         Ok(())
     }
 
-    /// Looks for rows that refer to a key, if that has gone.
+    /// If a parent key was deleted, queues a search for the rows that reference it.
     fn miss(&mut self, (of, at): (u32, usize), key: Key, cx: &StepContext<'_>) -> Result<()> {
         let table = self.table(of)?;
         let (parent, place) = self.place(&table, at)?;
         if cx.storage.get(&place.relation, &key)?.is_some() {
             return Ok(());
         }
-        // Who refers to one that nobody else has ever seen is a row of the transaction itself.
+        // If the transaction itself created the key, only its own rows can reference it, and those
+        // are checked anyway.
         let Some(before) = cx.storage.before(&place.relation, &key)? else { return Ok(()) };
         let row = if place.index.is_some() {
             let row = cx.storage.before(&parent, &before.bytes)?;
@@ -133,7 +134,8 @@ impl References {
         Ok(())
     }
 
-    /// Looks at the next of all rows of a table: those of the transaction keep their parents.
+    /// Checks the next row of a full scan. The parents of the transaction's own rows are also
+    /// locked.
     pub(super) fn go_through(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let Some(mut all) = self.all.take() else { return Ok(()) };
         let Some(row) = all.source.next()? else { return Ok(()) };

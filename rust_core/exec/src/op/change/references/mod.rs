@@ -34,12 +34,12 @@ use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use due::{All, Due};
 use written::Rows;
 
-/// What a written row costs beside its bytes.
+/// The memory overhead of a written row.
 const WRITE_BYTES: usize = 256;
 
 type Key = Arc<[u8]>;
 
-/// A row that has changed: as it was, and as it is now.
+/// A changed row, with its old and new values.
 struct Changed {
     table: u32,
     key: Key,
@@ -47,49 +47,50 @@ struct Changed {
     new: Option<Vec<Datum>>,
 }
 
-/// A row, and which foreign key of its table is to have a parent for it.
+/// A pending check that a row has a parent for one foreign key.
 struct Wanting {
     table: u32,
     foreign_key: usize,
-    /// The key that it had in storage, if it was there: others may move it yet.
+    /// The row's key in storage. Other actions may still move the row.
     row: Key,
-    /// Where it had one until now, and that as it was.
+    /// If the row has lost its parent: that parent's table and old values.
     left: Option<(u32, Vec<Datum>)>,
 }
 
-/// The rows that refer to one that has changed.
+/// A search for the rows that reference a changed row.
 struct Search {
     changed: Arc<Changed>,
     child: u32,
     foreign_key: usize,
-    /// What they have in its columns, encoded.
+    /// The encoded values of the foreign key to look for.
     values: Vec<u8>,
     source: Box<dyn RowSource>,
-    /// Whether what is read are entries of an index, which name them.
+    /// Whether the source yields index entries instead of rows.
     by_index: bool,
     found: Vec<Key>,
-    /// Whether it was left to the commit.
+    /// Whether this is a deferred check.
     is_due: bool,
 }
 
-/// See the module.
+/// The writer that enforces foreign keys on the writes of another writer.
 pub(crate) struct References {
-    /// What writes the rows of the statement itself, until that is through.
+    /// The statement's own writer, until it has finished.
     writer: Option<Box<dyn Writer>>,
-    /// The tables of the statement, those among them that foreign keys connect.
+    /// The tables of the statement, including those that foreign keys connect to it.
     tables: Map<u32, Arc<Table>>,
     /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
     affects_children: bool,
-    /// What their indexes are over that is no column.
+    /// The expressions and predicates of their indexes.
     formulas: Arc<[IndexFormulas]>,
-    /// What holds of rows that follow others, by their tables.
+    /// The constraints and defaults of the tables that referential actions may change.
     dependents: Map<u32, Dependent>,
-    /// Foreign keys that are left to the commit.
+    /// The foreign keys that are deferred to the commit.
     deferred: Set<u32>,
     locked: LockedRows,
     count: u64,
     written: Map<u32, Rows>,
-    /// Rows that the statement itself has written. They come first: what follows from them may move them.
+    /// The statement's own writes. They are examined first, because referential actions may move
+    /// them.
     own: VecDeque<TableKey>,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
@@ -97,20 +98,20 @@ pub(crate) struct References {
     searches: VecDeque<(Arc<Changed>, u32, usize)>,
     search: Option<Search>,
     wanting: VecDeque<Wanting>,
-    /// Where it looks at what was left to the commit.
+    /// The pending deferred checks.
     due: VecDeque<Due>,
     all: Option<All>,
-    /// Keys that are gone, and locked here once more: by their relations.
+    /// Deleted parent keys, by relation OID and key. They are written again to renew their locks.
     gone: Map<(u32, Key), Arc<Table>>,
     written_bytes: usize,
-    /// Bytes of rows that are looked for.
+    /// The size of the queued work.
     queued_bytes: usize,
     held: Reservation,
 }
 
 impl References {
-    /// What stands behind the writer of a query over some tables. Where it `defers`, its transaction
-    /// looks at some foreign keys when it commits.
+    /// Wraps the writer of a query. If `defers` is set, deferred foreign keys are left to the
+    /// commit.
     pub fn new(
         writer: Option<Box<dyn Writer>>,
         query: &Query,
@@ -154,7 +155,7 @@ impl References {
         Ok(self.written.entry(oid).or_insert_with(|| Rows::of(table, &self.formulas)))
     }
 
-    /// Takes over what the statement itself writes.
+    /// Takes over the writes of the statement's own writer.
     fn begin(&mut self, mut of: Box<dyn Writer>) -> Result<()> {
         let (count, writes) = of.finish();
         let moved = of.moved();
@@ -184,7 +185,7 @@ impl References {
         Ok(())
     }
 
-    /// A row that the statement has written itself, and what was there.
+    /// Reads the old and new values of one of the statement's own writes, and queues its checks.
     fn look_at(&mut self, own: TableKey, cx: &StepContext<'_>) -> Result<()> {
         let is_replaced = self.replaced.contains(&own);
         let (target, key) = own;
@@ -192,7 +193,7 @@ impl References {
         let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
         let Some((row, seen)) = rows.by_key.get(&key) else { return Ok(()) };
         if row.is_none() && has_left {
-            return Ok(()); // It is told of where it has come.
+            return Ok(()); // It is handled under its new key.
         }
         let new = row.as_deref().map(|row| rows.values(row)).transpose()?;
         let before = match (from, seen) {
@@ -216,7 +217,7 @@ impl References {
         self.tell(Changed { table: target, key, old, new })
     }
 
-    /// Notes whom a change concerns.
+    /// Queues the parent checks and the searches for children that a change requires.
     fn tell(&mut self, changed: Changed) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
@@ -249,7 +250,8 @@ impl References {
                 }
                 let values = |row: &Vec<Datum>| encoded(row, &foreign_key.parent_columns);
                 let was = values(old);
-                // CASCADE also passes on a key that is equal and written otherwise, as 1.0 and 1.00.
+                // CASCADE also propagates an equal key with another representation, such as 1.0 and
+                // 1.00.
                 let is_rewritten = |new: &Vec<Datum>| {
                     how == Referential::Cascade
                         && !is_identical(old, new, &foreign_key.parent_columns)
@@ -272,7 +274,7 @@ impl References {
         Ok(())
     }
 
-    /// Begins to look for rows that refer to one that has changed.
+    /// Starts a search for the rows that reference a changed row.
     fn begin_search(
         &mut self,
         (changed, child, foreign_key): (Arc<Changed>, u32, usize),
@@ -296,7 +298,7 @@ impl References {
         };
         let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
         if cx.newest().is_as_new_as(&table)? {
-            // One with a condition may lack some of them.
+            // A partial index may miss some of the rows.
             let has_all = |index: &&Index| index.condition.is_none() && index.hnsw.is_none();
             for index in table.indexes.iter().filter(has_all) {
                 let other = prefix(&mut index.columns());
@@ -316,7 +318,7 @@ impl References {
         Ok(())
     }
 
-    /// Looks at the next row of a search; whether there was one.
+    /// Examines the next row of the search, and returns whether there was one.
     fn go_on(&mut self, cx: &StepContext<'_>) -> Result<bool> {
         let mut search = self.search.take().expect("the caller has looked");
         let Some(row) = search.source.next()? else {
@@ -342,7 +344,7 @@ impl References {
         Ok(true)
     }
 
-    /// What becomes of a row that has lost its parent.
+    /// Applies the referential action to a row that has lost its parent.
     fn orphan(&mut self, search: &Search, key: Key, cx: &StepContext<'_>) -> Result<()> {
         let rows = self.rows(search.child)?;
         let table = Arc::clone(&rows.table);
@@ -364,7 +366,7 @@ impl References {
         let changed = &search.changed;
         let by_delete = changed.new.is_none();
         let new = match foreign_key.action(by_delete) {
-            // What it does it has done before.
+            // A deferred check only verifies: the action ran with the statement.
             _ if search.is_due => {
                 self.want(search, row);
                 return Ok(());
@@ -395,7 +397,7 @@ impl References {
                     *new.get_mut(usize::from(*column) - 1).expect("a row has all columns") = value;
                 }
                 if encoded(&new, &foreign_key.columns).as_ref() == Some(&search.values) {
-                    // What it refers to by default is what has gone.
+                    // The default references the key that was removed.
                     self.want(search, row);
                 }
                 Some(new)
@@ -404,7 +406,7 @@ impl References {
         self.change((search.child, key), seen, (old, new), cx)
     }
 
-    /// A row stays that has lost its parent: it is to have another one in the end.
+    /// Queues a check that a row which has lost its parent has another one at the end.
     fn want(&mut self, search: &Search, row: Key) {
         let parent = search.changed.old.clone().expect("only who had values is missed");
         let left = Some((search.changed.table, parent));
@@ -413,7 +415,7 @@ impl References {
         self.wanting.push_back(Wanting { table, foreign_key, row, left });
     }
 
-    /// What a column gets by SET DEFAULT.
+    /// The value of a column for SET DEFAULT.
     fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
         let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
         let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
@@ -421,7 +423,7 @@ impl References {
         Scope::new(&[], cx.eval).value(value, &NoColumns)
     }
 
-    /// Writes a row of another table, or removes it.
+    /// Updates or deletes a row for a referential action.
     fn change(
         &mut self,
         (oid, key): (u32, Key),
@@ -466,7 +468,7 @@ impl References {
         Ok(())
     }
 
-    /// Whether a row has its parent when all is done; it is locked, so that it stays.
+    /// Checks that a row has a parent after all changes, and locks that parent.
     fn check(&mut self, wanting: &Wanting, cx: &StepContext<'_>) -> Result<()> {
         let rows = self.rows(wanting.table)?;
         let table = Arc::clone(&rows.table);
@@ -489,7 +491,7 @@ impl References {
             return Ok(());
         }
         Err(match &wanting.left {
-            // It may have got other values since, which were never there.
+            // The row may since have been changed to reference a key that never existed.
             Some((of, left))
                 if encoded(left, &foreign_key.parent_columns)
                     == encoded(&row, &foreign_key.columns) =>
@@ -541,7 +543,7 @@ impl References {
         Ok(is_stored)
     }
 
-    /// The next piece of work; whether there was any.
+    /// Does the next piece of work, and returns whether there was any.
     fn work(&mut self, cx: &StepContext<'_>) -> Result<bool> {
         if let Some(key) = self.own.pop_front() {
             self.look_at(key, cx)?;
@@ -595,7 +597,7 @@ fn is_identical(one: &[Datum], other: &[Datum], columns: &[u16]) -> bool {
     columns.iter().all(|column| bytes(one, *column) == bytes(other, *column))
 }
 
-/// A row with the values that its parent has got.
+/// A child row with its parent's new key values.
 fn following(
     old: &[Datum],
     (table, foreign_key): (&Table, &ForeignKey),
@@ -613,7 +615,7 @@ fn following(
     Ok(new)
 }
 
-/// A value of a parent as its child's column has it.
+/// Converts a parent's value to the type of the child's column.
 fn assigned(
     column: &Column,
     (value, of): (&Datum, &Column),
@@ -661,7 +663,7 @@ impl Writer for References {
         self.writer.as_ref().map_or(self.written_bytes, |writer| writer.written_bytes())
     }
 
-    /// What follows from a row may still change another.
+    /// Referential actions may still change any row, so no write is final yet.
     fn take_writes(&mut self) -> Vec<RowWrite> {
         Vec::new()
     }

@@ -13,19 +13,19 @@ use crate::entries::{EntryWrites, Indexes};
 use crate::operator::StepContext;
 use crate::storage::Seen;
 
-/// What a statement writes into a table and its indexes.
+/// A statement's writes to one table and its indexes.
 pub(super) struct Rows {
     pub table: Arc<Table>,
     pub layout: RowLayout,
     pub entries: EntryWrites,
     pub by_key: Map<Key, (Option<Vec<u8>>, Seen)>,
-    /// Where rows are now that had another key in storage, and the other way round.
+    /// The current keys of moved rows by their stored keys, and the reverse.
     pub now_at: Map<Key, Key>,
     pub came_from: Map<Key, Key>,
 }
 
 impl Rows {
-    /// Nothing yet.
+    /// An empty set of writes.
     pub fn of(table: Arc<Table>, formulas: &[IndexFormulas]) -> Self {
         Self {
             layout: layout_of(&table),
@@ -37,12 +37,12 @@ impl Rows {
         }
     }
 
-    /// The key that a row had in storage, by the one that it has now.
+    /// Maps a row's current key to its key in storage.
     pub fn in_storage(&self, key: &Key) -> Key {
         Arc::clone(self.came_from.get(key).unwrap_or(key))
     }
 
-    /// The other way round.
+    /// Maps a row's key in storage to its current key.
     pub fn now(&self, row: &Key) -> Key {
         Arc::clone(self.now_at.get(row).unwrap_or(row))
     }
@@ -51,7 +51,7 @@ impl Rows {
         self.layout.open(row)?.values(self.layout.defaults())
     }
 
-    /// The entries of a row go where its new values are, if it has any.
+    /// Replaces a row's index entries with those of its new values, or deletes them.
     pub fn move_entries(
         &mut self,
         (old, key): (&[Datum], &Key),
