@@ -39,7 +39,7 @@ pub(crate) struct Indexes(Arc<[KeptIndex]>);
 pub(crate) struct Entry {
     pub key: Vec<u8>,
     /// Whether other rows may claim the same key, so that it must be checked for conflicts.
-    pub is_compared: bool,
+    pub is_contended: bool,
 }
 
 impl KeptIndex {
@@ -92,8 +92,8 @@ impl KeptIndex {
             codec::key::encode_column(value, &mut key);
         }
         eval.meter.settle(held);
-        let is_compared = self.index.is_unique && (!has_null || self.index.nulls_are_equal);
-        if !is_compared {
+        let is_contended = self.index.is_unique && (!has_null || self.index.nulls_are_equal);
+        if !is_contended {
             key.extend_from_slice(row_key);
         }
         if key.len() > codec::key::KEY_BYTES_MAX {
@@ -106,7 +106,7 @@ impl KeptIndex {
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
                 .with_hint("Index a hash of the value instead, or use shorter ones."));
         }
-        Ok(Some(Entry { key, is_compared }))
+        Ok(Some(Entry { key, is_contended }))
     }
 
     /// Formats the index's keys and a row's values for them: `(a, lower(b))=(1, x)`.
@@ -278,7 +278,7 @@ impl EntryWrites {
         entry: Option<&Entry>,
         storage: &dyn Storage,
     ) -> Result<Option<Holder>> {
-        let Some(entry) = entry.filter(|entry| entry.is_compared) else { return Ok(None) };
+        let Some(entry) = entry.filter(|entry| entry.is_contended) else { return Ok(None) };
         match self.writes.get(&(at, entry.key.clone())) {
             Some((Some(_), _)) => Ok(Some(Holder::Own)),
             Some((None, _)) => Ok(None),
@@ -309,7 +309,7 @@ impl EntryWrites {
             *row = None;
             return Ok(());
         }
-        if !entry.is_compared {
+        if !entry.is_contended {
             self.set(at, entry.key, None, Seen::Covered);
             return Ok(());
         }
@@ -328,7 +328,7 @@ impl EntryWrites {
             *row = Some(row_key);
             return;
         }
-        let seen = if entry.is_compared { Seen::Nothing } else { Seen::Covered };
+        let seen = if entry.is_contended { Seen::Nothing } else { Seen::Covered };
         self.set(at, entry.key, Some(row_key), seen);
     }
 

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Result};
 use phantom_query::bound::Query;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::statistics::Known;
 use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceNews, SequenceValues,
@@ -126,7 +126,7 @@ impl Fragment {
             return Err(Error::internal("a query comes with the tables that it was bound to"));
         }
         let mut system = SystemRows::default();
-        if tables.iter().any(|table| table.colocation == NOBODYS) {
+        if tables.iter().any(|table| table.colocation == NO_COLOCATION) {
             // All system relations and catalog functions must see the same snapshot.
             let format = Arc::make_mut(&mut eval.format);
             format.names = format.names.fixed();
@@ -171,7 +171,7 @@ impl Fragment {
         let visible = builder.visible();
         let visible = (visible.len() < query.targets.len()).then_some(visible);
         if let Some(analyzed) = &mut analyzed {
-            analyzed.is_planned();
+            analyzed.mark_planned();
         }
         // The constants of its programs live as long as it does.
         memory.resize(&mut Reservation::new("Constants"), eval.meter.held())?;
@@ -229,7 +229,7 @@ impl Fragment {
             Progress::Yield => Ok(Step::Yield),
             Progress::Batch(batch) => {
                 self.returned += batch.rows() as u64;
-                let is_plan = self.analyzed.as_ref().is_some_and(|it| it.is_told);
+                let is_plan = self.analyzed.as_ref().is_some_and(|it| it.has_returned_plan);
                 let batch = if is_plan { batch } else { self.shown(batch) };
                 self.pending = Some((batch, 0));
                 let part = self.next_part();

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Timestamp};
 use phantom_query::bound::LockStrength;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_types::{Dictionary, EncodedRows};
 
 use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
@@ -21,7 +21,7 @@ impl SystemRows {
     /// Those of `Dictionary::rows`.
     pub fn of(tables: &[Arc<Table>], catalog: &Dictionary) -> Result<Self> {
         let mut all = Map::new();
-        for table in tables.iter().filter(|table| table.colocation == NOBODYS) {
+        for table in tables.iter().filter(|table| table.colocation == NO_COLOCATION) {
             if let Entry::Vacant(missing) = all.entry(table.oid) {
                 missing.insert(catalog.rows(table.oid)?);
             }
@@ -54,12 +54,12 @@ pub(crate) struct Before<'a> {
 
 impl Storage for Before<'_> {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        assert_ne!(table.colocation, NO_COLOCATION, "{} has no keys", table.name);
         self.stored.get(table, key)
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
-        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        assert_ne!(table.colocation, NO_COLOCATION, "{} has no keys", table.name);
         self.stored.get_cached(table, key)
     }
 
@@ -93,7 +93,7 @@ impl Storage for Before<'_> {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        assert_ne!(table.colocation, NOBODYS, "{} has no keys", table.name);
+        assert_ne!(table.colocation, NO_COLOCATION, "{} has no keys", table.name);
         self.stored.scan_back(table, start, end)
     }
 }

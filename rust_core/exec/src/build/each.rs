@@ -20,14 +20,14 @@ impl Builder<'_> {
     pub(super) fn each(
         &self,
         (input, derived): (&Plan<'_>, &Derived),
-        (conditions, keeps_lonely): (&[&Expr], bool),
+        (conditions, keeps_unmatched): (&[&Expr], bool),
         needed: &Set<Source>,
     ) -> Result<Built> {
         let mut below = Source::of_all(conditions.iter().copied());
         below.extend(Source::of_all(read_by(derived)));
         below.extend(needed);
         let built = self.rows(input, &below, First::ALL)?;
-        self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_lonely))
+        self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_unmatched))
     }
 
     /// Builds set-returning functions that read no other relation.
@@ -40,7 +40,7 @@ impl Builder<'_> {
         &self,
         built: Built,
         (derived, exported): (&Derived, &[Source]),
-        (conditions, keeps_lonely): (&[&Expr], bool),
+        (conditions, keeps_unmatched): (&[&Expr], bool),
     ) -> Result<Built> {
         let (input, mut shape) = self.with_subqueries(read_by(derived), built)?;
         let left_types = shape.types().to_vec();
@@ -48,7 +48,7 @@ impl Builder<'_> {
         push_columns(derived, exported, &mut shape);
         let types = shape.types().iter().skip(left_types.len()).copied().collect();
         let conditions = self.conditions(conditions, &shape)?;
-        let parts = EachParts { input, maker, left_types, types, conditions, keeps_lonely };
+        let parts = EachParts { input, maker, left_types, types, conditions, keeps_unmatched };
         Ok((Box::new(Each::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 

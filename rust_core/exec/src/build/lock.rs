@@ -9,7 +9,7 @@ use phantom_query::bound::{Derived, Rows, WhenTaken};
 use phantom_types::TypeId;
 
 use super::{Builder, Built};
-use crate::op::{LockRows, PassOver, RowByRow, RowsOf};
+use crate::op::{LockRows, RowByRow, RowsOf, SkipLocked};
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
 
@@ -66,7 +66,7 @@ impl Builder<'_> {
             return Ok((input, shape));
         }
         let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
-        Ok((Box::new(PassOver::new(input, rows)), shape))
+        Ok((Box::new(SkipLocked::new(input, rows)), shape))
     }
 
     /// Adds the operator that records locked rows. The identities follow the first `width` columns.

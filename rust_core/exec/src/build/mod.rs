@@ -264,8 +264,8 @@ impl Builder<'_> {
                 self.scan((*relation, conditions), feeds, needed, first)
             }
             Plan::Derived(derived) => self.derived(derived, needed),
-            Plan::Each { keeps_lonely, input, derived, conditions } => {
-                self.each((input, derived), (conditions, *keeps_lonely), needed)
+            Plan::Each { keeps_unmatched, input, derived, conditions } => {
+                self.each((input, derived), (conditions, *keeps_unmatched), needed)
             }
             Plan::Filter { input, conditions } => {
                 let mut below = Source::of_all(conditions.iter().copied());

@@ -30,7 +30,7 @@ pub(crate) struct Analyzed {
     began_ns: Nanos,
     planned_ns: Nanos,
     /// Whether it has returned its plan.
-    pub is_told: bool,
+    pub has_returned_plan: bool,
 }
 
 impl Analyzed {
@@ -46,12 +46,22 @@ impl Analyzed {
         let counts = Counts::new(clock);
         let began_ns = counts.now_ns();
         let watch = Watch::new((query.number, Role::Write), counts.clone());
-        let (query, planned_ns, is_told) = (Arc::new(query), began_ns, false);
-        Self { query, counts, tables, known, parameters, watch, began_ns, planned_ns, is_told }
+        let (query, planned_ns, has_returned_plan) = (Arc::new(query), began_ns, false);
+        Self {
+            query,
+            counts,
+            tables,
+            known,
+            parameters,
+            watch,
+            began_ns,
+            planned_ns,
+            has_returned_plan,
+        }
     }
 
     /// Records the end of planning.
-    pub fn is_planned(&mut self) {
+    pub fn mark_planned(&mut self) {
         self.planned_ns = self.counts.now_ns();
     }
 
@@ -60,7 +70,7 @@ impl Analyzed {
     /// # Errors
     /// Those of the query.
     pub fn step(&mut self, root: &mut dyn Operator, cx: &mut StepContext<'_>) -> Result<Progress> {
-        if self.is_told {
+        if self.has_returned_plan {
             return Ok(Progress::Done);
         }
         let query = Arc::clone(&self.query);
@@ -84,10 +94,10 @@ impl Analyzed {
             (progress, AnalysisMode::Task) => progress,
             (Progress::Batch(_) | Progress::Yield, _) => Progress::Yield,
             (Progress::Done, _) => {
-                self.is_told = true;
+                self.has_returned_plan = true;
                 let unplanned = || PlanReport::unplanned(&self.tables, false);
                 let report = exchange.map_or_else(unplanned, Exchange::report);
-                Progress::Batch(self.told(analysis, &report, cx.eval)?)
+                Progress::Batch(self.plan_rows(analysis, &report, cx.eval)?)
             }
         })
     }
@@ -108,7 +118,12 @@ impl Analyzed {
         explainer.statement(&self.query)
     }
 
-    fn told(&self, analysis: &Analysis, report: &PlanReport, eval: &EvalContext) -> Result<Batch> {
+    fn plan_rows(
+        &self,
+        analysis: &Analysis,
+        report: &PlanReport,
+        eval: &EvalContext,
+    ) -> Result<Batch> {
         let now_ns = self.counts.now_ns();
         let step = self.plan(analysis, report, eval)?;
         let total = analysis.has_summary.then_some(Total {

@@ -285,8 +285,8 @@ impl Explainer<'_> {
                 let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
                 step.detail("Filter", filter)
             }
-            Plan::Each { keeps_lonely, input, derived, conditions } => {
-                let node = if *keeps_lonely { "Nested Loop Left Join" } else { "Nested Loop" };
+            Plan::Each { keeps_unmatched, input, derived, conditions } => {
+                let node = if *keeps_unmatched { "Nested Loop Left Join" } else { "Nested Loop" };
                 let inputs = vec![self.rows(query, input)?, self.derived(query, derived)?];
                 let mut step = Step { inputs, ..Step::new(node) };
                 let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;

@@ -187,7 +187,7 @@ impl Step {
             return self.formatted.clone();
         }
         let (relation, alias) = self.relation.clone().unzip();
-        let said = [
+        let fields = [
             ("Node Type", Some(self.node.clone())),
             ("Subplan Name", name.map(str::to_owned)),
             ("Index Name", self.index.clone()),
@@ -195,8 +195,9 @@ impl Step {
             ("Alias", alias),
         ];
         let details = self.details.iter().map(|(name, text)| (*name, Some(text.clone())));
-        let said = said.into_iter().chain(details);
-        let fields = said.filter_map(|(name, text)| Some(format!("\"{name}\": {}", json(&text?))));
+        let fields = fields.into_iter().chain(details);
+        let fields =
+            fields.filter_map(|(name, text)| Some(format!("\"{name}\": {}", json(&text?))));
         let mut fields: Vec<String> = fields.collect();
         let rows = self.rows.and_then(Estimate::shown);
         fields.extend(rows.map(|rows| format!("\"Plan Rows\": {rows}")));

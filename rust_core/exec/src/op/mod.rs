@@ -23,7 +23,7 @@ mod window;
 pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use change::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
-    ModifyParts, NewRows, Part, PassOver, References, Returning, RowByRow, RowsOf, SeveralWrites,
+    ModifyParts, NewRows, Part, References, Returning, RowByRow, RowsOf, SeveralWrites, SkipLocked,
     Taken,
 };
 pub(crate) use derived::GatheredRows;

@@ -46,7 +46,7 @@ pub(crate) enum Plan<'q> {
     /// A lateral join: each input row with the rows that are produced for it.
     Each {
         /// Whether an input row without a match is kept, padded with NULLs.
-        keeps_lonely: bool,
+        keeps_unmatched: bool,
         input: Box<Plan<'q>>,
         derived: &'q Derived,
         /// The join conditions.
@@ -358,16 +358,16 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
 }
 
 fn each<'q>(
-    keeps_lonely: bool,
+    keeps_unmatched: bool,
     input: Side<'q>,
     derived: &'q Derived,
     conditions: Vec<Condition<'q>>,
 ) -> Side<'q> {
     let (simple, nested) =
-        if keeps_lonely { (conditions, Vec::new()) } else { without_queries(conditions) };
+        if keeps_unmatched { (conditions, Vec::new()) } else { without_queries(conditions) };
     let (relations, input) = (input.relations, Box::new(input.plan));
     let conditions = in_order(&simple);
-    let plan = Plan::Each { keeps_lonely, input, derived, conditions };
+    let plan = Plan::Each { keeps_unmatched, input, derived, conditions };
     filtered(Side { plan, relations, rows: None }, &nested)
 }
 

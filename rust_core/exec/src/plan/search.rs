@@ -289,15 +289,15 @@ impl<'q> Graph<'q> {
             }
             Some(_) => pairs.max(left.rows),
         };
-        let cost = |probe: Tree, built: Tree, drops_lonely: bool| {
+        let cost = |probe: Tree, built: Tree, drops_unmatched: bool| {
             let lookups = keyed.clone().flat_map(|edge| &edge.lookups);
-            let lookups = lookups.filter(|(bit, _)| *bit == probe.leaves && drops_lonely);
+            let lookups = lookups.filter(|(bit, _)| *bit == probe.leaves && drops_unmatched);
             let scan = probe.cost + probe.rows * PROBE;
             let read = lookups.map(|(_, cost)| built.rows * cost).fold(scan, f64::min);
             built.cost + built.rows * BUILD + read + candidates * PROBE
         };
-        let drops_lonely = attachment.is_none_or(|it| it.kind == JoinKind::Semi);
-        let straight = cost(left, right, drops_lonely);
+        let drops_unmatched = attachment.is_none_or(|it| it.kind == JoinKind::Semi);
+        let straight = cost(left, right, drops_unmatched);
         let can_turn = has_keys || attachment.is_none();
         let turned = if can_turn { cost(right, left, true) } else { f64::INFINITY };
         let sides = Some((a, b, turned < straight));

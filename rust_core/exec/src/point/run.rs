@@ -56,7 +56,7 @@ impl NewRow {
     /// Its contended entries, each with the position of its index.
     fn compared(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
         self.entries.iter().enumerate().filter_map(|(at, entry)| {
-            let entry = entry.as_ref().filter(|entry| entry.is_compared)?;
+            let entry = entry.as_ref().filter(|entry| entry.is_contended)?;
             Some((at, &entry.key))
         })
     }
@@ -418,7 +418,7 @@ impl PointRun<'_> {
         let mut taken: Vec<bool> = found.iter().map(Option::is_some).collect();
         for row in &touched.rows {
             let wanted: Vec<_> = self.wanted(touched, row).collect();
-            let (mut in_the_way, mut is_passed_over) = (None, false);
+            let (mut find_conflict, mut is_passed_over) = (None, false);
             for (place, index) in &wanted {
                 if taken.get(*place) == Some(&false) {
                     continue;
@@ -426,9 +426,9 @@ impl PointRun<'_> {
                 let oid = index.map_or(0, |index| index.index.oid);
                 let is_arbiter = insert.arbiters.is_empty() || insert.arbiters.contains(&oid);
                 is_passed_over |= insert.skip_conflicts && is_arbiter;
-                in_the_way.get_or_insert(*index);
+                find_conflict.get_or_insert(*index);
             }
-            match in_the_way {
+            match find_conflict {
                 _ if is_passed_over => continue,
                 Some(None) => return Err(duplicate_key(table, &row.values, &self.eval.format)),
                 Some(Some(index)) => {
@@ -446,7 +446,7 @@ impl PointRun<'_> {
                     table: index.relation.clone(),
                     key: entry.key.clone(),
                     row: Some(row.key.clone()),
-                    seen: if entry.is_compared { Seen::Nothing } else { Seen::Covered },
+                    seen: if entry.is_contended { Seen::Nothing } else { Seen::Covered },
                 });
             }
             effect.count += 1;

@@ -299,7 +299,7 @@ impl Sessions {
     }
 
     fn keep_plan(&mut self, key: PlanKey, statement: &Arc<statement::Prepared>, version: u64) {
-        let is_stale = statement.of_the_moment || version != self.snapshot().version();
+        let is_stale = statement.is_single_use || version != self.snapshot().version();
         // Binding a schema change evaluates defaults such as `now()` and salts passwords.
         let is_change = matches!(statement.body, statement::Body::Schema(_));
         if key.text.len() > TEXT_BYTES_MAX || is_stale || is_change {

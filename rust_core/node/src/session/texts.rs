@@ -48,7 +48,7 @@ impl Task {
     fn prepare(&self, text: &str, types: &[u32]) -> Result<Arc<statement::Prepared>, Error> {
         let mut prepared = bind::prepare(text, types, self.context())?;
         if let Some(password) = prepared.password_mut()
-            && let Password::Said(said) = password
+            && let Password::Plaintext(said) = password
         {
             let mut source = self.source.clone();
             *password = Password::Kept(match Verifier::read(said) {

@@ -36,5 +36,5 @@ pub use rules::{more_fields, write_more};
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::CatalogSnapshot;
 pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};
-pub use system::NOBODYS;
+pub use system::NO_COLOCATION;
 pub use view::{View, ViewTable, ViewType};

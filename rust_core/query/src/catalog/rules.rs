@@ -178,7 +178,7 @@ const UNPROVEN: u8 = 8;
 
 impl Deferral {
     /// The deferral that DEFERRABLE and INITIALLY DEFERRED specify.
-    pub fn said(is_deferrable: bool, is_deferred: bool) -> Self {
+    pub fn of(is_deferrable: bool, is_deferred: bool) -> Self {
         match (is_deferrable, is_deferred) {
             (false, _) => Self::Never,
             (true, false) => Self::Possible,

@@ -192,8 +192,8 @@ impl CatalogSnapshot {
 
     /// The role of that OID.
     pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {
-        let said = self.roles.get(piece_of(oid), &oid);
-        said.or_else(|| Role::known().iter().find(|role| role.oid == oid))
+        let stored = self.roles.get(piece_of(oid), &oid);
+        stored.or_else(|| Role::known().iter().find(|role| role.oid == oid))
     }
 
     /// All roles: the built-in ones that have no catalog row, then the stored ones.

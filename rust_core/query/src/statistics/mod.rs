@@ -9,7 +9,7 @@ mod selectivity;
 
 use phantom_base::sync::Arc;
 
-use crate::catalog::{CatalogSnapshot, Column, NOBODYS, Statistics, Table};
+use crate::catalog::{CatalogSnapshot, Column, NO_COLOCATION, Statistics, Table};
 
 pub use figures::figures;
 pub use sample::Sample;
@@ -46,7 +46,8 @@ impl CatalogSnapshot {
         tables: &[Arc<Table>],
         size_bytes: impl Fn(&Table) -> Option<u64>,
     ) -> Vec<Option<Known>> {
-        let size = |table: &Arc<Table>| (table.colocation != NOBODYS).then(|| size_bytes(table))?;
+        let size =
+            |table: &Arc<Table>| (table.colocation != NO_COLOCATION).then(|| size_bytes(table))?;
         let sizes: Vec<Option<u64>> = tables.iter().map(size).collect();
         let has_large = sizes.iter().flatten().any(|bytes| *bytes > GUESSED_FROM_BYTES);
         let known = |(table, now): (&Arc<Table>, Option<u64>)| {

@@ -90,7 +90,7 @@ impl Binder<'_> {
             let Some((table, key)) = found else {
                 // The transaction that dropped the key may roll back, so this plan must not be
                 // cached.
-                self.of_the_moment = true;
+                self.is_single_use = true;
                 continue;
             };
             keys.push(key.oid);

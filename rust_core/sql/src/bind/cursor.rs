@@ -94,7 +94,7 @@ impl Binder<'_> {
             });
             values.push((text, parse::position_of(self.text, location_of(param))));
         }
-        self.of_the_moment = true;
+        self.is_single_use = true;
         Ok(Utility::Execute { name: execute.name.clone(), values })
     }
 }

@@ -107,7 +107,7 @@ fn explaining(prepared: Prepared, planned: Planned, ty: TypeId) -> Prepared {
         columns: vec![column],
         explains: true,
         // The output describes the tables as they are now, so it must not be cached.
-        of_the_moment: true,
+        is_single_use: true,
         ..prepared
     }
 }

@@ -145,7 +145,7 @@ fn prepare_node(
     let own = context.settings.temporary_schema();
     let is_own = |change: &SchemaChange| change.names().iter().any(|(it, _)| **it == **own);
     let of_session = matches!(&prepared.body, Body::Schema(change) if is_own(change));
-    let of_the_moment = binder.of_the_moment || of_session;
+    let is_single_use = binder.is_single_use || of_session;
     let looked_for = binder.looked_for.take();
     let (named, types, mut rests_on) = (binder.named, binder.types, binder.rests_on);
     if matches!(prepared.body, Body::Schema(_)) {
@@ -154,7 +154,7 @@ fn prepare_node(
         rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
     }
     let prepared = Prepared {
-        of_the_moment,
+        is_single_use,
         search_path,
         looked_for,
         named,
@@ -236,7 +236,7 @@ struct Binder<'a> {
     /// The names of WITH queries that are defined later in their list.
     later: Vec<String>,
     /// True if the plan must not be cached, for example because a literal such as 'now' was bound.
-    of_the_moment: bool,
+    is_single_use: bool,
     /// True if the statement reads a per-session value, such as the role or the current schema.
     asks_session: bool,
     /// The qualified names that were looked up, and whether each existed.
@@ -308,7 +308,7 @@ impl<'a> Binder<'a> {
             first_use: Map::new(),
             beside: Vec::new(),
             later: Vec::new(),
-            of_the_moment: false,
+            is_single_use: false,
             asks_session: false,
             looked_for: RefCell::default(),
             named: Vec::new(),

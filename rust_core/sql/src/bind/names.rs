@@ -5,7 +5,7 @@ use pg_query::protobuf::{self, AExprKind, MinMaxOp, SqlValueFunctionOp, SubLinkT
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{NOBODYS, Table, system};
+use phantom_query::catalog::{NO_COLOCATION, Table, system};
 
 use super::scope::{Item, Scope};
 use super::{Binder, foreign, inner, strings_of};
@@ -35,7 +35,7 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
     };
     match body {
         Body::Query(planned) => {
-            let is_systems = |table: &&Arc<Table>| table.colocation == NOBODYS;
+            let is_systems = |table: &&Arc<Table>| table.colocation == NO_COLOCATION;
             if let Some(table) = planned.written_tables().find(is_systems) {
                 return refused(&table.name);
             }

@@ -33,7 +33,7 @@ pub fn prepare_shape(
 
 /// The statement's plan, if it is a cacheable query without subqueries.
 fn plain(statement: &Prepared) -> Option<&Planned> {
-    let is_plain = !statement.of_the_moment
+    let is_plain = !statement.is_single_use
         && !statement.explains
         && statement.cluster_call.is_none()
         && statement.plan_error.is_none()

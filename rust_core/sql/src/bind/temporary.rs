@@ -12,7 +12,7 @@ use crate::schema::{OnCommit, SchemaChange};
 use crate::statement::Body;
 
 /// The `relpersistence` of a name that is declared temporary.
-const SAID_TEMPORARY: &str = "t";
+const PERSISTENCE_TEMPORARY: &str = "t";
 
 impl Binder<'_> {
     /// The schema for a new temporary object; `None` if the object is permanent.
@@ -22,9 +22,9 @@ impl Binder<'_> {
     /// schema.
     pub(super) fn temporary_schema(&self, range: &protobuf::RangeVar) -> Result<Option<String>> {
         let own = self.context.settings.temporary_schema();
-        let is_said = range.relpersistence == SAID_TEMPORARY;
+        let is_explicit = range.relpersistence == PERSISTENCE_TEMPORARY;
         let message = match range.schemaname.as_str() {
-            "" if !is_said => return Ok(None),
+            "" if !is_explicit => return Ok(None),
             "" | TEMPORARY => return Ok(Some(own.to_string())),
             named if named == &**own => return Ok(Some(own.to_string())),
             named if is_temporary(named) => {
@@ -32,7 +32,7 @@ impl Binder<'_> {
                 check_superuser(self.context, named)?;
                 "cannot create relations in temporary schemas of other sessions"
             }
-            _ if is_said => "cannot create temporary relation in non-temporary schema",
+            _ if is_explicit => "cannot create temporary relation in non-temporary schema",
             _ => return Ok(None),
         };
         Err(self.error(sqlstate::INVALID_TABLE_DEFINITION, range.location, message))

@@ -8,7 +8,7 @@ use pg_query::protobuf::{self, VacuumStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Severity, sqlstate};
 use phantom_query::bound::{Command, Query};
-use phantom_query::catalog::{BY_OID, NOBODYS, Table};
+use phantom_query::catalog::{BY_OID, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
 use super::{Binder, Bound, BoundStatement, inner, strings_of};
@@ -66,7 +66,7 @@ impl Binder<'_> {
             }
         }
         // The tables and their owners can change, so the plan must not be cached.
-        self.of_the_moment = true;
+        self.is_single_use = true;
         let Meant { notices, steps } = meant;
         let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
         let utility = Utility::Vacuum { tag, notices, steps };
@@ -134,7 +134,7 @@ impl Binder<'_> {
             return true;
         }
         let verb = options.verb();
-        let who = if table.colocation == NOBODYS { "superuser" } else { "table" };
+        let who = if table.colocation == NO_COLOCATION { "superuser" } else { "table" };
         meant.skip(&table.name, &format!("only {who} or database owner can {verb} it"));
         false
     }
@@ -143,11 +143,11 @@ impl Binder<'_> {
     fn analyze(&mut self, range: &protobuf::RangeVar, columns: &[&str]) -> BoundStatement {
         let catalog = self.context.catalog;
         let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
-        let (options, mut untold) = (Options::default(), Meant::default());
+        let (options, mut unreported) = (Options::default(), Meant::default());
         let table: Option<Arc<Table>> =
-            table.filter(|table| self.may_maintain(table, &options, &mut untold));
+            table.filter(|table| self.may_maintain(table, &options, &mut unreported));
         let Some(table) = table else {
-            self.of_the_moment = true;
+            self.is_single_use = true;
             return (Bound::Other(Box::new(Body::Empty)), Vec::new());
         };
         self.connect_table(&table);
@@ -225,14 +225,14 @@ impl Meant {
     /// Adds the steps that the options require for one table.
     fn maintain(&mut self, table: &Table, columns: &[u16], options: &Options) {
         // System relations are computed from the catalog, and have no rows to analyze.
-        let has_rows = table.colocation != NOBODYS;
+        let has_rows = table.colocation != NO_COLOCATION;
         if !options.analyzes || !has_rows {
             return;
         }
         if options.is_verbose {
             let message = format!("analyzing \"{}.{}\"", table.schema, table.name);
-            let told = Error::new(sqlstate::SUCCESSFUL_COMPLETION, message);
-            self.notices.push(told.with_severity(Severity::Info));
+            let notice = Error::new(sqlstate::SUCCESSFUL_COMPLETION, message);
+            self.notices.push(notice.with_severity(Severity::Info));
         }
         self.steps.push(analyzing(table, columns));
     }

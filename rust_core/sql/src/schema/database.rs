@@ -50,7 +50,7 @@ impl DatabaseChange {
     }
 
     /// Whether the database must have no sessions during the change.
-    pub fn wants_nobody(&self) -> bool {
+    pub fn requires_no_sessions(&self) -> bool {
         matches!(
             self.action,
             DatabaseAction::Rename(_) | DatabaseAction::Drop { is_forced: false, .. }

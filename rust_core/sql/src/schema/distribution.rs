@@ -12,7 +12,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, Distribution, NOBODYS, SHARD_COUNT_MAX, Sharding, Table,
+    CatalogSnapshot, Column, Distribution, NO_COLOCATION, SHARD_COUNT_MAX, Sharding, Table,
 };
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
@@ -254,7 +254,7 @@ impl Call<'_> {
                 format!("\"{name}\" is not a table"),
             ));
         };
-        if table.colocation == NOBODYS {
+        if table.colocation == NO_COLOCATION {
             let message = format!("permission denied: \"{name}\" is a system catalog");
             return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }

@@ -13,7 +13,7 @@ pub struct EnumerationChange {
     /// The qualified names of the types.
     pub names: Vec<TableName>,
     /// The names as written in the statement, for errors.
-    pub said: Vec<String>,
+    pub specified: Vec<String>,
     /// The action.
     pub action: EnumerationAction,
 }
@@ -95,7 +95,7 @@ impl EnumerationChange {
     }
 
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
-        let said = self.said.first().map_or("", String::as_str);
+        let specified = self.specified.first().map_or("", String::as_str);
         match &self.action {
             EnumerationAction::Create(labels) => {
                 let (schema, name) = self.names.first().expect("CREATE TYPE names one");
@@ -103,7 +103,7 @@ impl EnumerationChange {
                 write_texts(labels, out)?;
             }
             EnumerationAction::AddLabel { label, beside, if_not_exists } => {
-                out.array(6)?.str("add_label")?.str(said)?.str(label)?;
+                out.array(6)?.str("add_label")?.str(specified)?.str(label)?;
                 match beside {
                     Some((other, is_after)) => out.str(other)?.bool(*is_after)?,
                     None => out.null()?.bool(true)?,
@@ -111,20 +111,20 @@ impl EnumerationChange {
                 out.bool(*if_not_exists)?;
             }
             EnumerationAction::RenameLabel([label, new]) => {
-                out.array(4)?.str("rename_label")?.str(said)?.str(label)?.str(new)?;
+                out.array(4)?.str("rename_label")?.str(specified)?.str(label)?.str(new)?;
             }
             EnumerationAction::Rename(new) => {
-                out.array(3)?.str("rename_type")?.str(said)?.str(new)?;
+                out.array(3)?.str("rename_type")?.str(specified)?.str(new)?;
             }
             EnumerationAction::SetSchema(schema) => {
-                out.array(3)?.str("move_type")?.str(said)?.str(schema)?;
+                out.array(3)?.str("move_type")?.str(specified)?.str(schema)?;
             }
             EnumerationAction::SetOwner(owner) => {
                 let owner = catalog.role(owner).map_or(0, |role| role.oid);
-                out.array(3)?.str("own_type")?.str(said)?.u32(owner)?;
+                out.array(3)?.str("own_type")?.str(specified)?.u32(owner)?;
             }
             EnumerationAction::Comment(text) => {
-                out.array(3)?.str("comment_type")?.str(said)?;
+                out.array(3)?.str("comment_type")?.str(specified)?;
                 match text {
                     Some(text) => out.str(text)?,
                     None => out.null()?,
@@ -132,7 +132,7 @@ impl EnumerationChange {
             }
             EnumerationAction::Drop { if_exists, cascades } => {
                 out.array(4)?.str("drop_types")?;
-                write_texts(&self.said, out)?;
+                write_texts(&self.specified, out)?;
                 out.bool(*if_exists)?.bool(*cascades)?;
             }
         }

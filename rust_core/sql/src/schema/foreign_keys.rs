@@ -206,8 +206,8 @@ impl Own {
         let actions = [key.on_delete, key.on_update];
         let columns = key.columns.clone();
         let NewForeignKey { deferral, is_full, is_unproven, .. } = *key;
-        let said = ForeignKey { deferral, is_full, is_unproven, ..ForeignKey::default() };
-        let flags = said.flags();
+        let specified = ForeignKey { deferral, is_full, is_unproven, ..ForeignKey::default() };
+        let flags = specified.flags();
         Ok(ResolvedKey { parent, name, columns, parent_columns, actions, set_columns, flags })
     }
 

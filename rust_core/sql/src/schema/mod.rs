@@ -169,7 +169,7 @@ impl NewIndex {
     }
 
     /// The index's explicit name, if it has one, in its table's schema.
-    fn said_name(&self, table: &TableName) -> Option<TableName> {
+    fn explicit_name(&self, table: &TableName) -> Option<TableName> {
         (!self.name.is_empty()).then(|| (table.0.clone(), self.name.clone()))
     }
 }
@@ -295,7 +295,7 @@ pub struct Truncate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterTable {
     /// The kind of relation that the statement names. ALTER TABLE also accepts views and sequences.
-    pub said: Kind,
+    pub specified: Kind,
     /// The table's name, followed by its new name if it gets one.
     pub names: Vec<TableName>,
     /// The table at bind time, if it existed.
@@ -312,11 +312,11 @@ impl AlterTable {
     /// An ALTER TABLE with one action, which reads no rows.
     pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
         let (actions, steps) = (vec![action], Vec::new());
-        Self { said: Kind::Table, names, bound, actions, steps, if_exists: false }
+        Self { specified: Kind::Table, names, bound, actions, steps, if_exists: false }
     }
 
     fn tag(&self) -> &'static str {
-        match self.said {
+        match self.specified {
             _ if matches!(&*self.actions, [Action::Comment(_)]) => "COMMENT",
             Kind::View => "ALTER VIEW",
             Kind::Sequence => "ALTER SEQUENCE",
@@ -599,13 +599,13 @@ impl SchemaChange {
     pub fn names(&self) -> Vec<TableName> {
         match self {
             Self::CreateTable(create) => {
-                let indexes = create.indexes.iter().filter_map(|it| it.said_name(&create.name));
+                let indexes = create.indexes.iter().filter_map(|it| it.explicit_name(&create.name));
                 [create.name.clone()].into_iter().chain(indexes).collect()
             }
             Self::CreateSequence(create) => vec![create.name.clone()],
             Self::AlterSequence(alter) => alter.names.clone(),
             Self::CreateIndex(create) => {
-                let name = create.index.said_name(&create.table);
+                let name = create.index.explicit_name(&create.table);
                 [create.table.clone()].into_iter().chain(name).collect()
             }
             Self::RenameIndex { names, .. } => names.to_vec(),

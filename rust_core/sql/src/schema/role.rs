@@ -84,7 +84,7 @@ pub enum Password {
     /// No password.
     None,
     /// The plain text, which must not be exposed.
-    Said(String),
+    Plaintext(String),
     /// The stored form.
     Kept(String),
 }
@@ -229,7 +229,9 @@ impl RoleOptions {
             None => out.null()?,
             Some(Password::None) => out.bool(false)?,
             Some(Password::Kept(verifier)) => out.str(verifier)?,
-            Some(Password::Said(_)) => unreachable!("whoever has it bound makes a verifier of it"),
+            Some(Password::Plaintext(_)) => {
+                unreachable!("whoever has it bound makes a verifier of it")
+            }
         };
         Ok(())
     }

@@ -26,12 +26,12 @@ impl Constraints {
 
     /// Whether the running statement defers a foreign key's check to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
-        let said = self.named.get(&key.oid).copied().or(self.all);
+        let specified = self.named.get(&key.oid).copied().or(self.all);
         match key.deferral {
             _ if self.is_untouched(key) => false,
             Deferral::Never => false,
-            Deferral::Possible => said.unwrap_or(false),
-            Deferral::Initial => said.unwrap_or(true),
+            Deferral::Possible => specified.unwrap_or(false),
+            Deferral::Initial => specified.unwrap_or(true),
         }
     }
 
@@ -93,10 +93,10 @@ impl Settings {
 
     /// Applies SET CONSTRAINTS to the constraints with these OIDs, or to all if `named` is `None`.
     pub fn set_constraints(&mut self, named: Option<&[u32]>, deferred: bool) {
-        let said = &mut self.transaction.constraints;
+        let specified = &mut self.transaction.constraints;
         match named {
-            None => *said = Constraints { all: Some(deferred), ..Constraints::default() },
-            Some(named) => said.named.extend(named.iter().map(|oid| (*oid, deferred))),
+            None => *specified = Constraints { all: Some(deferred), ..Constraints::default() },
+            Some(named) => specified.named.extend(named.iter().map(|oid| (*oid, deferred))),
         }
     }
 }

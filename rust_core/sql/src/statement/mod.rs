@@ -21,7 +21,7 @@ use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
 use crate::settings::Constraints;
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
-pub use session_calls::{Fact, Wish};
+pub use session_calls::{Fact, SessionRequest};
 pub(crate) use session_calls::{RAW, is_asked};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
@@ -41,7 +41,7 @@ pub struct Prepared {
     /// The columns of its result; empty for a command that returns no rows.
     pub columns: Vec<ResultColumn>,
     /// True if it must not be cached, for example because it has a literal such as `'now'`.
-    pub of_the_moment: bool,
+    pub is_single_use: bool,
     /// True for EXPLAIN, whose rows describe another statement's plan.
     pub explains: bool,
     /// The search path and session identity with which its names were resolved.
@@ -477,14 +477,14 @@ impl Prepared {
     ) -> Self {
         let text = Arc::from(text);
         let search_path = Arc::from("");
-        let (of_the_moment, explains, plan_error) = (false, false, None);
+        let (is_single_use, explains, plan_error) = (false, false, None);
         let (looked_for, named, rests_on) = (Vec::new(), Vec::new(), Vec::new());
         Self {
             text,
             body,
             parameters,
             columns,
-            of_the_moment,
+            is_single_use,
             explains,
             search_path,
             looked_for,

@@ -66,7 +66,7 @@ pub enum Fact {
 
 /// A statement's request to its session, which returns a value as text.
 #[derive(Clone, Copy, Debug)]
-pub enum Wish<'a> {
+pub enum SessionRequest<'a> {
     /// Read a setting.
     Show(&'a str),
     /// Read a setting in its base unit.
@@ -120,7 +120,7 @@ fn reads_rows(expr: &Expr) -> bool {
 
 /// The state for replacing a statement's calls with their values.
 struct Asked<'a> {
-    session: &'a mut dyn FnMut(Wish<'_>) -> Result<String>,
+    session: &'a mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     values: Scope<'a>,
     failed: Option<Error>,
 }
@@ -139,7 +139,7 @@ impl Prepared {
         &self,
         parameters: &[Datum],
         eval: &EvalContext,
-        session: &mut dyn FnMut(Wish<'_>) -> Result<String>,
+        session: &mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
         let mut query = Query::clone(&planned.query);
@@ -180,7 +180,7 @@ impl Asked<'_> {
     }
 
     fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
-        let known = (self.session)(Wish::Know(fact.expect("the caller has found it")))?;
+        let known = (self.session)(SessionRequest::Know(fact.expect("the caller has found it")))?;
         let known: i64 = known.parse().expect("facts are numbers");
         let value = match ty {
             TypeId::BOOL => Datum::Bool(known != 0),
@@ -203,7 +203,7 @@ impl Asked<'_> {
         };
         let mut call = vec![Expr::constant(sequence, TypeId::REGCLASS)];
         if oid != NEXTVAL {
-            let known = (self.session)(Wish::Drawn(of));
+            let known = (self.session)(SessionRequest::Drawn(of));
             let value = known.as_ref().ok().and_then(|value| value.parse().ok());
             let why = known.err().map(|error| error.message.clone()).unwrap_or_default();
             call.push(Expr::constant(value.map_or(Datum::Null, Datum::Int8), TypeId::INT8));
@@ -223,26 +223,30 @@ impl Asked<'_> {
 
     fn value(&mut self, oid: u32, arguments: &[Expr]) -> Result<Datum> {
         let values = self.given(arguments)?;
-        let (wish, may_be_missing) = match values.as_slice() {
+        let (request, may_be_missing) = match values.as_slice() {
             [Datum::Text(name), value, local] if oid == SET_CONFIG => {
                 let value = match value {
                     Datum::Text(value) => Some(&**value),
                     _ => None,
                 };
-                (Wish::Set { name, value, local: local.as_bool() == Some(true) }, false)
+                (SessionRequest::Set { name, value, local: local.as_bool() == Some(true) }, false)
             }
             _ if oid == SET_CONFIG => {
                 let message = "SET requires parameter name";
                 return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
             }
-            [] if oid == EXPORT_SNAPSHOT => (Wish::ExportSnapshot, false),
-            [Datum::Text(name)] if oid == IMPORT_SNAPSHOT => (Wish::ImportSnapshot(name), false),
-            [Datum::Text(name)] if oid == RAW => (Wish::ShowRaw(name), false),
-            [Datum::Text(name)] => (Wish::Show(name), false),
-            [Datum::Text(name), Datum::Bool(may_be_missing)] => (Wish::Show(name), *may_be_missing),
+            [] if oid == EXPORT_SNAPSHOT => (SessionRequest::ExportSnapshot, false),
+            [Datum::Text(name)] if oid == IMPORT_SNAPSHOT => {
+                (SessionRequest::ImportSnapshot(name), false)
+            }
+            [Datum::Text(name)] if oid == RAW => (SessionRequest::ShowRaw(name), false),
+            [Datum::Text(name)] => (SessionRequest::Show(name), false),
+            [Datum::Text(name), Datum::Bool(may_be_missing)] => {
+                (SessionRequest::Show(name), *may_be_missing)
+            }
             _ => return Ok(Datum::Null),
         };
-        match (self.session)(wish) {
+        match (self.session)(request) {
             Err(error) if may_be_missing && error.sqlstate == sqlstate::UNDEFINED_OBJECT => {
                 Ok(Datum::Null)
             }

@@ -15,7 +15,7 @@ const OF_PUBLIC: &str = "standard public schema";
 /// A schema's comment.
 pub fn comment_of_schema<'c>(catalog: &'c CatalogSnapshot, name: &str) -> Option<&'c str> {
     match catalog.namespace(name) {
-        Some(said) => said.comment.as_deref(),
+        Some(specified) => specified.comment.as_deref(),
         None => (name == "public").then_some(OF_PUBLIC),
     }
 }

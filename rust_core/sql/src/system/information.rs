@@ -258,11 +258,11 @@ pub fn table_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<(
             add(rows, of_key, of_table(catalog, table).into_iter().chain(kind))?;
         }
         for key in &table.foreign_keys {
-            let said = |is_so| if is_so { "YES" } else { "NO" };
+            let specified = |is_so| if is_so { "YES" } else { "NO" };
             let kind = [
                 ("constraint_type", "FOREIGN KEY".into()),
-                ("is_deferrable", said(key.deferral != Deferral::Never).into()),
-                ("initially_deferred", said(key.deferral == Deferral::Initial).into()),
+                ("is_deferrable", specified(key.deferral != Deferral::Never).into()),
+                ("initially_deferred", specified(key.deferral == Deferral::Initial).into()),
             ];
             let of_key = of_constraint(catalog, table, &key.name);
             add(rows, of_key, of_table(catalog, table).into_iter().chain(kind))?;

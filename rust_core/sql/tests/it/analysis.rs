@@ -95,12 +95,12 @@ fn a_write_happens_and_tells_of_itself() {
 #[test]
 fn programs_and_people_are_told_of_times() {
     let database = shop();
-    let told = shown(&database.rows("EXPLAIN ANALYZE SELECT 1 FROM people LIMIT 2"));
+    let explained = shown(&database.rows("EXPLAIN ANALYZE SELECT 1 FROM people LIMIT 2"));
     let wanted = "Limit (actual time=0.000..0.000 rows=2 loops=1); \
                   \u{20} ->  Seq Scan on people (actual time=0.000..0.000 rows=2 loops=1); \
                   Planning Time: 0.000 ms; Execution Time: 0.000 ms";
-    assert_eq!(told, wanted);
-    let told = shown(&database.rows("EXPLAIN (ANALYZE, FORMAT JSON) SELECT 1 FROM people"));
+    assert_eq!(explained, wanted);
+    let explained = shown(&database.rows("EXPLAIN (ANALYZE, FORMAT JSON) SELECT 1 FROM people"));
     let wanted = r#"[
   {
     "Plan": {
@@ -118,7 +118,7 @@ fn programs_and_people_are_told_of_times() {
     "Execution Time": 0.000
   }
 ]"#;
-    assert_eq!(told, wanted);
+    assert_eq!(explained, wanted);
 }
 
 /// Analyzes a table, and stores the statistics in the catalog.
@@ -160,8 +160,8 @@ fn numbers(count: i32) -> Database {
 
 /// The row estimate that EXPLAIN gives for a query.
 fn expected(database: &Database, text: &str) -> Option<f64> {
-    let told = shown(&database.rows(&format!("EXPLAIN {text}")));
-    let (_, rest) = told.split_once("(rows=")?;
+    let explained = shown(&database.rows(&format!("EXPLAIN {text}")));
+    let (_, rest) = explained.split_once("(rows=")?;
     rest.split_once(')').map(|(rows, _)| rows.parse().unwrap())
 }
 
@@ -190,9 +190,12 @@ fn rows_are_estimated_where_statistics_say_how_many_there_are() {
     ] {
         let text = format!("{all} WHERE {condition}");
         let found = u32::try_from(database.rows(&text).len()).map_or(f64::MAX, f64::from);
-        let told = expected(&database, &text);
-        let told = told.unwrap_or_else(|| panic!("{condition} is estimated"));
-        assert!((told - found).abs() <= 1.0 + found / 20.0, "{condition}: {told}, not {found}");
+        let explained = expected(&database, &text);
+        let explained = explained.unwrap_or_else(|| panic!("{condition} is estimated"));
+        assert!(
+            (explained - found).abs() <= 1.0 + found / 20.0,
+            "{condition}: {explained}, not {found}"
+        );
     }
     for unknown in ["a + 1 = 5", "a % 2 = 0", "b = 3 AND a + b = 4"] {
         assert_eq!(expected(&database, &format!("{all} WHERE {unknown}")), None, "{unknown}");
@@ -313,10 +316,10 @@ fn a_join_builds_the_smaller_side_and_returns_the_same() {
         ),
         ("SELECT number, name FROM orders LEFT JOIN people ON person = id", "Hash Left Join"),
     ] {
-        let told = shown(&known.rows(&format!("EXPLAIN (COSTS OFF) {text}")));
-        assert!(told.starts_with(node), "{text}: {told}");
-        let (_, built) = told.split_once("->  Hash; ").expect("one side is built");
-        assert!(built.trim_start().starts_with("->  Seq Scan on people"), "{text}: {told}");
+        let explained = shown(&known.rows(&format!("EXPLAIN (COSTS OFF) {text}")));
+        assert!(explained.starts_with(node), "{text}: {explained}");
+        let (_, built) = explained.split_once("->  Hash; ").expect("one side is built");
+        assert!(built.trim_start().starts_with("->  Seq Scan on people"), "{text}: {explained}");
         for rows in [1, 7, 8_192] {
             assert_eq!(sorted(&known, text, rows), sorted(&plain, text, rows), "{text}");
         }
@@ -329,8 +332,8 @@ fn inner_joins_begin_with_small_results() {
     let text = "SELECT note FROM orders o, people p, notes n \
                 WHERE o.person = p.id AND n.person = p.id AND p.name = 'Ada'";
     let scans = |database: &Database| -> Vec<String> {
-        let told = shown(&database.rows(&format!("EXPLAIN (COSTS OFF) {text}")));
-        let lines = told.split("; ").filter_map(|line| line.split_once("Seq Scan on "));
+        let explained = shown(&database.rows(&format!("EXPLAIN (COSTS OFF) {text}")));
+        let lines = explained.split("; ").filter_map(|line| line.split_once("Seq Scan on "));
         lines.map(|(_, table)| table.split(' ').next().unwrap().to_owned()).collect()
     };
     assert_eq!(scans(&database), ["orders", "people", "notes"]);

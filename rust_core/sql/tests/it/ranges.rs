@@ -60,12 +60,17 @@ fn the_first_rows_are_those_of_a_full_sort() {
                 "SELECT {columns} FROM r{filter} ORDER BY {} LIMIT {limit} OFFSET {offset}",
                 keys.join(", ")
             );
-            let told = shown(&indexed.rows(&format!("EXPLAIN {text}")));
-            presorted += u32::from(told.contains("Presorted Key"));
-            by_range += u32::from(told.contains("using r_") && !told.contains("Presorted Key"));
+            let explained = shown(&indexed.rows(&format!("EXPLAIN {text}")));
+            presorted += u32::from(explained.contains("Presorted Key"));
+            by_range +=
+                u32::from(explained.contains("using r_") && !explained.contains("Presorted Key"));
             let rows = [1, 3, 8_192][random.below(3) as usize];
             let found = indexed.run_with(&text, &[], rows, PLENTY).unwrap();
-            assert_eq!(shown(&found.rows), shown(&plain.rows(&text)), "{seed}: {text}\n{told}");
+            assert_eq!(
+                shown(&found.rows),
+                shown(&plain.rows(&text)),
+                "{seed}: {text}\n{explained}"
+            );
         }
     }
     assert!(presorted > 700, "rows were in order {presorted} times");

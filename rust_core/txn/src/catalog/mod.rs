@@ -23,7 +23,7 @@ use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Sight};
 use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
 use phantom_mvcc::{Overlay, Reader};
 use phantom_query::catalog::{
-    CatalogSnapshot, FIRST_DATABASE, NOBODYS, Object, STATISTICS, Statistics, Table,
+    CatalogSnapshot, FIRST_DATABASE, NO_COLOCATION, Object, STATISTICS, Statistics, Table,
 };
 use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
@@ -100,7 +100,7 @@ impl Sizes for Catalog {
             return Some(if own { self.stored_bytes(table, index.storage_id) } else { 0 });
         };
         Some(match part {
-            _ if table.colocation == NOBODYS => 0,
+            _ if table.colocation == NO_COLOCATION => 0,
             Part::Own => self.stored_bytes(table, table.storage_id),
             Part::Indexes => {
                 let indexes = table.indexes.iter();

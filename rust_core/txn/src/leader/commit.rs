@@ -9,7 +9,7 @@ use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_lsm::{Batch, Keyspace};
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{COVERED, Fate, Own, intents};
-use phantom_query::catalog::{FIRST_USER_OID, NOBODYS, Table};
+use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry};
 
@@ -44,7 +44,7 @@ pub fn adds_no_row(key: &[u8], has_row: bool) -> bool {
 
 /// The stored tables among `tables`, in the form in which an entry records them.
 pub fn bound_to(tables: &[Arc<Table>]) -> Vec<BoundTable> {
-    let stored = tables.iter().filter(|table| table.colocation != NOBODYS);
+    let stored = tables.iter().filter(|table| table.colocation != NO_COLOCATION);
     stored.map(|table| bound_table(table)).collect()
 }
 

@@ -13,7 +13,7 @@ use phantom_base::{
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_mvcc::{Mode, Reader, View};
 use phantom_query::bound::{Command, WhenTaken};
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::MEMBERS;
 use phantom_sql::statement::Planned;
@@ -35,7 +35,7 @@ const BULK_ROWS: usize = 32;
 
 /// The groups that a statement may read.
 pub fn groups_of(query: &Query) -> Set<GroupId> {
-    let stored = query.planned.tables.iter().filter(|table| table.colocation != NOBODYS);
+    let stored = query.planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION);
     let mut groups: Set<GroupId> =
         stored.flat_map(|table| table.read_sets()).map(group_of_set).collect();
     let is_analysis = matches!(query.planned.query.command, Command::Analyze(_));
@@ -214,7 +214,7 @@ impl Fences {
 /// # Errors
 /// A stale schema: the session binds the statement again.
 pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
-    for table in query.planned.tables.iter().filter(|table| table.colocation != NOBODYS) {
+    for table in query.planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
         let Some(set) = table.read_sets().next() else { continue };
         let (overlay, _) = query.written_in(group_of_set(set));
         let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
@@ -253,7 +253,7 @@ fn behind(group: GroupId) -> Error {
 fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
     let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
     let rows_of = |table: &Arc<Table>| {
-        let is_here = table.colocation != NOBODYS && table.reads_set(set);
+        let is_here = table.colocation != NO_COLOCATION && table.reads_set(set);
         is_here.then(|| range(RelationId { set, number: table.storage_id }))
     };
     let mut reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();

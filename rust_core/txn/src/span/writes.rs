@@ -11,7 +11,7 @@ use phantom_base::{GroupId, Map, Set};
 use phantom_exec::{LockedRow, RowWrite};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::bound::WhenTaken;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::entry::BoundTable;
 
 use super::Flows;
@@ -58,7 +58,8 @@ pub fn empty(tables: &[Arc<Table>], group: GroupId, then: Then) -> Apply {
 pub fn tables_in(tables: &[Arc<Table>], group: GroupId) -> Vec<BoundTable> {
     let set = set_of_group(group);
     let is_here = |table: &&Arc<Table>| {
-        table.colocation != NOBODYS && (table.colocation == set || table.sets().contains(&set))
+        table.colocation != NO_COLOCATION
+            && (table.colocation == set || table.sets().contains(&set))
     };
     tables.iter().filter(is_here).map(|table| bound_table(table)).collect()
 }

@@ -113,8 +113,8 @@ pub fn read_literal(
         _ if ty.is_array() => {
             let element = ty.element().expect("an array is of something");
             let read = |text: &str| {
-                let (value, of_the_moment) = read_literal(element, typmod, text, cx)?;
-                asked.set(asked.get() || of_the_moment);
+                let (value, is_single_use) = read_literal(element, typmod, text, cx)?;
+                asked.set(asked.get() || is_single_use);
                 Ok(value)
             };
             Datum::Array(array::read_text(ty, text, read)?.into())

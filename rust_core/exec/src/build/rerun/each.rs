@@ -42,7 +42,7 @@ pub(crate) struct EachParts {
     /// The join conditions.
     pub conditions: Vec<Program>,
     /// Whether an input row without a match is kept, padded with NULLs.
-    pub keeps_lonely: bool,
+    pub keeps_unmatched: bool,
 }
 
 /// A lateral join.
@@ -75,7 +75,10 @@ impl EachParts {
     /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
         let is_called = matches!(self.maker, Maker::Calls { .. });
-        is_called && self.left_types.is_empty() && self.conditions.is_empty() && !self.keeps_lonely
+        is_called
+            && self.left_types.is_empty()
+            && self.conditions.is_empty()
+            && !self.keeps_unmatched
     }
 }
 
@@ -163,7 +166,7 @@ impl Each {
     fn end_row(&mut self) {
         let run = self.run.take().expect("it has begun");
         let left = self.left.as_mut().expect("it is one of its rows");
-        if self.parts.keeps_lonely && !run.has_found {
+        if self.parts.keeps_unmatched && !run.has_found {
             let same = [left.row as u32];
             let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
             let nothing = self.parts.types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));

@@ -131,7 +131,7 @@ impl Enforce {
             }
             for (at, (index, taken)) in self.parts.indexes.iter().zip(&mut self.taken).enumerate() {
                 let Some(entry) = index.entry(&values, key, cx.eval)? else { continue };
-                if entry.is_compared && !taken.insert(&entry.key).1 {
+                if entry.is_contended && !taken.insert(&entry.key).1 {
                     return Err(cannot_create(&self.parts.table, index, &values, cx.eval));
                 }
                 self.entries.push(at, &entry.key, key);

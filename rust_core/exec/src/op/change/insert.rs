@@ -103,7 +103,7 @@ struct Conflict {
 
 /// A conflict: the position of the index, or `None` for the primary key, and the row that holds the
 /// key.
-type InTheWay = (Option<usize>, Holder);
+type KeyConflict = (Option<usize>, Holder);
 
 impl InsertRows {
     /// Creates the operator.
@@ -137,8 +137,8 @@ impl InsertRows {
         let key = self.key(&values)?;
         self.rows += 1;
         let entries = self.entries.indexes.entries(&values, &key, cx.eval)?;
-        let in_the_way = self.in_the_way(&key, &entries, cx)?;
-        let judged = in_the_way.iter().find(|(at, _)| self.is_arbiter(*at));
+        let find_conflict = self.find_conflict(&key, &entries, cx)?;
+        let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
         match (judged, &self.parts.taken) {
             (Some((_, Holder::Stored(key))), Taken::Skip) => {
                 self.seen_row(key, cx)?;
@@ -148,7 +148,7 @@ impl InsertRows {
             (Some((_, holder)), Taken::Update { .. }) => return self.change(&values, holder, cx),
             _ => {}
         }
-        if let Some((at, _)) = in_the_way.first() {
+        if let Some((at, _)) = find_conflict.first() {
             return Err(match at {
                 None => duplicate_key(&table, &values, &cx.eval.format),
                 Some(at) => self.entries.indexes.get(*at).duplicate(&table, &values, cx.eval),
@@ -162,12 +162,12 @@ impl InsertRows {
     }
 
     /// Finds a row that conflicts with a new one, in the primary key or in a unique index.
-    fn in_the_way(
+    fn find_conflict(
         &self,
         key: &[u8],
         entries: &[Option<Entry>],
         cx: &StepContext<'_>,
-    ) -> Result<Vec<InTheWay>> {
+    ) -> Result<Vec<KeyConflict>> {
         let mut found = Vec::new();
         let earlier = self.parts.earlier.has_row(&self.parts.table, key);
         if self.keys.find(key).is_some() || earlier == Some(true) {

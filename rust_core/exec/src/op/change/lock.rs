@@ -1,7 +1,7 @@
 //! Operators for locking clauses such as FOR UPDATE.
 //!
 //! `LockRows` records the returned rows. They are locked when the statement ends, and it is retried
-//! if one has changed. `PassOver` implements SKIP LOCKED, using the locks known when the statement
+//! if one has changed. `SkipLocked` implements SKIP LOCKED, using the locks known when the statement
 //! began.
 
 use phantom_base::sync::{Arc, JobMutex};
@@ -84,12 +84,12 @@ impl RowsOf {
 }
 
 /// The operator of SKIP LOCKED, which drops the rows that other transactions have locked.
-pub(crate) struct PassOver {
+pub(crate) struct SkipLocked {
     input: Box<dyn Operator>,
     of: Vec<RowsOf>,
 }
 
-impl PassOver {
+impl SkipLocked {
     /// A joined row is dropped if any of its source rows is locked.
     pub fn new(input: Box<dyn Operator>, mut of: Vec<RowsOf>) -> Self {
         of.retain(|rows| rows.lock.taken == WhenTaken::Skip);
@@ -97,7 +97,7 @@ impl PassOver {
     }
 }
 
-impl Operator for PassOver {
+impl Operator for SkipLocked {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         loop {

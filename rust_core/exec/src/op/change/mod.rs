@@ -13,7 +13,7 @@ mod several;
 pub(crate) use analyze::Analyze;
 pub(crate) use enforce::{Enforce, EnforceParts};
 pub(crate) use insert::{InsertParts, InsertRows, NewRows, Taken};
-pub(crate) use lock::{LockRows, LockedRows, PassOver, RowByRow, RowsOf};
+pub(crate) use lock::{LockRows, LockedRows, RowByRow, RowsOf, SkipLocked};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use references::References;
 pub(crate) use returning::Returning;

@@ -2,7 +2,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::NOBODYS;
+use phantom_query::catalog::NO_COLOCATION;
 use phantom_sql::statement::Planned;
 use phantom_sql::statement::cluster_calls::ClusterCall;
 use phantom_wire::pg::Outcome;
@@ -49,7 +49,11 @@ impl Sessions {
         let catalog = self.catalog_of(id);
         let session = self.live.get(&id).expect("its statement runs");
         let (name, role) = (call.function.shown(), session.pg.settings().role());
-        if planned.tables.iter().any(|table| table.colocation != NOBODYS && table.view.is_none()) {
+        if planned
+            .tables
+            .iter()
+            .any(|table| table.colocation != NO_COLOCATION && table.view.is_none())
+        {
             return Err(Error::unsupported(format!("{name} beside other tables")));
         }
         if call.function.is_action && !catalog.is_superuser(role_of(&catalog, role)) {

@@ -17,7 +17,7 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Severity, SqlState, sqlstate};
 use phantom_query::bound::Command;
-use phantom_query::catalog::{NOBODYS, Object, Table};
+use phantom_query::catalog::{NO_COLOCATION, Object, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::OwnObjects;
 
@@ -150,7 +150,7 @@ pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]
         out.array(4 + u64::from(facts.is_some()))?;
         out.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
         // A view over system relations alone is evaluated where those are, so it is not listed.
-        let reads_systems = planned.tables.iter().any(|table| table.colocation == NOBODYS);
+        let reads_systems = planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
         let is_read = |table: &&Arc<Table>| !reads_systems || table.view.is_none();
         let tables: Vec<_> = planned.tables.iter().filter(is_read).collect();
         out.array(tables.len() as u64)?;

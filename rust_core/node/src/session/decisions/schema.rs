@@ -126,7 +126,8 @@ impl Sessions {
     /// their database is gone.
     fn check_empty(&self, change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<()> {
         let SchemaChange::Database(change) = change else { return Ok(()) };
-        let database = catalog.database_named(&change.name).filter(|_| change.wants_nobody());
+        let database =
+            catalog.database_named(&change.name).filter(|_| change.requires_no_sessions());
         let Some(database) = database.map(|it| it.oid) else { return Ok(()) };
         let is_inside = |it: &Session| it.pg.settings().other_database() == Some(database);
         let detail = match self.live.values().filter(|it| is_inside(it)).count() {

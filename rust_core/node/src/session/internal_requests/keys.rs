@@ -10,7 +10,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::NOBODYS;
+use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::OUTCOMES;
 use phantom_replication::refuse_unnamed;
 use phantom_sql::statement::Body;
@@ -36,7 +36,7 @@ impl Session {
         let looks_at_rows = match &begun.statement.body {
             Body::Query(planned) if planned.query.is_write() => true,
             Body::Query(planned) => {
-                let has_rows = planned.tables.iter().any(|table| table.colocation != NOBODYS);
+                let has_rows = planned.tables.iter().any(|table| table.colocation != NO_COLOCATION);
                 has_rows && self.pg.is_in_block()
             }
             Body::Schema(_) => true,

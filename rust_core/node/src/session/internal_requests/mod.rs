@@ -20,7 +20,7 @@ pub mod tables;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Nanos, Severity, sqlstate};
-use phantom_query::catalog::NOBODYS;
+use phantom_query::catalog::NO_COLOCATION;
 use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_txn::leader::work::Kept;
@@ -70,7 +70,8 @@ impl Sessions {
         let has_locks = self.live.get(&id).is_some_and(|session| session.held().is_some());
         let is_local = |statement: &Prepared| {
             let tables = statement.query().map(|planned| &planned.tables);
-            tables.is_some_and(|tables| tables.iter().all(|table| table.colocation == NOBODYS))
+            tables
+                .is_some_and(|tables| tables.iter().all(|table| table.colocation == NO_COLOCATION))
         };
         statement.has_internal_requests() || has_locks && is_local(statement)
     }

@@ -10,7 +10,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::TABLE_LOCKS;
 use phantom_replication::refuse_unnamed;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
@@ -53,7 +53,7 @@ impl Sessions {
             return self.fail_running(below, id, refused.told());
         }
         let mut pending = PendingLocks::new();
-        for table in lock.tables.iter().filter(|table| table.colocation != NOBODYS) {
+        for table in lock.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
             let take = |set, suffix: &[u8], mode| {
                 let key = [&schema_key_in(set, table.oid), suffix].concat();
                 (Arc::clone(table), set, AdvisoryAsk::Take { key, mode, waits: lock.waits })

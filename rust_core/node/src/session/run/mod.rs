@@ -17,10 +17,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
 use phantom_exec::point::Touched;
 use phantom_query::bound::Command;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL};
 use phantom_replication::refuse_unnamed;
-use phantom_sql::statement::{Body, Fact, Planned, Prepared, Wish};
+use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
 use phantom_txn::gateway::{Delivery, Input, Start};
 use phantom_txn::leader::is_stale_schema;
@@ -55,14 +55,14 @@ impl Sessions {
         if statement.asks_settings() {
             let eval = session.pg.eval();
             let mut transaction = None;
-            let mut grant = |wish: Wish<'_>| match wish {
-                Wish::Know(Fact::Transaction) => Ok(transaction
+            let mut grant = |request: SessionRequest<'_>| match request {
+                SessionRequest::Know(Fact::Transaction) => Ok(transaction
                     .get_or_insert_with(|| self.transaction_number(below, id, is_part))
                     .to_string()),
-                Wish::Know(fact) => Ok(self.fact(below, id, fact).to_string()),
-                Wish::ExportSnapshot => self.export_snapshot(below, id),
-                Wish::ImportSnapshot(name) => self.import_snapshot(below, id, name),
-                wish => self.live.get_mut(&id).expect("it has just asked").pg.grant(wish),
+                SessionRequest::Know(fact) => Ok(self.fact(below, id, fact).to_string()),
+                SessionRequest::ExportSnapshot => self.export_snapshot(below, id),
+                SessionRequest::ImportSnapshot(name) => self.import_snapshot(below, id, name),
+                request => self.live.get_mut(&id).expect("it has just asked").pg.grant(request),
             };
             match statement.with_settings(&parameters, &eval, &mut grant) {
                 Ok(settled) => runs = Arc::new(settled),
@@ -260,7 +260,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let Some(running) = &session.running else { return };
         let reads_catalog = running.query().is_some_and(|planned| {
-            let has_it = |table: &Arc<Table>| table.colocation == NOBODYS;
+            let has_it = |table: &Arc<Table>| table.colocation == NO_COLOCATION;
             planned.asks.catalog || planned.tables.iter().any(has_it)
         });
         if reads_catalog {

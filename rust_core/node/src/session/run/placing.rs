@@ -9,7 +9,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
-use phantom_query::catalog::{NOBODYS, Table};
+use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_sql::statement::Planned;
 use phantom_txn::gateway::{Owner, Transaction};
 use phantom_txn::leader::work::{Call, Query, Work};
@@ -156,7 +156,7 @@ fn changed_tables<'p>(
 ) -> Vec<&'p Arc<Table>> {
     let is_unchanged = |table: &Table| {
         let then = snapshot.and_then(|snapshot| snapshot.catalog.table_by_oid(table.oid));
-        table.colocation == NOBODYS || then.is_some_and(|then| then.version == table.version)
+        table.colocation == NO_COLOCATION || then.is_some_and(|then| then.version == table.version)
     };
     let tables = planned.tables.iter().filter(|_| transaction.read_ts.is_some());
     tables.filter(|table| !is_unchanged(table)).collect()

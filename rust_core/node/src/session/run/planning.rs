@@ -4,7 +4,7 @@
 //! local one. A query of local tables uses its plan only to run on several workers.
 
 use phantom_base::sync::Arc;
-use phantom_query::catalog::NOBODYS;
+use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::FRAGMENTS;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
@@ -29,7 +29,7 @@ fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
         && query.sequences.is_empty()
         && !query.asks.catalog
         && !query.signals_sessions
-        && query.tables.iter().all(|table| table.colocation != NOBODYS);
+        && query.tables.iter().all(|table| table.colocation != NO_COLOCATION);
     (query.point.is_none() && !query.tables.is_empty() && only_reads_rows).then_some(query)
 }
 

@@ -128,14 +128,14 @@ impl Column {
         &self,
         out: &mut Encoder<W>,
     ) -> Result<(), minicbor::encode::Error<W::Error>> {
-        let said = [
+        let is_set = [
             self.generated.is_some(),
             self.is_dropped,
             self.missing.is_some(),
             self.default.is_some(),
             self.collation != Collation::Default,
         ];
-        let fields = 9 - said.iter().take_while(|said| !**said).count();
+        let fields = 9 - is_set.iter().take_while(|is_set| !**is_set).count();
         out.array(fields as u64)?;
         out.str(&self.name)?.u32(self.ty.0)?.i32(self.typmod)?.bool(self.not_null)?;
         if fields > 4 {

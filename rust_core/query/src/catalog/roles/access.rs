@@ -10,7 +10,7 @@ use phantom_types::Right;
 
 use super::{Attribute, POSTGRES};
 use crate::catalog::descriptor::{counted, skip};
-use crate::catalog::{CatalogSnapshot, NOBODYS, Table};
+use crate::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 
 /// The OID that stands for PUBLIC.
 pub const PUBLIC_ROLE: u32 = 0;
@@ -192,7 +192,7 @@ impl CatalogSnapshot {
     /// The access of a table. PUBLIC may read the system relations, except those with passwords.
     pub fn access_of(&self, table: &Table) -> Access {
         let is_shown =
-            table.colocation == NOBODYS && !matches!(&*table.name, "pg_authid" | "pg_shadow");
+            table.colocation == NO_COLOCATION && !matches!(&*table.name, "pg_authid" | "pg_shadow");
         let reads = Grant {
             grantee: PUBLIC_ROLE,
             grantor: POSTGRES,
@@ -205,7 +205,7 @@ impl CatalogSnapshot {
 
     /// The access of a schema.
     pub fn access_of_schema(&self, name: &str) -> Access {
-        let said = self.namespace(name).and_then(|it| it.access.clone());
-        said.unwrap_or_else(|| Access::of_known_schema(name))
+        let stored = self.namespace(name).and_then(|it| it.access.clone());
+        stored.unwrap_or_else(|| Access::of_known_schema(name))
     }
 }

@@ -62,9 +62,9 @@ impl Database {
     pub fn granted_access(&self) -> Access {
         let Access { owner, grants } = self.access.clone();
         let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
-        let guests =
-            || vec![grant(PUBLIC_ROLE, Right::OF_GUESTS), grant(owner, Right::OF_DATABASES)];
-        Access { owner, grants: Some(grants.unwrap_or_else(guests)) }
+        let defaults =
+            || vec![grant(PUBLIC_ROLE, Right::PUBLIC_DEFAULT), grant(owner, Right::OF_DATABASES)];
+        Access { owner, grants: Some(grants.unwrap_or_else(defaults)) }
     }
 
     pub(in crate::catalog) fn write(

@@ -28,7 +28,7 @@ pub const STATS: u32 = 12_053;
 pub const LOCKS: u32 = 12_073;
 
 /// The colocation set of system relations, whose rows no group stores.
-pub const NOBODYS: u32 = 0;
+pub const NO_COLOCATION: u32 = 0;
 /// The version of all system descriptors. A release that changes a column increments it, so that
 /// nodes of different releases reject each other's plans.
 const VERSION: u32 = 1;
@@ -103,7 +103,7 @@ fn read(lines: &[&'static str]) -> ((&'static str, &'static str), Relation) {
         oid,
         version: VERSION,
         storage_id: oid,
-        colocation: NOBODYS,
+        colocation: NO_COLOCATION,
         schema: schema.to_owned(),
         name: name.to_owned(),
         columns,

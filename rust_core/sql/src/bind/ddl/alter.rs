@@ -26,8 +26,8 @@ use crate::statement::{Body, Utility};
 type Added = (Column, Option<Vec<u8>>, Constraints, Option<(Identity, Sequence)>);
 
 /// The relation kind for ALTER's object type, if it is a supported one.
-pub(super) fn altered_kind(said: ObjectType) -> Option<Kind> {
-    match said {
+pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
+    match specified {
         ObjectType::ObjectTable => Some(Kind::Table),
         ObjectType::ObjectSequence => Some(Kind::Sequence),
         ObjectType::ObjectView => Some(Kind::View),
@@ -53,7 +53,7 @@ impl Binder<'_> {
     ) -> Result<Body> {
         let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
         let nothing = Body::Utility(Utility::Maintain("ALTER TABLE"));
-        self.of_the_moment = true;
+        self.is_single_use = true;
         let table = match self.look_up(range) {
             Err(error) if alter.missing_ok && error.sqlstate == sqlstate::UNDEFINED_TABLE => {
                 return Ok(nothing);
@@ -79,12 +79,12 @@ impl Binder<'_> {
         alter: &protobuf::AlterTableStmt,
     ) -> Result<Body> {
         let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
-        let Some(said) = altered_kind(alter.objtype()) else {
+        let Some(specified) = altered_kind(alter.objtype()) else {
             let kind = words::object(alter.objtype());
             return Err(Error::unsupported(format!("ALTER {kind}")));
         };
         let name = self.changed_name(range)?;
-        self.check_kind(&name, said)?;
+        self.check_kind(&name, specified)?;
         let mut actions = Vec::with_capacity(alter.cmds.len());
         let (mut checks, mut steps) = (Vec::new(), Vec::new());
         for command in &alter.cmds {
@@ -115,7 +115,7 @@ impl Binder<'_> {
             _ => None,
         });
         let names = [name.clone()].into_iter().chain(new).collect();
-        let alter = AlterTable { said, names, bound, actions, steps, if_exists };
+        let alter = AlterTable { specified, names, bound, actions, steps, if_exists };
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 
@@ -147,13 +147,13 @@ impl Binder<'_> {
         }
         let is_column = rename.rename_type() == ObjectType::ObjectColumn;
         let of = if is_column { rename.relation_type() } else { rename.rename_type() };
-        let said = altered_kind(of);
-        let (Some(range), Some(said)) = (&rename.relation, said) else {
+        let specified = altered_kind(of);
+        let (Some(range), Some(specified)) = (&rename.relation, specified) else {
             let kind = words::object(rename.rename_type());
             return Err(Error::unsupported(format!("ALTER {kind} .. RENAME")));
         };
         let name = self.changed_name(range)?;
-        self.check_kind(&name, said)?;
+        self.check_kind(&name, specified)?;
         let mut names = vec![name.clone()];
         let action = if is_column {
             Action::RenameColumn(rename.subname.clone(), rename.newname.clone())
@@ -162,7 +162,7 @@ impl Binder<'_> {
             Action::Rename(rename.newname.clone())
         };
         let (bound, if_exists) = (self.bound_to(&names), rename.missing_ok);
-        let alter = AlterTable { said, if_exists, ..AlterTable::only(names, bound, action) };
+        let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 
@@ -171,10 +171,10 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42809` for the wrong kind of relation.
-    pub(super) fn check_kind(&self, (schema, name): &TableName, said: Kind) -> Result<()> {
+    pub(super) fn check_kind(&self, (schema, name): &TableName, specified: Kind) -> Result<()> {
         match self.context.catalog.table(schema, name) {
-            Some(table) if said != Kind::Table && table.kind() != said.name() => {
-                let message = format!("\"{name}\" is not a {}", said.name());
+            Some(table) if specified != Kind::Table && table.kind() != specified.name() => {
+                let message = format!("\"{name}\" is not a {}", specified.name());
                 Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
             }
             _ => Ok(()),
@@ -328,7 +328,7 @@ impl Binder<'_> {
             AlterTableType::AtSetNotNull => Action::SetNotNull(name()),
             AlterTableType::AtAlterConstraint => match inner(command.def.as_deref()) {
                 Some(Node::AtalterConstraint(alter)) if alter.alter_deferrability => {
-                    let deferral = Deferral::said(alter.deferrable, alter.initdeferred);
+                    let deferral = Deferral::of(alter.deferrable, alter.initdeferred);
                     Action::AlterConstraint(alter.conname.clone(), deferral)
                 }
                 _ => return Err(Error::unsupported("ALTER CONSTRAINT of this form")),

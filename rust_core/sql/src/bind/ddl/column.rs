@@ -121,10 +121,10 @@ impl Binder<'_> {
                     | ConstrType::ConstrAttrImmediate),
                     Some(key),
                 ) => {
-                    let said = when.say(kind).map_err(|message| {
+                    let specified = when.say(kind).map_err(|message| {
                         self.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
                     });
-                    key.deferral = said?;
+                    key.deferral = specified?;
                 }
                 (kind, _) => {
                     self.column_constraint(constraint, &mut defined, table, found)?;
@@ -243,13 +243,13 @@ struct Timing {
 impl Timing {
     /// Adds one clause. Returns the resulting deferral mode, or the message for a conflict.
     fn say(&mut self, word: ConstrType) -> std::result::Result<Deferral, &'static str> {
-        let (said, value) = match word {
+        let (specified, value) = match word {
             ConstrType::ConstrAttrDeferrable => (&mut self.is_deferrable, true),
             ConstrType::ConstrAttrNotDeferrable => (&mut self.is_deferrable, false),
             ConstrType::ConstrAttrDeferred => (&mut self.is_deferred, true),
             _ => (&mut self.is_deferred, false),
         };
-        if said.replace(value).is_some() {
+        if specified.replace(value).is_some() {
             return Err(match word {
                 ConstrType::ConstrAttrDeferrable | ConstrType::ConstrAttrNotDeferrable => {
                     "multiple DEFERRABLE/NOT DEFERRABLE clauses not allowed"

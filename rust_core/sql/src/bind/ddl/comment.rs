@@ -15,17 +15,21 @@ impl Binder<'_> {
     pub(in crate::bind) fn comment(&mut self, comment: &protobuf::CommentStmt) -> Result<Body> {
         let kind = comment.objtype();
         let absent = || Error::unsupported(format!("COMMENT ON {}", words::object(kind)));
-        let said = Some(comment.comment.clone()).filter(|text| !text.is_empty());
+        let specified = Some(comment.comment.clone()).filter(|text| !text.is_empty());
         if kind == ObjectType::ObjectType {
-            let action = EnumerationAction::Comment(said);
+            let action = EnumerationAction::Comment(specified);
             return self.change_type(comment.object.as_deref(), action);
         }
         let list = match inner(comment.object.as_deref()) {
             Some(Node::List(list)) => list,
             Some(Node::String(name)) => match kind {
-                ObjectType::ObjectSchema => return Ok(Self::comment_on_schema(&name.sval, said)),
-                ObjectType::ObjectExtension => return self.comment_on_extension(&name.sval, said),
-                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, said)),
+                ObjectType::ObjectSchema => {
+                    return Ok(Self::comment_on_schema(&name.sval, specified));
+                }
+                ObjectType::ObjectExtension => {
+                    return self.comment_on_extension(&name.sval, specified);
+                }
+                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, specified)),
                 _ => return Err(absent()),
             },
             _ => return Err(absent()),

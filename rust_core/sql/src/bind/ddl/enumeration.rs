@@ -346,8 +346,8 @@ enum Found {
 }
 
 fn change(names: Vec<(TableName, String)>, action: EnumerationAction) -> Body {
-    let (names, said) = names.into_iter().unzip();
-    let change = EnumerationChange { names, said, action };
+    let (names, specified) = names.into_iter().unzip();
+    let change = EnumerationChange { names, specified, action };
     Body::Schema(SchemaChange::Enumeration(Box::new(change)))
 }
 

@@ -24,7 +24,7 @@ impl Binder<'_> {
         };
         let table = self.commented(&strings_of(&names.items))?;
         self.rests_on.push(table.clone());
-        self.of_the_moment = true;
+        self.is_single_use = true;
         let invalid = || {
             let message = format!("invalid security label \"{}\"", statement.label);
             Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(

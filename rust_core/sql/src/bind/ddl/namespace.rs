@@ -74,11 +74,11 @@ impl Binder<'_> {
             let action = EnumerationAction::SetSchema(alter.newschema.clone());
             return self.change_type(alter.object.as_deref(), action);
         }
-        let (Some(range), Some(said)) = (&alter.relation, altered_kind(kind)) else {
+        let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {
             return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
         };
         let name = self.changed_name(range)?;
-        self.check_kind(&name, said)?;
+        self.check_kind(&name, specified)?;
         let schema = alter.newschema.clone();
         refuse_moves(&name.0)?;
         refuse_moves(&schema)?;
@@ -91,7 +91,7 @@ impl Binder<'_> {
         let moved = (schema.clone(), name.1.clone());
         let names = if moved == name { vec![name] } else { vec![name, moved] };
         let (action, if_exists) = (Action::SetSchema(schema), alter.missing_ok);
-        let alter = AlterTable { said, if_exists, ..AlterTable::only(names, bound, action) };
+        let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 

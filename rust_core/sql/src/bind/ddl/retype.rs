@@ -29,9 +29,9 @@ impl Binder<'_> {
         column: &str,
         (schema, table): &TableName,
     ) -> Result<NewType> {
-        let said = definition.type_name.as_ref().expect("SET DATA TYPE names one");
+        let specified = definition.type_name.as_ref().expect("SET DATA TYPE names one");
         // PostgreSQL reports a position only for errors in USING.
-        let (ty, typmod) = self.type_name(said).map_err(|error| error.with_position(0))?;
+        let (ty, typmod) = self.type_name(specified).map_err(|error| error.with_position(0))?;
         let collation = match &definition.coll_clause {
             None => Collation::Default,
             Some(collate) if is_collatable(ty) => self.collation_named(collate)?,

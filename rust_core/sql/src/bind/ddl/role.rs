@@ -13,7 +13,7 @@ use crate::statement::Body;
 
 /// The options and membership clauses of CREATE ROLE and ALTER ROLE.
 #[derive(Default)]
-struct Said {
+struct Specified {
     options: RoleOptions,
     member_of: Vec<String>,
     members: Vec<String>,
@@ -75,15 +75,15 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::RESERVED_NAME, message)
                 .with_detail("Role names starting with \"pg_\" are reserved."));
         }
-        let mut said = self.role_options(&create.options)?;
+        let mut specified = self.role_options(&create.options)?;
         let is_user = create.stmt_type() == RoleStmtType::RolestmtUser;
         for (attribute, is_usual) in [(Attribute::Login, is_user), (Attribute::Inherit, true)] {
             let bit = attribute as u8;
-            if is_usual && said.options.taken & bit == 0 {
-                said.options.given |= bit;
+            if is_usual && specified.options.taken & bit == 0 {
+                specified.options.given |= bit;
             }
         }
-        let Said { options, member_of, members, admins, .. } = said;
+        let Specified { options, member_of, members, admins, .. } = specified;
         let members = [members, admins];
         Ok(self.role_change(RoleAction::Create { name, options, member_of, members }))
     }
@@ -91,14 +91,14 @@ impl Binder<'_> {
     fn alter_role(&mut self, alter: &protobuf::AlterRoleStmt) -> Result<Body> {
         let name = self.role_name(alter.role.as_ref().expect("it names one"))?;
         check_systems(&name)?;
-        let said = self.role_options(&alter.options)?;
-        if said.seen == ["rolemembers"] {
-            let (roles, members, revokes) = (vec![name], said.members, alter.action < 0);
+        let specified = self.role_options(&alter.options)?;
+        if specified.seen == ["rolemembers"] {
+            let (roles, members, revokes) = (vec![name], specified.members, alter.action < 0);
             let (is_admin, is_alter) = (false, true);
             let grant = RoleAction::Grant { roles, members, is_admin, revokes, is_alter };
             return Ok(self.role_change(grant));
         }
-        Ok(self.role_change(RoleAction::Alter(name, said.options)))
+        Ok(self.role_change(RoleAction::Alter(name, specified.options)))
     }
 
     fn alter_role_settings(&self, alter: &protobuf::AlterRoleSetStmt) -> Result<Body> {
@@ -172,21 +172,21 @@ impl Binder<'_> {
         Ok(self.role_change(RoleAction::Grant { roles, members, is_admin, revokes, is_alter }))
     }
 
-    fn role_options(&mut self, options: &[protobuf::Node]) -> Result<Said> {
-        let mut said = Said::default();
+    fn role_options(&mut self, options: &[protobuf::Node]) -> Result<Specified> {
+        let mut specified = Specified::default();
         for option in options {
             let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-            if said.seen.contains(&option.defname) {
+            if specified.seen.contains(&option.defname) {
                 let message = "conflicting or redundant options";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
             }
-            said.seen.push(option.defname.clone());
-            self.role_option(option, &mut said)?;
+            specified.seen.push(option.defname.clone());
+            self.role_option(option, &mut specified)?;
         }
-        Ok(said)
+        Ok(specified)
     }
 
-    fn role_option(&mut self, option: &DefElem, said: &mut Said) -> Result<()> {
+    fn role_option(&mut self, option: &DefElem, specified: &mut Specified) -> Result<()> {
         let names = || match inner(option.arg.as_deref()) {
             Some(Node::List(list)) => self.role_names(&list.items),
             _ => Ok(Vec::new()),
@@ -208,18 +208,19 @@ impl Binder<'_> {
                     let message = format!("invalid connection limit: {limit}");
                     return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
                 }
-                said.options.connection_limit = Some(limit);
+                specified.options.connection_limit = Some(limit);
                 return Ok(());
             }
             "validUntil" => {
-                said.options.valid_until = Some(self.instant(text_of(option).unwrap_or_default())?);
+                specified.options.valid_until =
+                    Some(self.instant(text_of(option).unwrap_or_default())?);
                 return Ok(());
             }
             "password" => {
                 // The statement contains a password, so neither its plan nor its text may be
                 // cached.
-                self.of_the_moment = true;
-                said.options.password = Some(match text_of(option) {
+                self.is_single_use = true;
+                specified.options.password = Some(match text_of(option) {
                     None => Password::None,
                     // An empty password also clears it, with a notice.
                     Some("") => Password::Kept(String::new()),
@@ -227,25 +228,26 @@ impl Binder<'_> {
                         return Err(Error::unsupported("a password that was hashed with MD5")
                             .with_hint("Say the password itself; SCRAM-SHA-256 is what is kept."));
                     }
-                    Some(text) => Password::Said(text.to_owned()),
+                    Some(text) => Password::Plaintext(text.to_owned()),
                 });
                 return Ok(());
             }
             "addroleto" => {
-                said.member_of = names()?;
+                specified.member_of = names()?;
                 return Ok(());
             }
             "rolemembers" => {
-                said.members = names()?;
+                specified.members = names()?;
                 return Ok(());
             }
             "adminmembers" => {
-                said.admins = names()?;
+                specified.admins = names()?;
                 return Ok(());
             }
             other => return Err(Error::unsupported(format!("{} of a role", other.to_uppercase()))),
         };
-        let of = if flag(option) { &mut said.options.given } else { &mut said.options.taken };
+        let of =
+            if flag(option) { &mut specified.options.given } else { &mut specified.options.taken };
         *of |= attribute as u8;
         Ok(())
     }

@@ -29,8 +29,8 @@ enum Limit {
 
 impl Limit {
     /// The specified limit, or else the old one, or else `default`.
-    fn or(said: Option<Self>, old: Option<i64>, default: i64) -> i64 {
-        match said {
+    fn or(specified: Option<Self>, old: Option<i64>, default: i64) -> i64 {
+        match specified {
             Some(Self::At(limit)) => limit,
             Some(Self::OfType) => default,
             None => old.unwrap_or(default),
@@ -180,7 +180,7 @@ impl Binder<'_> {
             return Ok(());
         };
         let [schema, name, .., last] = item.columns.as_mut_slice() else { return Ok(()) };
-        (self.of_the_moment, self.lists_sequences) = (true, true);
+        (self.is_single_use, self.lists_sequences) = (true, true);
         let catalog = self.context.catalog;
         let role = self
             .views
@@ -236,7 +236,7 @@ impl Binder<'_> {
     ) -> Result<Body> {
         let range = alter.sequence.as_ref().expect("ALTER SEQUENCE names one");
         let name = self.changed_name(range)?;
-        let said = self.said_options(&alter.options, None)?;
+        let specified = self.given_options(&alter.options, None)?;
         let found = self.context.catalog.table(&name.0, &name.1).cloned();
         let old = match &found {
             None if alter.missing_ok => Sequence::of(TypeId::INT8),
@@ -254,14 +254,14 @@ impl Binder<'_> {
                 if *how != Identity::Serial);
             is_identity.then_some(table)
         });
-        if let Some(table) = of_identity.filter(|_| said.owner.is_some()) {
+        if let Some(table) = of_identity.filter(|_| specified.owner.is_some()) {
             let message = "cannot change ownership of identity sequence";
             let detail = format!("Sequence \"{}\" is linked to table \"{}\".", name.1, table.name);
             let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
             return Err(error.with_detail(detail));
         }
-        let sequence = said.sequence(Some(&old))?;
-        let (restarts, if_exists) = (said.restart.is_some(), alter.missing_ok);
+        let sequence = specified.sequence(Some(&old))?;
+        let (restarts, if_exists) = (specified.restart.is_some(), alter.missing_ok);
         let names = vec![name];
         let alter = AlterSequence { names, bound: found, sequence, restarts, if_exists };
         Ok(Body::Schema(SchemaChange::AlterSequence(alter)))
@@ -276,7 +276,7 @@ impl Binder<'_> {
         options: &[protobuf::Node],
         ty: Option<TypeId>,
     ) -> Result<Sequence> {
-        self.said_options(options, ty)?.sequence(None)
+        self.given_options(options, ty)?.sequence(None)
     }
 
     /// Like `sequence_options` for an identity column. Also returns any SEQUENCE NAME.
@@ -285,21 +285,21 @@ impl Binder<'_> {
         options: &[protobuf::Node],
         ty: Option<TypeId>,
     ) -> Result<(Sequence, Option<String>)> {
-        let mut said = self.said_options(options, ty)?;
-        let name = said.name.take().and_then(|mut words| words.pop());
-        Ok((said.sequence(None)?, name))
+        let mut specified = self.given_options(options, ty)?;
+        let name = specified.name.take().and_then(|mut words| words.pop());
+        Ok((specified.sequence(None)?, name))
     }
 
-    fn said_options(&mut self, options: &[protobuf::Node], ty: Option<TypeId>) -> Result<Options> {
-        let mut said = Options { ty, ..Options::default() };
+    fn given_options(&mut self, options: &[protobuf::Node], ty: Option<TypeId>) -> Result<Options> {
+        let mut specified = Options { ty, ..Options::default() };
         for option in options {
             let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-            if !self.sequence_option(option, &mut said)? {
+            if !self.sequence_option(option, &mut specified)? {
                 let message = "conflicting or redundant options";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
             }
         }
-        Ok(said)
+        Ok(specified)
     }
 
     /// The column that OWNED BY names.
@@ -325,28 +325,34 @@ impl Binder<'_> {
     }
 
     /// Records an option. Returns false if it is a duplicate.
-    fn sequence_option(&mut self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
+    fn sequence_option(
+        &mut self,
+        option: &protobuf::DefElem,
+        specified: &mut Options,
+    ) -> Result<bool> {
         let value = inner(option.arg.as_deref());
         let number = || number_of(value).ok_or_else(|| Error::internal("a number of a sequence"));
         let limit = || if value.is_some() { number().map(Limit::At) } else { Ok(Limit::OfType) };
         Ok(match option.defname.as_str() {
             "as" => match value {
-                Some(Node::TypeName(name)) => said.ty.replace(self.type_name(name)?.0).is_none(),
+                Some(Node::TypeName(name)) => {
+                    specified.ty.replace(self.type_name(name)?.0).is_none()
+                }
                 _ => false,
             },
-            "increment" => said.increment.replace(number()?).is_none(),
-            "start" => said.start.replace(number()?).is_none(),
-            "maxvalue" => said.max.replace(limit()?).is_none(),
-            "minvalue" => said.min.replace(limit()?).is_none(),
-            "cache" => said.cache.replace(number()?).is_none(),
+            "increment" => specified.increment.replace(number()?).is_none(),
+            "start" => specified.start.replace(number()?).is_none(),
+            "maxvalue" => specified.max.replace(limit()?).is_none(),
+            "minvalue" => specified.min.replace(limit()?).is_none(),
+            "cache" => specified.cache.replace(number()?).is_none(),
             "cycle" => {
                 let cycles = matches!(value, Some(Node::Boolean(value)) if value.boolval);
-                said.cycles.replace(cycles).is_none()
+                specified.cycles.replace(cycles).is_none()
             }
             "owned_by" => match value {
                 Some(Node::List(list)) => {
                     let owner = self.sequence_owner(&strings_of(&list.items))?;
-                    said.owner.replace(owner).is_none()
+                    specified.owner.replace(owner).is_none()
                 }
                 _ => false,
             },
@@ -355,12 +361,12 @@ impl Binder<'_> {
                     Some(_) => Restart::With(number()?),
                     None => Restart::Start,
                 };
-                said.restart.replace(restart).is_none()
+                specified.restart.replace(restart).is_none()
             }
             "sequence_name" => match value {
                 Some(Node::List(list)) => {
                     let name = strings_of(&list.items).into_iter().map(str::to_owned).collect();
-                    said.name.replace(name).is_none()
+                    specified.name.replace(name).is_none()
                 }
                 _ => false,
             },

@@ -174,7 +174,7 @@ impl Binder<'_> {
             set_columns: names(&constraint.fk_del_set_cols),
             is_full: constraint.fk_matchtype == "f",
             is_unproven: constraint.skip_validation,
-            deferral: Deferral::said(constraint.deferrable, constraint.initdeferred),
+            deferral: Deferral::of(constraint.deferrable, constraint.initdeferred),
         })
     }
 

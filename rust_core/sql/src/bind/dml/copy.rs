@@ -172,18 +172,18 @@ impl Binder<'_> {
     }
 
     fn copy_form(&self, options: &[protobuf::Node]) -> Result<CopyForm> {
-        let mut said = Options::default();
+        let mut specified = Options::default();
         for option in options {
             let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-            if !self.copy_option(option, &mut said)? {
+            if !self.copy_option(option, &mut specified)? {
                 let message = "conflicting or redundant options";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
             }
         }
-        let format = said.format.unwrap_or(CopyFormat::Text);
+        let format = specified.format.unwrap_or(CopyFormat::Text);
         let is_csv = format == CopyFormat::Csv;
         if format == CopyFormat::Binary {
-            let absent = match &said {
+            let absent = match &specified {
                 Options { delimiter: Some(_), .. } => "DELIMITER",
                 Options { null: Some(_), .. } => "NULL",
                 Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
@@ -204,15 +204,15 @@ impl Binder<'_> {
                 )),
             },
         };
-        if !is_csv && (said.quote.is_some() || said.escape.is_some()) {
-            let what = if said.quote.is_some() { "quote" } else { "escape" };
+        if !is_csv && (specified.quote.is_some() || specified.escape.is_some()) {
+            let what = if specified.quote.is_some() { "quote" } else { "escape" };
             let message = format!("COPY {what} available only in CSV mode");
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let delimiter = one(said.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
-        let quote = one(said.quote, b'"', "quote")?;
-        let escape = one(said.escape, quote, "escape")?;
-        let null = said.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
+        let delimiter = one(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
+        let quote = one(specified.quote, b'"', "quote")?;
+        let escape = one(specified.escape, quote, "escape")?;
+        let null = specified.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
         if matches!(delimiter, b'\n' | b'\r') {
             return Err(invalid("COPY delimiter cannot be newline or carriage return"));
         }
@@ -223,13 +223,13 @@ impl Binder<'_> {
             return Err(invalid("COPY delimiter and quote must be different"));
         }
         let (header, encoding, forced) =
-            (said.header.unwrap_or(Header::Absent), said.encoding, said.forced);
+            (specified.header.unwrap_or(Header::Absent), specified.encoding, specified.forced);
         Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
     }
 
     /// Records an option. Returns false if it is a duplicate.
-    fn copy_option(&self, option: &protobuf::DefElem, said: &mut Options) -> Result<bool> {
-        if let Some(forced) = said.forced.option_mut(&option.defname) {
+    fn copy_option(&self, option: &protobuf::DefElem, specified: &mut Options) -> Result<bool> {
+        if let Some(forced) = specified.forced.option_mut(&option.defname) {
             let names = match inner(option.arg.as_deref()) {
                 Some(Node::List(list)) => {
                     strings_of(&list.items).into_iter().map(str::to_owned).collect()
@@ -265,12 +265,12 @@ impl Binder<'_> {
                         return Err(self.error(code, option.location, message));
                     }
                 };
-                said.format.replace(format).is_none()
+                specified.format.replace(format).is_none()
             }
-            "delimiter" => said.delimiter.replace(given).is_none(),
-            "null" => said.null.replace(given).is_none(),
-            "quote" => said.quote.replace(given).is_none(),
-            "escape" => said.escape.replace(given).is_none(),
+            "delimiter" => specified.delimiter.replace(given).is_none(),
+            "null" => specified.null.replace(given).is_none(),
+            "quote" => specified.quote.replace(given).is_none(),
+            "escape" => specified.escape.replace(given).is_none(),
             "header" => {
                 let header = match text.map(|text| text.to_lowercase()).as_deref() {
                     None | Some("true" | "on" | "1") => Header::Present,
@@ -278,7 +278,7 @@ impl Binder<'_> {
                     Some("match") => Header::Match,
                     Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
                 };
-                said.header.replace(header).is_none()
+                specified.header.replace(header).is_none()
             }
             // FREEZE is accepted and ignored, since it has no visible effect here.
             "freeze" => true,
@@ -287,7 +287,7 @@ impl Binder<'_> {
                     self.unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
                         .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
                 })?;
-                said.encoding.replace(encoding).is_none()
+                specified.encoding.replace(encoding).is_none()
             }
             other => {
                 let what = format!("COPY .. {}", other.to_uppercase());

@@ -195,9 +195,9 @@ impl Binder<'_> {
             return Ok(value);
         }
         let parsed = format::read_literal(ty, typmod, &text, self.context.eval);
-        let (datum, of_the_moment) = self.at(location, parsed)?;
+        let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
-        self.of_the_moment |= of_the_moment || ty == TypeId::REGROLE;
+        self.is_single_use |= is_single_use || ty == TypeId::REGROLE;
         if let Datum::Registered(_, oid) = datum
             && oid >= FIRST_USER_OID
             && self.context.catalog.has_object(oid)

@@ -10,12 +10,12 @@ use crate::needs::Seen;
 
 /// The lock strength and wait policy of one clause.
 #[derive(Clone, Copy)]
-struct Wish {
+struct SessionRequest {
     strength: LockStrength,
     taken: WhenTaken,
 }
 
-impl Wish {
+impl SessionRequest {
     fn of(clause: &protobuf::LockingClause) -> Self {
         let strength = match clause.strength() {
             LockClauseStrength::LcsForkeyshare => LockStrength::KeyShare,
@@ -51,16 +51,16 @@ impl Binder<'_> {
             let Some(Node::LockingClause(clause)) = inner(Some(node)) else {
                 return Err(Error::unsupported(words::of(inner(Some(node)))));
             };
-            let wish = Wish::of(clause);
-            check_rows(query, wish)?;
+            let request = SessionRequest::of(clause);
+            check_rows(query, request)?;
             if clause.locked_rels.is_empty() {
-                lock_all(&mut query.from, &mut query.locks, wish, &mut self.seen)?;
+                lock_all(&mut query.from, &mut query.locks, request, &mut self.seen)?;
             }
             for named in &clause.locked_rels {
                 let Some(Node::RangeVar(range)) = inner(Some(named)) else {
                     return Err(Error::unsupported(words::of(inner(Some(named)))));
                 };
-                self.lock_named(range, query, wish)?;
+                self.lock_named(range, query, request)?;
             }
         }
         Ok(())
@@ -70,9 +70,9 @@ impl Binder<'_> {
         &mut self,
         range: &protobuf::RangeVar,
         query: &mut Query,
-        wish: Wish,
+        request: SessionRequest,
     ) -> Result<()> {
-        let (strength, name) = (wish.strength, &range.relname);
+        let (strength, name) = (request.strength, &range.relname);
         if !range.schemaname.is_empty() || !range.catalogname.is_empty() {
             let message = format!("{strength} must specify unqualified relation names");
             return Err(self.error(sqlstate::SYNTAX_ERROR, range.location, message));
@@ -92,10 +92,10 @@ impl Binder<'_> {
             let is_common =
                 matches!(item, JoinTree::Derived(of) if matches!(of.rows, Rows::Common(_)));
             if is_common {
-                let error = wish.refused("cannot be applied to a WITH query");
+                let error = request.refused("cannot be applied to a WITH query");
                 return Err(self.located(range.location, error));
             }
-            lock((item, may_lack), locks, wish, &mut self.seen)
+            lock((item, may_lack), locks, request, &mut self.seen)
         })?;
         if found {
             return Ok(());
@@ -111,7 +111,7 @@ impl Binder<'_> {
 /// `0A000`.
 pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()> {
     match clauses.first().and_then(|node| inner(Some(node))) {
-        Some(Node::LockingClause(clause)) => Err(Wish::of(clause).refused(why)),
+        Some(Node::LockingClause(clause)) => Err(SessionRequest::of(clause).refused(why)),
         _ => Ok(()),
     }
 }
@@ -119,25 +119,25 @@ pub(super) fn refuse_locking(clauses: &[protobuf::Node], why: &str) -> Result<()
 fn lock_all(
     from: &mut [JoinTree],
     locks: &mut Vec<RowLock>,
-    wish: Wish,
+    request: SessionRequest,
     seen: &mut Seen,
 ) -> Result<()> {
-    each_item(from, &mut |item, may_lack| lock((item, may_lack), locks, wish, seen))
+    each_item(from, &mut |item, may_lack| lock((item, may_lack), locks, request, seen))
 }
 
 /// Locks the rows of an item of FROM; of a subquery, those of all its tables.
 fn lock(
     (item, may_lack): (&mut JoinTree, bool),
     locks: &mut Vec<RowLock>,
-    wish: Wish,
+    request: SessionRequest,
     seen: &mut Seen,
 ) -> Result<()> {
-    let lacking = || wish.refused("cannot be applied to the nullable side of an outer join");
+    let lacking = || request.refused("cannot be applied to the nullable side of an outer join");
     match item {
         JoinTree::Join { .. } => Ok(()),
         JoinTree::Relation(_) if may_lack => Err(lacking()),
         JoinTree::Relation(relation) => {
-            let Wish { strength, taken } = wish;
+            let SessionRequest { strength, taken } = request;
             match locks.iter_mut().find(|lock| lock.relation == *relation) {
                 Some(lock) => {
                     lock.strength = lock.strength.max(strength);
@@ -150,16 +150,16 @@ fn lock(
         JoinTree::Derived(derived) => match &mut derived.rows {
             Rows::Query(_) if may_lack => Err(lacking()),
             Rows::Query(nested) => {
-                check_rows(&nested.query, wish)?;
+                check_rows(&nested.query, request)?;
                 seen.lock_view(derived.relation);
                 let Query { from, locks: own, limit, offset, .. } = &mut nested.query;
                 // The outer query takes the locks, so that only the rows it returns are locked. A subquery
                 // with LIMIT or OFFSET takes them itself, because SKIP LOCKED decides which rows it counts.
                 // One that has locks already takes them too, so that the stricter wait policy applies.
                 let is_inside = limit.is_some() || offset.is_some() || !own.is_empty();
-                lock_all(from, if is_inside { own } else { locks }, wish, seen)
+                lock_all(from, if is_inside { own } else { locks }, request, seen)
             }
-            Rows::Set { .. } => Err(wish.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
+            Rows::Set { .. } => Err(request.refused("is not allowed with UNION/INTERSECT/EXCEPT")),
             Rows::Values(_) | Rows::Common(_) | Rows::Gathered(_) | Rows::Calls { .. } => Ok(()),
         },
     }
@@ -185,7 +185,7 @@ fn each_item(
 }
 
 /// Refuses a query whose rows combine several table rows.
-fn check_rows(query: &Query, wish: Wish) -> Result<()> {
+fn check_rows(query: &Query, request: SessionRequest) -> Result<()> {
     let clause = match &query.grouping {
         _ if query.distinct => "DISTINCT clause",
         None if !query.windows.is_empty() => "window functions",
@@ -194,5 +194,5 @@ fn check_rows(query: &Query, wish: Wish) -> Result<()> {
         Some(grouping) if grouping.having.is_some() => "HAVING clause",
         Some(_) => "aggregate functions",
     };
-    Err(wish.refused(&format!("is not allowed with {clause}")))
+    Err(request.refused(&format!("is not allowed with {clause}")))
 }

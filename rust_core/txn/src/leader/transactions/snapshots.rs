@@ -10,7 +10,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
-use phantom_query::catalog::{NOBODYS, Object, Table};
+use phantom_query::catalog::{NO_COLOCATION, Object, Table};
 
 use super::schema::schema_key;
 use crate::catalog::{number_key, schema_value};
@@ -89,7 +89,7 @@ impl GroupLeader {
             Ok(Cached::Miss) | Err(_) => false,
         };
         // A gateway sends a shard only statements whose tables are as old as their snapshot.
-        let local = committed.filter(|it| it.colocation != NOBODYS && !it.is_distributed());
+        let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
         let doubtful = local.filter(|it| !is_unchanged(it));
         let is_of_replica = active.scope.staleness.is_some();
         StorageCheck { tables: doubtful.cloned().collect(), is_of_replica }

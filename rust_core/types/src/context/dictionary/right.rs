@@ -50,9 +50,9 @@ impl Right {
     /// All privileges on a schema.
     pub const OF_SCHEMAS: u16 = Self::Usage as u16 | Self::Create as u16;
     /// All privileges on a database.
-    pub const OF_DATABASES: u16 = Self::Create as u16 | Self::OF_GUESTS;
+    pub const OF_DATABASES: u16 = Self::Create as u16 | Self::PUBLIC_DEFAULT;
     /// The default privileges of PUBLIC on a database.
-    pub const OF_GUESTS: u16 = Self::Temporary as u16 | Self::Connect as u16;
+    pub const PUBLIC_DEFAULT: u16 = Self::Temporary as u16 | Self::Connect as u16;
 
     /// The privilege with this keyword, ignoring case.
     pub fn named(name: &str) -> Option<Self> {

@@ -7,7 +7,7 @@ pub use notifications::Notified;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
-use phantom_sql::statement::{Discard, Fact, Utility, Wish};
+use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
 use phantom_types::{Notification, SequenceNews};
 
 use super::message::Request;
@@ -125,18 +125,18 @@ impl PgSession {
     ///
     /// # Errors
     /// As SHOW and SET.
-    pub fn grant(&mut self, wish: Wish<'_>) -> Result<String> {
-        match wish {
-            Wish::Show(name) => self.settings.show(name),
-            Wish::ShowRaw(name) => self.settings.raw(name),
-            Wish::Know(fact) => {
+    pub fn grant(&mut self, request: SessionRequest<'_>) -> Result<String> {
+        match request {
+            SessionRequest::Show(name) => self.settings.show(name),
+            SessionRequest::ShowRaw(name) => self.settings.raw(name),
+            SessionRequest::Know(fact) => {
                 assert_eq!(fact, Fact::Pid, "the driver knows the others");
                 Ok(self.identity.pid.to_string())
             }
-            Wish::ExportSnapshot | Wish::ImportSnapshot(_) => {
+            SessionRequest::ExportSnapshot | SessionRequest::ImportSnapshot(_) => {
                 unreachable!("the driver has the snapshots")
             }
-            Wish::Drawn(sequence) => {
+            SessionRequest::Drawn(sequence) => {
                 let (values, last) = &self.drawn;
                 let last = last.filter(|oid| self.settings.format().names.name_of(*oid).is_some());
                 let value = sequence.or(last).and_then(|sequence| values.get(&sequence));
@@ -151,7 +151,7 @@ impl PgSession {
                     Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 })
             }
-            Wish::Set { name, value, local } => {
+            SessionRequest::Set { name, value, local } => {
                 self.change_settings(|settings| {
                     if local { settings.set_local(name, value) } else { settings.set(name, value) }
                 })?;

@@ -15,7 +15,7 @@ use phantom_query::bound::{Command, IndexFormulas, Query};
 use phantom_query::catalog::Table;
 use phantom_types::Datum;
 
-use super::{Changed, Key, References, Wanting, foreign_key_of};
+use super::{Changed, Key, ParentCheck, References, foreign_key_of};
 use crate::entries::names_no_row;
 use crate::foreign::{ParentKey, still_referenced};
 use crate::op::change::LockedRows;
@@ -75,7 +75,12 @@ impl References {
                 let before = before.map(|before| rows.values(&before.bytes)).transpose()?;
                 let key = foreign_key_of(&table, foreign_key)?;
                 if before.as_deref().map(|before| key.values(before)) != Some(key.values(&now)) {
-                    self.wanting.push_back(Wanting { table: of, foreign_key, row, left: None });
+                    self.parent_checks.push_back(ParentCheck {
+                        table: of,
+                        foreign_key,
+                        row,
+                        left: None,
+                    });
                 }
                 Ok(())
             }
@@ -136,13 +141,13 @@ impl References {
 
     /// Checks the next row of a full scan. The parents of the transaction's own rows are also
     /// locked.
-    pub(super) fn go_through(&mut self, cx: &StepContext<'_>) -> Result<()> {
+    pub(super) fn check_next_row(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let Some(mut all) = self.all.take() else { return Ok(()) };
         let Some(row) = all.source.next()? else { return Ok(()) };
         let (of, foreign_key) = (all.table, all.foreign_key);
         if cx.storage.is_own(row.version) {
             let row = row.key.into();
-            self.check(&Wanting { table: of, foreign_key, row, left: None }, cx)?;
+            self.check(&ParentCheck { table: of, foreign_key, row, left: None }, cx)?;
         } else {
             let table = self.table(of)?;
             let (parent, place) = self.place(&table, foreign_key)?;

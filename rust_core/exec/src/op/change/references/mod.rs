@@ -48,7 +48,7 @@ struct Changed {
 }
 
 /// A pending check that a row has a parent for one foreign key.
-struct Wanting {
+struct ParentCheck {
     table: u32,
     foreign_key: usize,
     /// The row's key in storage. Other actions may still move the row.
@@ -97,7 +97,7 @@ pub(crate) struct References {
     changed: VecDeque<Changed>,
     searches: VecDeque<(Arc<Changed>, u32, usize)>,
     search: Option<Search>,
-    wanting: VecDeque<Wanting>,
+    parent_checks: VecDeque<ParentCheck>,
     /// The pending deferred checks.
     due: VecDeque<Due>,
     all: Option<All>,
@@ -135,7 +135,7 @@ impl References {
             changed: VecDeque::new(),
             searches: VecDeque::new(),
             search: None,
-            wanting: VecDeque::new(),
+            parent_checks: VecDeque::new(),
             due: VecDeque::new(),
             all: None,
             gone: Map::new(),
@@ -207,18 +207,18 @@ impl References {
         };
         let old = stored(before)?;
         if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
-            self.tell(Changed {
+            self.queue_checks(Changed {
                 table: target,
                 key: Arc::clone(&key),
                 old: Some(deleted),
                 new: None,
             })?;
         }
-        self.tell(Changed { table: target, key, old, new })
+        self.queue_checks(Changed { table: target, key, old, new })
     }
 
     /// Queues the parent checks and the searches for children that a change requires.
-    fn tell(&mut self, changed: Changed) -> Result<()> {
+    fn queue_checks(&mut self, changed: Changed) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
         if let Some(new) = &changed.new {
@@ -229,7 +229,7 @@ impl References {
                 let values = |row| foreign_key.values(row);
                 if changed.old.as_deref().map(values) != Some(values(new)) {
                     let (row, left) = (Arc::clone(&row), None);
-                    self.wanting.push_back(Wanting {
+                    self.parent_checks.push_back(ParentCheck {
                         table: table.oid,
                         foreign_key: at,
                         row,
@@ -319,7 +319,7 @@ impl References {
     }
 
     /// Examines the next row of the search, and returns whether there was one.
-    fn go_on(&mut self, cx: &StepContext<'_>) -> Result<bool> {
+    fn continue_search(&mut self, cx: &StepContext<'_>) -> Result<bool> {
         let mut search = self.search.take().expect("the caller has looked");
         let Some(row) = search.source.next()? else {
             self.search = Some(search);
@@ -368,7 +368,7 @@ impl References {
         let new = match foreign_key.action(by_delete) {
             // A deferred check only verifies: the action ran with the statement.
             _ if search.is_due => {
-                self.want(search, row);
+                self.queue_parent_check(search, row);
                 return Ok(());
             }
             Referential::Restrict => {
@@ -377,7 +377,7 @@ impl References {
                 return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
             }
             Referential::NoAction => {
-                self.want(search, row);
+                self.queue_parent_check(search, row);
                 return Ok(());
             }
             Referential::Cascade => match &changed.new {
@@ -398,7 +398,7 @@ impl References {
                 }
                 if encoded(&new, &foreign_key.columns).as_ref() == Some(&search.values) {
                     // The default references the key that was removed.
-                    self.want(search, row);
+                    self.queue_parent_check(search, row);
                 }
                 Some(new)
             }
@@ -407,12 +407,12 @@ impl References {
     }
 
     /// Queues a check that a row which has lost its parent has another one at the end.
-    fn want(&mut self, search: &Search, row: Key) {
+    fn queue_parent_check(&mut self, search: &Search, row: Key) {
         let parent = search.changed.old.clone().expect("only who had values is missed");
         let left = Some((search.changed.table, parent));
         self.queued_bytes += WRITE_BYTES;
         let (table, foreign_key) = (search.child, search.foreign_key);
-        self.wanting.push_back(Wanting { table, foreign_key, row, left });
+        self.parent_checks.push_back(ParentCheck { table, foreign_key, row, left });
     }
 
     /// The value of a column for SET DEFAULT.
@@ -469,11 +469,11 @@ impl References {
     }
 
     /// Checks that a row has a parent after all changes, and locks that parent.
-    fn check(&mut self, wanting: &Wanting, cx: &StepContext<'_>) -> Result<()> {
-        let rows = self.rows(wanting.table)?;
+    fn check(&mut self, parent_check: &ParentCheck, cx: &StepContext<'_>) -> Result<()> {
+        let rows = self.rows(parent_check.table)?;
         let table = Arc::clone(&rows.table);
-        let foreign_key = foreign_key_of(&table, wanting.foreign_key)?;
-        let key = rows.now(&wanting.row);
+        let foreign_key = foreign_key_of(&table, parent_check.foreign_key)?;
+        let key = rows.now(&parent_check.row);
         let bytes = match rows.by_key.get(&key) {
             Some((row, _)) => row.clone(),
             None => cx.newest().get(&table, &key)?.map(|stored| stored.bytes),
@@ -490,7 +490,7 @@ impl References {
         if self.has_parent(&parent, &place, key, cx)? {
             return Ok(());
         }
-        Err(match &wanting.left {
+        Err(match &parent_check.left {
             // The row may since have been changed to reference a key that never existed.
             Some((of, left))
                 if encoded(left, &foreign_key.parent_columns)
@@ -517,7 +517,7 @@ impl References {
                 None => cx.storage.get(parent, &key)?.is_some(),
             },
             Some(at) => {
-                let entry = crate::entries::Entry { key: key.clone(), is_compared: true };
+                let entry = crate::entries::Entry { key: key.clone(), is_contended: true };
                 match rows.entries.holder(at, Some(&entry), cx.storage)? {
                     Some(Holder::Own) => return Ok(true),
                     Some(Holder::Stored(_)) => true,
@@ -548,20 +548,20 @@ impl References {
         if let Some(key) = self.own.pop_front() {
             self.look_at(key, cx)?;
         } else if self.search.is_some() {
-            if !self.go_on(cx)? {
+            if !self.continue_search(cx)? {
                 let mut search = self.search.take().expect("just seen");
                 for key in std::mem::take(&mut search.found) {
                     self.orphan(&search, key, cx)?;
                 }
             }
         } else if let Some(changed) = self.changed.pop_front() {
-            self.tell(changed)?;
+            self.queue_checks(changed)?;
         } else if let Some(search) = self.searches.pop_front() {
             self.begin_search(search, cx)?;
-        } else if let Some(wanting) = self.wanting.pop_front() {
-            self.check(&wanting, cx)?;
+        } else if let Some(parent_check) = self.parent_checks.pop_front() {
+            self.check(&parent_check, cx)?;
         } else if self.all.is_some() {
-            self.go_through(cx)?;
+            self.check_next_row(cx)?;
         } else if let Some(due) = self.due.pop_front() {
             self.look_back(due, cx)?;
         } else {
