@@ -23,7 +23,7 @@ impl Sessions {
         let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
         if error.severity != Severity::Fatal
             && let Some(running) = session.running.as_mut()
-            && running.is_given
+            && running.stage.has_request()
             && let owner = Owner::Session(id, running.number)
             && (below.gateway.is_write_at_leader(owner) || below.commits.has_client(owner))
         {

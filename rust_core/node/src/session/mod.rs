@@ -58,7 +58,7 @@ use decisions::routes::Routes;
 use internal_requests::notifications::Listeners;
 use plans::PlanCache;
 use slow::{Slow, Wait};
-use state::{Again, Session};
+use state::{Again, Session, Stage};
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
@@ -385,7 +385,7 @@ impl Sessions {
                 let session = self.live.get_mut(&id).expect("it has just asked");
                 session.timing.asked_for_more(below.now);
                 if let Some(running) = session.running.as_mut() {
-                    running.wanted = true;
+                    running.output.is_wanted = true;
                 }
                 self.hand_over(below, id);
             }
@@ -425,17 +425,14 @@ impl Sessions {
         if let Some(deadline) = running.deadline {
             self.deadlines.remove(&(deadline, id));
         }
-        if let Some(worker) = running.worker {
-            worker.store(true, Ordering::Relaxed);
+        if let Stage::AtWorker(is_cancelled) = &running.stage {
+            is_cancelled.store(true, Ordering::Relaxed);
         }
-        if running.is_given {
+        if running.stage.has_request() {
             below.tell(gateway::Input::Cancel(Owner::Session(id, running.number)));
-            if running
-                .internal_requests
-                .is_some_and(|internal_requests| internal_requests.leaves_doubt())
-            {
-                self.doubt_locks(below, id);
-            }
+        }
+        if running.may_change_session_locks() {
+            self.doubt_locks(below, id);
         }
     }
 

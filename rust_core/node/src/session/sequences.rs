@@ -9,6 +9,7 @@ use phantom_txn::gateway::{Input, Start};
 use phantom_txn::leader::work::{Expected, RowPut, Work};
 use phantom_wire::pg::Outcome;
 
+use super::state::Stage;
 use super::{Below, SessionId, Sessions};
 
 impl Sessions {
@@ -27,8 +28,10 @@ impl Sessions {
         });
         match last.map(|(_, set)| put(&catalog, *set)).collect::<Result<Vec<_>>>() {
             Ok(puts) => {
-                (running.then, running.is_given) = (running.end.take(), true);
-
+                let Stage::Ended(end) = running.stage.take() else {
+                    unreachable!("sequences are set after their statement has ended")
+                };
+                running.stage = Stage::SettingSequences(end);
                 let start = Start {
                     catalog_version,
                     lock_timeout_ms: 0,
@@ -37,7 +40,7 @@ impl Sessions {
                 below.tell(Input::Start(start));
             }
             Err(error) => {
-                running.end = Some(Outcome::Failed(error));
+                running.stage = Stage::Ended(Outcome::Failed(error));
                 self.hand_over(below, id);
             }
         }

@@ -97,42 +97,111 @@ pub struct Running {
     pub parameters: Arc<[Datum]>,
     /// Whether it is a part of the session's transaction.
     pub is_part: bool,
-    /// Whether a request is outstanding. The gateway identifies it by the session and `number`.
-    pub is_given: bool,
+    pub stage: Stage,
+    pub procedure: Procedure,
+    pub output: Output,
     /// The group that the last request was sent to.
     pub group: GroupId,
-    /// Work that waits for its transaction's snapshot, and the catalog from before that.
-    pub behind_snapshot: Option<Box<(Work, Arc<CatalogSnapshot>)>>,
-    /// The cancellation flag of the worker that runs the statement.
-    pub worker: Option<Arc<AtomicBool>>,
-    /// Rows that the session has not consumed yet.
-    pub batches: VecDeque<Delivery>,
-    /// Memory for the batch that the session consumed last.
-    pub in_hand: Share,
-    pub end: Option<Outcome>,
-    /// Whether the session waits for rows or the end.
-    pub wanted: bool,
     pub deadline: Option<Nanos>,
     /// The reason for a requested cancellation. The leader decides whether it is still possible.
     pub cancelled: Option<Error>,
     /// How often the statement was bound again after a schema change.
     pub rebound: u32,
-    /// The state of the schema change, if the statement is one.
-    pub change: Option<Box<Change>>,
     /// The `setval` calls to write once the statement has run.
     pub sets: Vec<(u32, i64, bool)>,
-    /// The statement's outcome, held back while those calls are written.
-    pub then: Option<Outcome>,
-    /// The internal requests that precede the statement's execution.
-    pub internal_requests: Option<Box<InternalRequests>>,
-    /// The statement that begins once its transaction has its idempotency key.
-    pub behind_key: Option<Box<Again>>,
-    /// The locks that a LOCK TABLE still needs.
-    pub table_locks: PendingLocks,
     /// The query's distributed plan, if it runs by one.
     pub plan: Option<Arc<phantom_txn::span::Plan>>,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
     pub call_result: Option<(u32, EncodedRows)>,
+}
+
+/// The progress of a running statement.
+///
+/// A statement starts in `Local`, and returns there after each request or sleep until it has `Ended`. Only
+/// `SettingSequences` can follow that, and ends the statement again.
+pub enum Stage {
+    /// No request is outstanding. The statement may wait for the binder, the catalog or the control plane.
+    Local,
+    /// A call of `pg_sleep` lasts until this time.
+    Sleeping(Nanos),
+    /// An internal request, such as an advisory lock call, is at a leader.
+    InternalRequest,
+    /// The transaction's snapshot is requested. Holds the work to send next, and the catalog from before the
+    /// snapshot.
+    AwaitingSnapshot(Box<(Work, Arc<CatalogSnapshot>)>),
+    /// The statement's work is at a leader, or runs as a job or a commit across groups.
+    Submitted,
+    /// A worker of this node runs the statement. Holds the worker's cancellation flag.
+    AtWorker(Arc<AtomicBool>),
+    /// The statement's `setval` calls are at a leader. Holds its outcome until they are written.
+    SettingSequences(Outcome),
+    /// The outcome is known. The session receives it after the remaining rows.
+    Ended(Outcome),
+}
+
+impl Stage {
+    /// Whether a request is outstanding. The gateway identifies it by the session and the statement's number.
+    pub fn has_request(&self) -> bool {
+        match self {
+            Self::InternalRequest
+            | Self::AwaitingSnapshot(_)
+            | Self::Submitted
+            | Self::SettingSequences(_) => true,
+            Self::Local | Self::Sleeping(_) | Self::AtWorker(_) | Self::Ended(_) => false,
+        }
+    }
+
+    /// Returns the stage, and leaves `Local` in its place.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Local)
+    }
+}
+
+/// The state that a statement of several requests keeps between them.
+pub enum Procedure {
+    /// The statement needs no such state, or none yet.
+    Plain,
+    /// A query whose internal requests precede its execution.
+    InternalRequests(Box<InternalRequests>),
+    /// A schema change, or the commit of a transaction that made some.
+    SchemaChange(Box<Change>),
+    /// The write of an idempotency key, and the statement that begins after it.
+    IdempotencyKey(Box<Again>),
+    /// A LOCK TABLE, and the locks that it still needs.
+    LockTables(PendingLocks),
+}
+
+impl Procedure {
+    /// Returns the procedure, and leaves `Plain` in its place.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Plain)
+    }
+
+    pub fn internal_requests(&self) -> Option<&InternalRequests> {
+        if let Self::InternalRequests(requests) = self { Some(requests) } else { None }
+    }
+
+    pub fn internal_requests_mut(&mut self) -> Option<&mut InternalRequests> {
+        if let Self::InternalRequests(requests) = self { Some(requests) } else { None }
+    }
+
+    pub fn change(&self) -> Option<&Change> {
+        if let Self::SchemaChange(change) = self { Some(change) } else { None }
+    }
+
+    pub fn change_mut(&mut self) -> Option<&mut Change> {
+        if let Self::SchemaChange(change) = self { Some(change) } else { None }
+    }
+}
+
+/// The rows of a running statement, on their way to its session.
+pub struct Output {
+    /// Rows that the session has not consumed yet.
+    pub batches: VecDeque<Delivery>,
+    /// Memory for the batch that the session consumed last, or for the rows of a commit.
+    pub memory: Share,
+    /// Whether the session waits for rows or the outcome.
+    pub is_wanted: bool,
 }
 
 impl Running {
@@ -143,23 +212,14 @@ impl Running {
             statement,
             parameters,
             is_part,
-            is_given: false,
+            stage: Stage::Local,
+            procedure: Procedure::Plain,
+            output: Output { batches: VecDeque::new(), memory: Share::default(), is_wanted: true },
             group: GroupId::ROWS,
-            behind_snapshot: None,
-            worker: None,
-            batches: VecDeque::new(),
-            in_hand: Share::default(),
-            end: None,
-            wanted: true,
             deadline: None,
             cancelled: None,
             rebound: 0,
-            change: None,
             sets: Vec::new(),
-            then: None,
-            internal_requests: None,
-            behind_key: None,
-            table_locks: Vec::new(),
             plan: None,
             call_result: None,
         }

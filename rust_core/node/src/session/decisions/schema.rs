@@ -35,7 +35,7 @@ use phantom_wire::pg::Outcome;
 use super::super::plans::Awaited;
 use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
-use super::super::state::{Again, Session};
+use super::super::state::{Again, Procedure, Session, Stage};
 use super::super::{Below, SessionId, Sessions};
 use super::WRITES;
 use super::rows::{emptied, puts, schema_put, shard_puts};
@@ -118,7 +118,8 @@ impl Sessions {
         if change.new_schema(&catalog).is_some() {
             session.pg.use_temporary();
         }
-        running.change = Some(Box::new(Change { catalog, database, ..Change::default() }));
+        running.procedure =
+            Procedure::SchemaChange(Box::new(Change { catalog, database, ..Change::default() }));
         self.ask(id, "schema", body);
     }
 
@@ -150,10 +151,11 @@ impl Sessions {
         };
         // Rewriting a key with its own value waits for all its holders, and then locks it exclusively.
         let puts: Vec<RowPut> = change.taken(&catalog).iter().map(schema_put).collect();
-        if puts.is_empty() || running.change.is_some() {
+        if puts.is_empty() || running.procedure.change().is_some() {
             return false;
         }
-        running.change = Some(Box::new(Change { takes_schemas: true, ..Change::default() }));
+        running.procedure =
+            Procedure::SchemaChange(Box::new(Change { takes_schemas: true, ..Change::default() }));
         let group = self.catalog.group();
         self.give(below, id, group, Work::WriteRows(puts));
         true
@@ -162,7 +164,7 @@ impl Sessions {
     /// Resumes a change that has locked its schemas. Returns whether `end` was the success of that step.
     pub(in crate::session) fn has_taken_schemas(&mut self, id: SessionId, end: &Outcome) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.change.as_mut());
+        let change = running.and_then(|running| running.procedure.change_mut());
         let is_first = change.is_some_and(|change| std::mem::take(&mut change.takes_schemas));
         let is_taken = is_first && matches!(end, Outcome::Done { .. });
         if is_taken {
@@ -183,7 +185,7 @@ impl Sessions {
         let Some(running) = session.running.as_mut() else { return };
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
-        let Some(change) = running.change.as_mut() else { return };
+        let Some(change) = running.procedure.change_mut() else { return };
         if let Err(refused) = refuse_unnamed(needs(&objects), below.leaders.named_by_all()) {
             return self.fail_running(below, id, refused.told());
         }
@@ -233,7 +235,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut();
         let statement = running.as_ref().and_then(|running| running.statement.clone());
-        let change = running.and_then(|running| running.change.as_mut());
+        let change = running.and_then(|running| running.procedure.change_mut());
         let (Some(change), Outcome::Done { notices, .. }) = (change, &end) else {
             return Some(end);
         };
@@ -244,7 +246,7 @@ impl Sessions {
             change.notices.clone_from(notices);
             change.enforces = true;
             let caller = self.caller(below, id);
-            self.submit_job(below, id, Request::Each(caller, requests));
+            self.submit_job(below, id, Request::Each(caller, requests), Stage::Submitted);
             return None;
         }
         let Some((oid, rules)) = change.rules.pop() else { return Some(end) };
@@ -279,7 +281,7 @@ impl Sessions {
     pub(in crate::session) fn change_is_committed(&mut self, id: SessionId) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
-        running.change.as_mut().expect("the caller looked it up").is_committed = true;
+        running.procedure.change_mut().expect("the caller looked it up").is_committed = true;
         self.wait_for_catalog(id, Awaited::Commit);
     }
 
@@ -302,7 +304,7 @@ impl Sessions {
         warnings: &[Error],
     ) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.change.as_mut());
+        let change = running.and_then(|running| running.procedure.change_mut());
         let Some(change) = change.filter(|change| change.is_committed) else { return false };
         change.notices.extend_from_slice(warnings);
         self.tell_of_commit(below, id)
@@ -315,7 +317,7 @@ impl Sessions {
         id: SessionId,
     ) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.change.as_mut());
+        let change = running.and_then(|running| running.procedure.change_mut());
         let Some(change) = change.filter(|change| change.is_committed) else { return false };
         change.is_committed = false;
         let end = change.end();

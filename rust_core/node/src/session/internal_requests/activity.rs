@@ -18,7 +18,7 @@ use phantom_types::{Draws, EvalContext, Reach};
 
 use crate::health::time_of;
 use crate::session::roles::rights::role_of;
-use crate::session::state::Session;
+use crate::session::state::{Running, Session};
 use crate::session::{Below, SLOT_BITS, SessionId, Sessions};
 
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
@@ -56,7 +56,7 @@ impl Sessions {
         let format = Arc::make_mut(&mut eval.format);
         let mut names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
         let internal_requests =
-            session.running.as_ref().and_then(|running| running.internal_requests.as_ref());
+            session.running.as_ref().and_then(|running| running.procedure.internal_requests());
         let locks = internal_requests
             .and_then(|internal_requests| internal_requests.shown.as_deref())
             .unwrap_or_default();
@@ -233,14 +233,11 @@ impl Session {
         };
         let (transaction, statement) = self.pg.times();
         let state = self.pg.state();
-        let internal_requests =
-            self.running.as_ref().and_then(|running| running.internal_requests.as_ref());
-        let waits =
-            match internal_requests.and_then(|internal_requests| internal_requests.waits_for()) {
-                _ if state != "active" => Some(("Client", "ClientRead")),
-                None => self.timing.waits_for(),
-                internal_request => internal_request,
-            };
+        let waits = match self.running.as_ref().and_then(Running::internal_wait) {
+            _ if state != "active" => Some(("Client", "ClientRead")),
+            None => self.timing.waits_for(),
+            internal_request => internal_request,
+        };
         system::Activity {
             pid: self.pg.identity().pid,
             database: self.pg.database(),

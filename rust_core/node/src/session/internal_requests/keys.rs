@@ -18,7 +18,7 @@ use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
 
-use crate::session::state::{Again, Running, Session};
+use crate::session::state::{Again, Procedure, Running, Session, Stage};
 use crate::session::{Below, SessionId, Sessions};
 
 /// The encoded key columns of an idempotency key's row.
@@ -69,8 +69,8 @@ impl Sessions {
             expected: Expected::Unused,
         };
         let running = Running::new(None, Arc::from([]), true);
-        let behind_key = Some(Box::new(begun));
-        self.run_next(below, id, Running { behind_key, ..running });
+        let procedure = Procedure::IdempotencyKey(Box::new(begun));
+        self.run_next(below, id, Running { procedure, ..running });
         match refuse_unnamed(OUTCOMES, below.leaders.named_by_all()) {
             Ok(()) => {
                 let group = self.catalog.group();
@@ -89,8 +89,10 @@ impl Sessions {
     ) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
-        running.is_given = false;
-        let begun = running.behind_key.take().expect("the caller looked it up");
+        running.stage = Stage::Local;
+        let Procedure::IdempotencyKey(begun) = running.procedure.take() else {
+            unreachable!("the caller has checked it")
+        };
         match self.keep_writes(id, kept) {
             Outcome::Failed(error) => self.fail_running(below, id, error),
             _ => self.begin(below, id, *begun),

@@ -15,7 +15,7 @@ use phantom_txn::span::{Caller, Request};
 use phantom_types::Datum;
 
 use crate::session::slow::Wait;
-use crate::session::state::Session;
+use crate::session::state::{Session, Stage};
 use crate::session::{Below, SessionId, Sessions};
 
 /// The session-level advisory locks of a session.
@@ -172,13 +172,13 @@ impl Sessions {
 
     /// Requests a listing of locks from all leaders.
     pub(super) fn ask_who_has_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        running
-            .and_then(|it| it.internal_requests.as_mut())
-            .expect("it has internal requests")
-            .is_out = true;
         let requests = below.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
-        self.submit_job(below, id, Request::Each(Caller::default(), requests.collect()));
+        self.submit_job(
+            below,
+            id,
+            Request::Each(Caller::default(), requests.collect()),
+            Stage::InternalRequest,
+        );
     }
 
     fn give_advisory(
@@ -202,8 +202,7 @@ impl Sessions {
             session.transaction.as_ref().map(|transaction| transaction.id())
         };
         let running = session.running.as_mut().expect("its statement runs");
-        running.is_given = true;
-        running.internal_requests.as_mut().expect("it has internal requests").is_out = true;
+        running.stage = Stage::InternalRequest;
         session.timing.wait(below.now, Some(Wait::Leader));
         let work = Work::Advisory(Advisory { beside: other, ask });
         let start = Start { catalog_version, part: Some(part), ..session.request(id, group, work) };

@@ -19,13 +19,14 @@ pub mod notifications;
 pub mod tables;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Nanos, Severity, sqlstate};
+use phantom_base::{Error, Severity, sqlstate};
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_txn::leader::work::Kept;
 use phantom_types::Datum;
 
+use super::state::{Procedure, Running, Stage};
 use super::{Below, SessionId, Sessions};
 
 /// The internal requests of a running statement.
@@ -34,33 +35,35 @@ pub struct InternalRequests {
     all: Vec<Option<InternalRequest>>,
     /// The results of the requests completed so far.
     pub values: Vec<Datum>,
-    /// Whether a request is outstanding at a leader.
-    pub is_out: bool,
-    /// The end of the current request, if that is a sleep.
-    wakes: Option<Nanos>,
     /// Whether a leader's reply has confirmed the session's locks.
     is_sure: bool,
     /// The listing of locks, if the statement needs one.
     pub shown: Option<Vec<(Vec<u8>, u64)>>,
 }
 
-impl InternalRequests {
-    /// The current wait, as the wait event type and name of `pg_stat_activity`.
-    pub fn waits_for(&self) -> Option<(&'static str, &'static str)> {
-        match self.all.get(self.values.len())? {
-            Some(InternalRequest::Sleep(_)) => Some(("Timeout", "PgSleep")),
-            Some(_) if self.is_out => Some(("Lock", "advisory")),
+impl Running {
+    /// The internal request that is next or in progress, unless it is a call with a NULL argument.
+    fn internal_request(&self) -> Option<InternalRequest> {
+        let requests = self.procedure.internal_requests()?;
+        *requests.all.get(requests.values.len())?
+    }
+
+    /// The wait of an internal request, as the wait event type and name of `pg_stat_activity`.
+    fn internal_wait(&self) -> Option<(&'static str, &'static str)> {
+        match (self.internal_request()?, &self.stage) {
+            (InternalRequest::Sleep(_), _) => Some(("Timeout", "PgSleep")),
+            (_, Stage::InternalRequest) => Some(("Lock", "advisory")),
             _ => None,
         }
     }
 
     /// Whether an outstanding request may change session-level locks, so that abandoning it leaves their
     /// state unknown.
-    pub fn leaves_doubt(&self) -> bool {
-        let next = self.all.get(self.values.len()).copied().flatten();
-        let is_transactions =
-            matches!(next, Some(InternalRequest::Lock { is_transactions: true, .. }));
-        self.is_out && next.is_some() && !is_transactions
+    pub(super) fn may_change_session_locks(&self) -> bool {
+        matches!(self.stage, Stage::InternalRequest)
+            && self.internal_request().is_some_and(|request| {
+                !matches!(request, InternalRequest::Lock { is_transactions: true, .. })
+            })
     }
 }
 
@@ -90,11 +93,9 @@ impl Sessions {
         let statement = running.statement.as_ref().expect("it is one");
         match statement.internal_requests(&running.parameters, &eval) {
             Ok(all) => {
-                running.internal_requests = Some(Box::new(InternalRequests {
+                running.procedure = Procedure::InternalRequests(Box::new(InternalRequests {
                     all,
                     values,
-                    is_out: false,
-                    wakes: None,
                     is_sure: false,
                     shown: None,
                 }));
@@ -111,7 +112,7 @@ impl Sessions {
             let has_locks = session.held().is_some();
             let running = session.running.as_mut().expect("its statement runs");
             let internal_requests =
-                running.internal_requests.as_mut().expect("it has internal requests");
+                running.procedure.internal_requests_mut().expect("it has internal requests");
             let Some(next) = internal_requests.all.get(internal_requests.values.len()).copied()
             else {
                 let statement = running.statement.as_ref().expect("it is one");
@@ -133,7 +134,8 @@ impl Sessions {
                 Some(internal_request) => self.run_internal_request(below, id, internal_request),
             };
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            let internal_requests = running.and_then(|running| running.internal_requests.as_mut());
+            let internal_requests =
+                running.and_then(|running| running.procedure.internal_requests_mut());
             match (value, internal_requests) {
                 (Some(value), Some(internal_requests)) => internal_requests.values.push(value),
                 _ => return,
@@ -150,10 +152,10 @@ impl Sessions {
     ) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
-        running.is_given = false;
+        running.stage = Stage::Local;
         let internal_requests =
-            running.internal_requests.as_mut().expect("the caller looked it up");
-        (internal_requests.is_out, internal_requests.shown) = (false, Some(locks));
+            running.procedure.internal_requests_mut().expect("the caller looked it up");
+        internal_requests.shown = Some(locks);
         self.go_on_internal_requests(below, id);
     }
 
@@ -162,7 +164,7 @@ impl Sessions {
         let at = below.now.saturating_add(us.saturating_mul(1_000));
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
-        running.internal_requests.as_mut().expect("it has internal requests").wakes = Some(at);
+        running.stage = Stage::Sleeping(at);
         self.wakes.insert((at, id));
     }
 
@@ -171,12 +173,13 @@ impl Sessions {
         while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= below.now) {
             self.wakes.remove(&(at, id));
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            let internal_requests = running.and_then(|running| running.internal_requests.as_mut());
             // A cancelled session may be running its next statement by now.
-            if let Some(internal_requests) =
-                internal_requests.filter(|internal_requests| internal_requests.wakes == Some(at))
+            if let Some(running) = running
+                && matches!(running.stage, Stage::Sleeping(until) if until == at)
             {
-                internal_requests.wakes = None;
+                running.stage = Stage::Local;
+                let internal_requests =
+                    running.procedure.internal_requests_mut().expect("a sleep is one");
                 internal_requests.values.push(InternalRequest::Sleep(0).value(true));
                 self.go_on_internal_requests(below, id);
             }
@@ -193,10 +196,10 @@ impl Sessions {
         let is_done = kept.count > 0;
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
-        running.is_given = false;
+        running.stage = Stage::Local;
         let internal_requests =
-            running.internal_requests.as_mut().expect("the caller looked it up");
-        (internal_requests.is_out, internal_requests.is_sure) = (false, true);
+            running.procedure.internal_requests_mut().expect("the caller looked it up");
+        internal_requests.is_sure = true;
         let internal_request =
             internal_requests.all.get(internal_requests.values.len()).copied().flatten();
         if let Some(internal_request) = internal_request {
@@ -222,7 +225,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         let internal_requests =
-            running.internal_requests.as_ref().expect("it has internal requests");
+            running.procedure.internal_requests().expect("it has internal requests");
         let statement = running.statement.as_ref().expect("it is one");
         let statement = Arc::new(statement.with_values(&internal_requests.values));
         running.statement = Some(Arc::clone(&statement));

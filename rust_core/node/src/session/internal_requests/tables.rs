@@ -19,7 +19,7 @@ use phantom_txn::leader::{WRITER, schema_key_in};
 use phantom_wire::pg::Outcome;
 
 use crate::session::plans::{Awaited, is_current};
-use crate::session::state::Again;
+use crate::session::state::{Again, Procedure, Stage};
 use crate::session::{Below, SessionId, Sessions};
 
 /// The locks that a LOCK TABLE does not hold yet, with their sets. The last one is requested next.
@@ -65,17 +65,16 @@ impl Sessions {
             pending.extend(shards.map(|set| take(set, &[], first)));
         }
         pending.reverse();
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        session.running.as_mut().expect("its statement runs").table_locks = pending;
-        self.request_table_lock(below, id);
+        self.request_table_lock(below, id, pending);
     }
 
-    fn request_table_lock(&mut self, below: &mut Below<'_>, id: SessionId) {
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
-        let Some((_, set, ask)) = running.and_then(|it| it.table_locks.last()).cloned() else {
+    fn request_table_lock(&mut self, below: &mut Below<'_>, id: SessionId, pending: PendingLocks) {
+        let Some((_, set, ask)) = pending.last().cloned() else {
             // The previous holder may have renamed or dropped a table.
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        running.expect("its statement runs").procedure = Procedure::LockTables(pending);
         self.give(below, id, group_of_set(set), Work::Advisory(Advisory { beside: None, ask }));
     }
 
@@ -88,15 +87,18 @@ impl Sessions {
     ) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
-        running.is_given = false;
-        let (table, ..) = running.table_locks.pop().expect("the caller has seen one");
+        running.stage = Stage::Local;
+        let Procedure::LockTables(mut pending) = running.procedure.take() else {
+            unreachable!("the caller has checked it")
+        };
+        let (table, ..) = pending.pop().expect("a lock was requested");
         match self.keep_writes(id, kept) {
             Outcome::Failed(error) => self.fail_running(below, id, error),
             Outcome::Done { rows: 0, .. } => {
                 let message = format!("could not obtain lock on relation \"{}\"", table.name);
                 self.fail_running(below, id, Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
             }
-            _ => self.request_table_lock(below, id),
+            _ => self.request_table_lock(below, id, pending),
         }
     }
 

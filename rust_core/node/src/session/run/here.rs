@@ -11,7 +11,7 @@ use phantom_types::{EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
 use crate::session::slow::Wait;
-use crate::session::state::Running;
+use crate::session::state::{Running, Stage};
 use crate::session::{Below, SessionId, Sessions};
 
 /// A worker's result for a query that reads no stored row.
@@ -37,7 +37,7 @@ impl Sessions {
         session.timing.wait(below.now, Some(Wait::Worker));
         let Some(running) = &mut session.running else { return };
         let worker = Arc::new(AtomicBool::new(false));
-        running.worker = Some(worker.clone());
+        running.stage = Stage::AtWorker(worker.clone());
         let meter = Meter::of_query(memory, worker.clone());
         let mut input = FragmentInput {
             query: planned.query.clone(),
@@ -75,10 +75,10 @@ impl Sessions {
                 let running = session.running.as_mut().expect("looked up above");
                 session.pg.note_sequences(&news);
                 running.sets = news.set;
-                running.batches.extend(batches);
-                running.end = Some(Outcome::Done { rows: count, notices: Vec::new() });
+                running.output.batches.extend(batches);
+                running.stage = Stage::Ended(Outcome::Done { rows: count, notices: Vec::new() });
             }
-            Err(error) => running.end = Some(Outcome::Failed(error)),
+            Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
         }
         self.hand_over(below, id);
     }

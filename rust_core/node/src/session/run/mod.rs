@@ -15,7 +15,7 @@ mod shard_views;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
-use phantom_exec::point::Touched;
+use phantom_exec::point::{PointPlan, Touched};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL};
@@ -30,9 +30,10 @@ use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
 use super::decisions::routes::Route;
+use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
-use super::state::{Again, Running};
+use super::state::{Again, Procedure, Running, Stage};
 use super::{Below, SessionId, Sessions, plans};
 pub(super) use here::LocalRun;
 
@@ -122,7 +123,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let timeout = session.pg.settings().statement_timeout_ms();
         debug_assert!(
-            session.running.as_ref().is_none_or(|running| !running.is_given),
+            session.running.as_ref().is_none_or(|running| !running.stage.has_request()),
             "what ran before was stopped, or its flow would never end"
         );
         let kept = session.running.as_ref().and_then(|running| running.deadline);
@@ -171,40 +172,7 @@ impl Sessions {
             _ if planned.asks.catalog && reads_nothing => {
                 self.follow(below, id, Route { catalog_version: 0, group: None });
             }
-            Some(point) if reads_nothing => {
-                // The query reads no table, so evaluate it inline unless that takes long.
-                let eval = match self.eval_here(id, planned) {
-                    Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
-                    Err(error) => return self.fail_running(below, id, error),
-                };
-                let effect = point.run(parameters, &eval).effect(&Touched::default(), &[]);
-                let news = eval.draws.news();
-                if !eval.meter.ran_out() {
-                    self.note_signals(id, &news.signals);
-                }
-                let session = self.live.get_mut(&id).expect("it has just asked");
-                session.pg.note_sequences(&news);
-                if eval.meter.ran_out() {
-                    self.run_here(below, id);
-                    return;
-                }
-                let running = session.running.as_mut().expect("it has just begun");
-                let mut memory = below.gateway.memory().share();
-                let effect = effect
-                    .and_then(|effect| memory.resize(effect.rows.size_bytes()).map(|()| effect));
-                match effect {
-                    Ok(effect) => {
-                        running.sets = news.set;
-                        if !effect.rows.is_empty() {
-                            let rows = Delivery { batch: effect.rows, credit: 0, memory };
-                            running.batches.push_back(rows);
-                        }
-                        running.end = Some(Outcome::Done { rows: effect.count, notices: vec![] });
-                    }
-                    Err(error) => running.end = Some(Outcome::Failed(error)),
-                }
-                self.hand_over(below, id);
-            }
+            Some(point) if reads_nothing => self.run_inline(below, id, planned, point, parameters),
             Some(_) => self.start_at_table(below, id, planned, true),
             None if placing::is_distributed(planned) && !is_analysis => {
                 let group = Some(self.catalog.group());
@@ -235,6 +203,48 @@ impl Sessions {
                 }
             }
         }
+    }
+
+    /// Evaluates a query that reads no table on this thread, or on a worker if that takes long.
+    fn run_inline(
+        &mut self,
+        below: &mut Below<'_>,
+        id: SessionId,
+        planned: &Arc<Planned>,
+        point: &PointPlan,
+        parameters: &[Datum],
+    ) {
+        let eval = match self.eval_here(id, planned) {
+            Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
+            Err(error) => return self.fail_running(below, id, error),
+        };
+        let effect = point.run(parameters, &eval).effect(&Touched::default(), &[]);
+        let news = eval.draws.news();
+        if !eval.meter.ran_out() {
+            self.note_signals(id, &news.signals);
+        }
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        session.pg.note_sequences(&news);
+        if eval.meter.ran_out() {
+            self.run_here(below, id);
+            return;
+        }
+        let running = session.running.as_mut().expect("it has just begun");
+        let mut memory = below.gateway.memory().share();
+        let effect =
+            effect.and_then(|effect| memory.resize(effect.rows.size_bytes()).map(|()| effect));
+        match effect {
+            Ok(effect) => {
+                running.sets = news.set;
+                if !effect.rows.is_empty() {
+                    let rows = Delivery { batch: effect.rows, credit: 0, memory };
+                    running.output.batches.push_back(rows);
+                }
+                running.stage = Stage::Ended(Outcome::Done { rows: effect.count, notices: vec![] });
+            }
+            Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
+        }
+        self.hand_over(below, id);
     }
 
     /// Sends a query to the leader of its table's group, or of the catalog's group if it has no table.
@@ -331,8 +341,9 @@ impl Sessions {
         if self.lacks_snapshot(below, id, &work) {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             let running = running.expect("its statement runs");
-            (running.group, running.behind_snapshot) = (group, Some(Box::new((work, catalog))));
-            return self.submit_job(below, id, Request::Snapshot);
+            running.group = group;
+            let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
+            return self.submit_job(below, id, Request::Snapshot, stage);
         }
         let (group, work) = match work {
             Work::Query(query) => match self.place(below, id, group, &query) {
@@ -347,7 +358,7 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
         let running = session.running.as_mut().expect("its statement runs");
-        (running.is_given, running.group) = (true, group);
+        (running.stage, running.group) = (Stage::Submitted, group);
         session.timing.wait(below.now, Some(Wait::Leader));
         let start = Start { catalog_version, part, staleness, ..session.request(id, group, work) };
         below.tell(Input::Start(start));
@@ -402,30 +413,29 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
         let Some(statement) = running.statement.clone() else { return false };
-        if running.change.as_ref().is_some_and(|change| change.enforces()) {
+        if running.procedure.change().is_some_and(Change::enforces) {
             return false; // Half of it is done.
         }
-        if !is_stale || running.rebound >= REBOUND_MAX || !running.batches.is_empty() {
+        if !is_stale || running.rebound >= REBOUND_MAX || !running.output.batches.is_empty() {
             return false;
         }
         if let Some(why) = running.cancelled.take() {
-            running.is_given = false;
-            running.end = Some(Outcome::Failed(why));
+            running.stage = Stage::Ended(Outcome::Failed(why));
             self.hand_over(below, id);
             return true;
         }
-        running.is_given = false;
+        running.stage = Stage::Local;
         session.timing.wait(below.now, Some(Wait::Text));
+        let values = match running.procedure.take() {
+            Procedure::InternalRequests(requests) => requests.values,
+            _ => Vec::new(),
+        };
         session.again = Some(Again {
             statement,
             parameters: running.parameters.clone(),
             is_part: running.is_part,
             rebound: running.rebound + 1,
-            values: running
-                .internal_requests
-                .take()
-                .map(|internal_requests| internal_requests.values)
-                .unwrap_or_default(),
+            values,
         });
         self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
         true

@@ -5,7 +5,7 @@ use phantom_mvcc::Reading;
 use phantom_txn::gateway::{Delivery, Input, News, Owner};
 use phantom_wire::pg::Outcome;
 
-use crate::session::state::Running;
+use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
 
@@ -13,50 +13,50 @@ impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.
     pub fn news(&mut self, below: &mut Below<'_>, id: SessionId, statement: u64, news: News) {
         let Some(session) = self.live.get_mut(&id) else { return };
-        let is_of = |running: &&mut Running| running.number == statement && running.is_given;
+        let is_of =
+            |running: &&mut Running| running.number == statement && running.stage.has_request();
         let Some(running) = session.running.as_mut().filter(is_of) else { return };
         if let News::Finished(_, commit) = &news {
             session.last_seen = session.last_seen.max(*commit);
         }
-        let is_internal = running.internal_requests.as_ref().is_some_and(|it| it.is_out);
+        let is_internal = matches!(running.stage, Stage::InternalRequest);
         match news {
             News::Kept(kept) if is_internal => {
                 return self.internal_request_done(below, id, *kept);
             }
-            News::Kept(kept) if running.behind_key.is_some() => {
+            News::Kept(kept) if matches!(running.procedure, Procedure::IdempotencyKey(_)) => {
                 return self.key_taken(below, id, *kept);
             }
-            News::Kept(kept) if !running.table_locks.is_empty() => {
+            News::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
                 return self.on_table_lock(below, id, *kept);
             }
             News::Failed(error) if error.severity == Severity::Fatal => {
-                running.is_given = false;
+                running.stage = Stage::Local;
                 return self.cancel(below, id, error);
             }
-            News::Rows(rows) => running.batches.push_back(rows),
+            News::Rows(rows) => running.output.batches.push_back(rows),
             News::Sequences(news) => {
                 session.pg.note_sequences(&news);
                 running.sets = news.set;
                 return;
             }
-            News::Finished(..) if running.then.is_some() => {
-                running.is_given = false;
-                running.end = running.then.take();
-            }
             News::Finished(count, _) => {
-                running.is_given = false;
-                if running.change.is_some() {
-                    return self.change_is_committed(id);
-                }
-                running.end = Some(Outcome::Done { rows: count, notices: Vec::new() });
+                let end = match running.stage.take() {
+                    Stage::SettingSequences(end) => end,
+                    _ if running.procedure.change().is_some() => {
+                        return self.change_is_committed(id);
+                    }
+                    _ => Outcome::Done { rows: count, notices: Vec::new() },
+                };
+                running.stage = Stage::Ended(end);
             }
             News::Kept(kept) => {
-                running.is_given = false;
+                running.stage = Stage::Local;
                 let end = self.keep_writes(id, *kept);
                 return self.part_ended(below, id, end);
             }
             News::Spanned(spanned) => {
-                running.is_given = false;
+                running.stage = Stage::Local;
                 let end = self.keep_spanned(id, *spanned);
                 return self.part_ended(below, id, end);
             }
@@ -67,8 +67,7 @@ impl Sessions {
                 }
                 let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
                 let running = running.expect("looked up above");
-                running.is_given = false;
-                running.end = Some(Outcome::Failed(running.failure(error)));
+                running.stage = Stage::Ended(Outcome::Failed(running.failure(error)));
                 if is_internal {
                     self.forget_no_locks(below, id);
                 }
@@ -77,8 +76,8 @@ impl Sessions {
                 return self.locks_shown(below, id, rows.into_iter().flatten().collect());
             }
             News::SystemRows(_) | News::Shard(_) => {
-                running.is_given = false;
-                running.end = Some(Outcome::Failed(Error::internal("unexpected reply to a query")));
+                running.stage =
+                    Stage::Ended(Outcome::Failed(Error::internal("unexpected reply to a query")));
             }
         }
         self.hand_over(below, id);
@@ -88,9 +87,10 @@ impl Sessions {
     fn on_snapshot(&mut self, below: &mut Below<'_>, id: SessionId, reading: Reading) {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         let running = running.expect("the caller looked it up");
-        running.is_given = false;
-        let (work, catalog) = *running.behind_snapshot.take().expect("it has asked for one");
-        let group = running.group;
+        let Stage::AwaitingSnapshot(waiting) = running.stage.take() else {
+            unreachable!("a snapshot arrives only on request")
+        };
+        let ((work, catalog), group) = (*waiting, running.group);
         self.transaction(below, id).set_snapshot(Snapshot { reading, catalog });
         self.give(below, id, group, work);
     }
@@ -108,20 +108,25 @@ impl Sessions {
     /// Passes the next batch of rows, or the outcome, to a session that waits for it.
     pub(in crate::session) fn hand_over(&mut self, below: &mut Below<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
-        let Some(running) = session.running.as_mut().filter(|running| running.wanted) else {
+        let Some(running) = session.running.as_mut().filter(|running| running.output.is_wanted)
+        else {
             return;
         };
-        if let Some(Delivery { batch, credit, memory }) = running.batches.pop_front() {
-            running.wanted = false;
-            running.in_hand = memory;
-            if running.is_given {
+        if let Some(Delivery { batch, credit, memory }) = running.output.batches.pop_front() {
+            running.output.is_wanted = false;
+            running.output.memory = memory;
+            if running.stage.has_request() {
                 below.tell(Input::Taken(Owner::Session(id, running.number), credit));
             }
             session.pg.resume(Outcome::Rows(batch));
-        } else if !running.sets.is_empty() && matches!(running.end, Some(Outcome::Done { .. })) {
+        } else if !running.sets.is_empty()
+            && matches!(running.stage, Stage::Ended(Outcome::Done { .. }))
+        {
             self.set_sequences(below, id);
             return;
-        } else if let Some(end) = running.end.take() {
+        } else if matches!(running.stage, Stage::Ended(_))
+            && let Stage::Ended(end) = running.stage.take()
+        {
             let deadline = running.deadline;
             session.running = None;
             let how = match &end {
@@ -147,7 +152,7 @@ impl Sessions {
         end: Outcome,
     ) {
         if let Some(running) = self.live.get_mut(&id).and_then(|session| session.running.as_mut()) {
-            running.end = Some(end);
+            running.stage = Stage::Ended(end);
             self.hand_over(below, id);
         }
     }

@@ -17,6 +17,7 @@ use phantom_txn::span::{self, Caller, Plan, Pushdown, Request};
 use phantom_types::{Datum, EvalContext, Meter};
 
 use crate::session::slow::Wait;
+use crate::session::state::Stage;
 use crate::session::transaction::Snapshot;
 use crate::session::{Below, SessionId, Sessions};
 
@@ -89,7 +90,7 @@ impl Sessions {
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
         let query =
             span::Query { caller, planned, parameters, eval, defers, changed_tables, pushdown };
-        self.submit_job(below, id, Request::Query(Box::new(query)));
+        self.submit_job(below, id, Request::Query(Box::new(query)), Stage::Submitted);
     }
 
     /// The session's state that a spanning job needs.
@@ -108,16 +109,18 @@ impl Sessions {
         }
     }
 
-    /// Submits a spanning job for a session's statement.
+    /// Submits a spanning job for a session's statement, which waits for it in `stage`.
     pub(in crate::session) fn submit_job(
         &mut self,
         below: &mut Below<'_>,
         id: SessionId,
         job: Request,
+        stage: Stage,
     ) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
-        running.is_given = true;
+        debug_assert!(stage.has_request(), "the result of the job would be dropped");
+        running.stage = stage;
         session.timing.wait(below.now, Some(Wait::Leader));
         below.spans.submit(Owner::Session(id, running.number), job, below.gateway);
     }

@@ -10,7 +10,7 @@ use phantom_txn::leader::work::{Finish, Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
-use crate::session::state::Running;
+use crate::session::state::{Procedure, Running, Stage};
 use crate::session::{Below, SessionId, Sessions};
 
 impl Transaction {
@@ -47,8 +47,16 @@ impl Sessions {
         if participants.is_empty() {
             return self.resume(id, done);
         }
-        let change = transaction.changes_catalog.then(Box::default);
-        let running = Running { is_given: true, change, ..Running::new(None, Arc::from([]), true) };
+        let procedure = if transaction.changes_catalog {
+            Procedure::SchemaChange(Box::default())
+        } else {
+            Procedure::Plain
+        };
+        let running = Running {
+            stage: Stage::Submitted,
+            procedure,
+            ..Running::new(None, Arc::from([]), true)
+        };
         let owner = Owner::Session(id, self.run_next(below, id, running));
         let memory = std::mem::take(&mut transaction.memory);
         let start = |group, work| {
@@ -58,7 +66,7 @@ impl Sessions {
         };
         if let [group] = participants[..] {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            running.expect("it has just begun").in_hand = memory;
+            running.expect("it has just begun").output.memory = memory;
             return below
                 .tell(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
         }

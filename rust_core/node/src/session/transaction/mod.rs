@@ -27,6 +27,7 @@ use phantom_types::Dictionary;
 use phantom_wire::pg::Outcome;
 
 pub use self::writes::{Snapshot, Transaction};
+use super::decisions::schema::Change;
 use super::state::Session;
 use super::{Below, SessionId, Sessions};
 
@@ -99,7 +100,7 @@ impl Sessions {
         let level = level_of(session.pg.settings().isolation());
         let settles =
             running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
-        let enforces = running.change.as_ref().is_some_and(|change| change.enforces());
+        let enforces = running.procedure.change().is_some_and(Change::enforces);
         // The change itself comes first and takes the snapshot, as any first statement does.
         let is_step = running.query().is_some() && session.pg.reads_newest_rows();
         let transaction = self.transaction(below, id);
@@ -136,7 +137,7 @@ impl Sessions {
         let kept: Result<(), Error> = kept
             .into_iter()
             .try_for_each(|(group, kept)| transaction.keep(group, tables, kept).map(drop));
-        match (kept.map(|()| count), &mut running.change) {
+        match (kept.map(|()| count), running.procedure.change_mut()) {
             (Err(error), _) => Outcome::Failed(error),
             (Ok(rows), None) => {
                 transaction.changes_catalog |= is_analysis;
