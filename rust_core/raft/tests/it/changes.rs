@@ -2,9 +2,10 @@
 
 use phantom_base::{LogIndex, NodeId, Random};
 use phantom_raft::{FreeSpace, Members, RoleName, Step};
+use phantom_sim::seeds;
 
 use crate::cluster::{Cluster, GROUP};
-use crate::random::{Chaos, caught, seeds};
+use crate::random::Chaos;
 
 const NODES: u32 = 6;
 
@@ -163,13 +164,8 @@ fn run(seed: u64) -> [u64; 3] {
 
 #[test]
 fn nothing_acknowledged_is_lost_while_members_change_at_random() {
-    let (seeds, mut total) = (seeds(300), [0; 3]);
-    for seed in seeds.clone() {
-        let counts = caught(seed, || run(seed));
-        total = std::array::from_fn(|i| total[i] + counts[i]);
-    }
+    let (count, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "changes", 300, run);
     println!("acknowledged, changes, snapshots: {total:?}");
-    let count = seeds.end - seeds.start;
     assert!(
         count < 100 || total.iter().all(|it| *it >= count / 2),
         "too little happened: {total:?}"

@@ -14,6 +14,7 @@ use phantom_raft::{
     LogRecord, Machine, Members, Outcome, Parcel, Promise, Ready, Restored, SupportState,
     decode_parcel, encode_parcel,
 };
+use phantom_sim::messages::Messages;
 
 pub const GROUP: GroupId = GroupId(1);
 
@@ -173,9 +174,7 @@ pub struct Cluster {
     pub now: Nanos,
     pub limits: Limits,
     pub nodes: Vec<Node>,
-    pub links: Map<(u32, u32), VecDeque<Vec<u8>>>,
-    /// Pairs of nodes whose messages are lost.
-    pub cuts: Vec<(u32, u32)>,
+    pub net: Messages,
     pub seen: Seen,
     /// Whether machines are given the time, so that they exchange support.
     pub has_clocks: bool,
@@ -211,8 +210,7 @@ impl Cluster {
             now: 1_000_000_000,
             limits,
             nodes,
-            links: Map::new(),
-            cuts: Vec::new(),
+            net: Messages::default(),
             seen: Seen::default(),
             has_clocks: false,
             reads_sums: true,
@@ -343,8 +341,7 @@ impl Cluster {
             }
         }
         for (to, parcel) in messages {
-            let pair = (n.min(to.0), n.max(to.0));
-            let lost = self.cuts.iter().any(|(a, b)| pair == (*a.min(b), *a.max(b)));
+            let lost = self.net.is_cut(n, to.0);
             let arrow = if lost { "-x" } else { "->" };
             self.seen.lines.push(format!("n{n} {arrow} {to} {}", show_parcel(&parcel)));
             if lost {
@@ -353,7 +350,7 @@ impl Cluster {
             let shown = if self.has_clocks && self.shows_stamp(&parcel) { stamp.0 } else { 0 };
             let mut bytes = shown.to_le_bytes().to_vec();
             encode_parcel(&parcel, &mut bytes);
-            self.links.entry((n, to.0)).or_default().push_back(bytes);
+            self.net.send(n, to.0, bytes);
         }
         let broken = self.machine(n).check();
         assert!(broken.is_empty(), "{broken:#?}");
@@ -399,7 +396,7 @@ impl Cluster {
 
     /// Delivers the message at `at` of a link; a node that is down loses it.
     pub fn deliver(&mut self, from: u32, to: u32, at: usize) {
-        let Some(bytes) = self.links.get_mut(&(from, to)).and_then(|link| link.remove(at)) else {
+        let Some(bytes) = self.net.take(from, to, at) else {
             return;
         };
         if self.is_up(to) {
@@ -510,11 +507,7 @@ impl Cluster {
                     quiet = false;
                 }
             }
-            let waiting = |(link, queue): (&(u32, u32), &VecDeque<_>)| {
-                (!queue.is_empty()).then_some((*link, queue.len()))
-            };
-            let links: Vec<_> = self.links.iter().filter_map(waiting).collect();
-            for ((from, to), count) in links {
+            for ((from, to), count) in self.net.waiting() {
                 (0..count).for_each(|_| self.deliver(from, to, 0));
                 quiet = false;
             }

@@ -75,12 +75,12 @@ impl Run {
     /// Cuts the leader off without its knowledge, while it keeps reading.
     fn sleep(&mut self) {
         let leader = self.led();
-        self.cluster.cuts = (1..=self.nodes).map(|n| (leader, n)).collect();
+        self.cluster.net.cuts = (1..=self.nodes).map(|n| (leader, n)).collect();
         for _ in 0..40 {
             self.step(leader);
             self.cluster.lease(leader);
         }
-        self.cluster.cuts.clear();
+        self.cluster.net.cuts.clear();
     }
 
     /// Transfers leadership, delaying the messages of the leader and its target.

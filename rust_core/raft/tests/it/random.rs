@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use phantom_base::{LogIndex, OFFSET_MAX_MS, Random, SeededRandom};
 use phantom_raft::{FreeSpace, Limits, RoleName};
+use phantom_sim::messages::Faults;
+use phantom_sim::seeds::{self, sometimes};
 
 use crate::cluster::{Cluster, GROUP};
 
@@ -15,10 +17,7 @@ pub struct Chaos {
     token: u64,
     /// What each node has flushed: after a crash it is not applied again.
     pub flushed: Vec<u64>,
-    /// One in so many messages is lost, repeated, reordered; 0 is never.
-    lose: u64,
-    repeat: u64,
-    reorder: u64,
+    faults: Faults,
     crash: u64,
     /// Leaders change constantly.
     stormy: bool,
@@ -29,7 +28,7 @@ impl Chaos {
         let mut random = SeededRandom::new(seed);
         let nodes = 1 + random.below(5) as u32;
         let mut strength = |most: u64| if random.one_in(3) { 0 } else { 2 + random.below(most) };
-        let (lose, repeat, reorder) = (strength(30), strength(30), strength(10));
+        let faults = Faults { lose: strength(30), repeat: strength(30), reorder: strength(10) };
         let crash = strength(100);
         let stormy = random.one_in(3);
         let limits = Limits {
@@ -46,33 +45,16 @@ impl Chaos {
         cluster.reads_sums = !random.one_in(4);
         (1..=nodes).for_each(|n| cluster.start(n, 0));
         let flushed = vec![0; nodes as usize];
-        Self { cluster, random, token: 0, flushed, lose, repeat, reorder, crash, stormy }
+        Self { cluster, random, token: 0, flushed, faults, crash, stormy }
     }
 
     pub fn any_node(&mut self) -> u32 {
         1 + self.random.below(self.cluster.nodes.len() as u64) as u32
     }
 
-    fn chance(&mut self, one_in: u64) -> bool {
-        one_in > 0 && self.random.one_in(one_in)
-    }
-
     fn deliver_one(&mut self) {
-        let open = self.cluster.links.iter().filter(|(_, queue)| !queue.is_empty());
-        let links: Vec<_> = open.map(|(link, queue)| (*link, queue.len())).collect();
-        if links.is_empty() {
-            return;
-        }
-        let ((from, to), waiting) = links[self.random.below(links.len() as u64) as usize];
-        let at = if self.chance(self.reorder) { self.random.below(waiting as u64) } else { 0 };
-        if self.chance(self.repeat) {
-            let queue = self.cluster.links.get_mut(&(from, to)).expect("chosen");
-            queue.push_back(queue[at as usize].clone());
-        }
-        if self.chance(self.lose) {
-            self.cluster.links.get_mut(&(from, to)).expect("chosen").remove(at as usize);
-        } else {
-            self.cluster.deliver(from, to, at as usize);
+        if let Some((from, to, at)) = self.cluster.net.draw(&mut self.random, self.faults) {
+            self.cluster.deliver(from, to, at);
         }
     }
 
@@ -87,7 +69,7 @@ impl Chaos {
         if self.stormy && self.random.one_in(15) {
             return self.storm(n);
         }
-        if self.chance(self.crash) && self.random.one_in(5) {
+        if sometimes(&mut self.random, self.crash) && self.random.one_in(5) {
             let pending = self.cluster.node(n).log.pending() as u64;
             let kept = self.random.below(pending + 1) as usize;
             return self.cluster.crash(n, kept);
@@ -256,7 +238,7 @@ fn falling_leaders(seed: u64) {
     (chaos.cluster, chaos.flushed) = (cluster, vec![0; nodes as usize]);
     for _ in 0..80 {
         // Silence; what was under way is lost.
-        chaos.cluster.links.clear();
+        chaos.cluster.net.links.clear();
         chaos.cluster.now += 2_100_000_000;
         (1..=nodes).for_each(|n| chaos.cluster.tick(n));
         if chaos.random.one_in(4) {
@@ -309,38 +291,20 @@ fn run(seed: u64) -> [u64; 3] {
     [world.acknowledged, world.superseded.len() as u64, world.lease_reads]
 }
 
-pub fn seeds(most: u64) -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().map(|n| n.parse::<u64>().expect(name));
-    match number("PHANTOM_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("PHANTOM_SEEDS").unwrap_or(most),
-    }
-}
-
-pub fn caught<T>(seed: u64, run: impl FnOnce() -> T + std::panic::UnwindSafe) -> T {
-    std::panic::catch_unwind(run).unwrap_or_else(|_| {
-        panic!("replay: PHANTOM_SEED={seed} cargo test -p phantom_raft --test it random");
-    })
-}
-
 #[test]
 fn leaders_that_fall_while_they_replicate_lose_nothing() {
-    for seed in seeds(200) {
-        caught(seed, || falling_leaders(seed));
-    }
+    seeds::run_all(env!("CARGO_PKG_NAME"), "random", 200, |seed| {
+        falling_leaders(seed);
+        []
+    });
 }
 
 #[test]
 fn nothing_acknowledged_is_lost_whatever_happens() {
-    let seeds = seeds(500);
-    let mut total = [0; 3];
-    for seed in seeds.clone() {
-        let counts = caught(seed, || run(seed));
-        total = std::array::from_fn(|i| total[i] + counts[i]);
-    }
+    let (count, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "random", 500, run);
     let [acknowledged, superseded, lease_reads] = total;
     println!("acknowledged, superseded, read by lease: {total:?}");
-    if seeds.end - seeds.start >= 100 {
+    if count >= 100 {
         assert!(acknowledged > 1_000, "only {acknowledged} proposals went through");
         assert!(superseded > 10, "only {superseded} proposals were superseded");
         assert!(lease_reads > 1_000, "only {lease_reads} reads were by lease");

@@ -128,7 +128,7 @@ fn stopping_answers_everything_that_waits() {
 #[test]
 fn a_campaign_refuses_the_barriers_that_its_former_leader_was_asked_for() {
     let mut cluster = led(3, Limits::default());
-    cluster.cuts = vec![(1, 3), (2, 3)];
+    cluster.net.cuts = vec![(1, 3), (2, 3)];
     cluster.barrier(3, 8);
     cluster.pump(3);
     cluster.now += cluster.limits.election_min_ns;

@@ -173,7 +173,7 @@ impl Script {
             "overtake" => {
                 let (from, to) = words[1].split_once("->").expect("a->b");
                 let ends = (from.parse().expect(line), to.parse().expect(line));
-                self.cluster.deliver(ends.0, ends.1, self.cluster.links[&ends].len() - 1);
+                self.cluster.deliver(ends.0, ends.1, self.cluster.net.links[&ends].len() - 1);
             }
             "quiet" => self.cluster.seen.lines.clear(),
             other => panic!("unknown command {other}"),
@@ -241,11 +241,11 @@ impl Script {
     fn deliver(&mut self, command: &str, link: &str, count: Option<&&str>) {
         let (from, to) = link.split_once("->").expect("a->b");
         let (from, to) = (from.parse().expect("a node"), to.parse().expect("a node"));
-        let waiting = self.cluster.links.entry((from, to)).or_default().len();
+        let waiting = self.cluster.net.links.entry((from, to)).or_default().len();
         let count = count.map_or(waiting, |c| c.parse().expect("a count"));
         for _ in 0..count {
             if command == "drop" {
-                self.cluster.links.entry((from, to)).or_default().pop_front();
+                self.cluster.net.links.entry((from, to)).or_default().pop_front();
             } else {
                 self.cluster.deliver(from, to, 0);
             }
@@ -294,7 +294,7 @@ impl Script {
     }
 
     fn apply_cuts(&mut self) {
-        self.cluster.cuts.clone_from(&self.cuts);
+        self.cluster.net.cuts.clone_from(&self.cuts);
     }
 }
 

@@ -3,9 +3,10 @@
 
 use phantom_base::{Random, SeededRandom};
 use phantom_reactor::net::sim::SimTrouble;
+use phantom_sim::{MS, Simulation};
 
 use crate::client::{Client, query, startup};
-use crate::cluster::{Cluster, MS, PG, Plan};
+use crate::cluster::{Cluster, PG, Plan};
 
 const CLIENTS: usize = 8;
 

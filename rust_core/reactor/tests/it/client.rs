@@ -3,6 +3,7 @@
 use phantom_reactor::filter::Tls;
 use phantom_reactor::net::sim::{SimSockets, address};
 use phantom_reactor::net::{ConnId, Net};
+use phantom_sim::Simulation;
 
 use crate::cluster::{Cluster, PG};
 

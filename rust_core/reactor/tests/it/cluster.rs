@@ -1,21 +1,18 @@
-//! Whole nodes in one process, each with its listeners, a disk, clocks and a control plane.
+//! Simulates a cluster of whole nodes, each with its listeners and a control plane.
 //!
-//! What runs is what is shipped: the core, and the reactor over a network that the seed draws.
-//! `control` does what the control plane does in production.
+//! The shipped core and reactor run over the simulated network. `control` stands in for the control
+//! plane.
 //!
-//! - A node may end by itself only for an error of its disk that the test made.
-//! - After each turn the Raft machines are asked whether they are sound.
-//! - A node that wants to sleep is at rest: a second turn at once finds nothing to do.
-//! - No link ends for a message that no member may send.
-//! - Before and after each turn a node is asked for `/primary`: no two are it at one time of their clocks.
+//! - The Raft invariants are checked after each turn.
+//! - A node that asks to sleep must be idle: an immediate second turn finds no work.
+//! - No link closes because of a message that a member must not send.
+//! - `/primary` is checked before and after each turn: no two nodes are primary at the same time.
 
+use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::sync::Arc;
 
-use phantom_base::sync::{AtomicU64, Ordering};
-use phantom_base::{
-    Clock, Error, GroupId, Map, Nanos, NodeId, Random, SeededRandom, Set, sqlstate,
-};
+use phantom_base::{Clock, Error, GroupId, Map, Nanos, NodeId, Random, Set, SqlState, sqlstate};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
 use phantom_reactor::connections::{Connections, Kind, Limits};
@@ -23,34 +20,18 @@ use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
 use phantom_reactor::traffic::{Command, Event};
 use phantom_replication::{Formation, FormedMember, form};
 use phantom_runtime::Runtime;
-use phantom_runtime::real::RealSpawner;
-use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use phantom_sim::{Boot, DIR, MS, Machines, Simulation, cluster_id, fresh_disks};
+use phantom_vfs::{Crash, SimFs};
 
-pub use crate::clock::MS;
-use crate::clock::NodeClock;
 use crate::control::{self, Control};
 use crate::primaries::Primaries;
 use crate::shards;
-use crate::trouble::Troubled;
 
-/// The directory of every node, on its own disk.
-pub const DIR: &str = "data";
-/// Mixed with the seed, so that no two runs are one cluster.
-const CLUSTER: u64 = 0x0057_A7E0;
 pub const PG: u16 = 5432;
 pub const PEER: u16 = 7432;
 pub const ADMIN: u16 = 8008;
-/// With less than this on its disk a write of a node may fail.
-const FULL: u64 = 1 << 20;
-/// How long anything may take while there is no trouble.
-const PATIENCE: Nanos = 60_000 * MS;
-/// How long a step without trouble takes.
-const CALM_STEP: Nanos = 5 * MS;
-/// What the node's thread works through in a step without trouble.
-const CALM_ITEMS: u64 = 100;
 
-/// What the nodes are made with.
+/// The settings of a cluster.
 #[derive(Clone, Copy)]
 pub struct Plan {
     pub nodes: usize,
@@ -65,7 +46,7 @@ impl Plan {
     }
 }
 
-/// What runs on a machine from its start to its end.
+/// The process of a node.
 pub struct Up {
     pub connections: Connections,
     runtime: Arc<Runtime>,
@@ -77,31 +58,21 @@ pub struct Up {
     pub written: Map<u64, Vec<u8>>,
 }
 
-pub struct Node {
-    pub id: NodeId,
-    pub fs: SimFs,
-    pub clock: Arc<NodeClock>,
-    pub up: Option<Up>,
-    pub paused_until: Nanos,
-    /// How long its log takes to be durable.
-    pub sync_ns: Nanos,
-    /// Nothing becomes durable before.
-    pub hangs_until: Nanos,
+/// The state of a node that outlives its process.
+pub struct Host {
     /// No worker takes a statement before.
     pub sql_waits_until: Nanos,
     /// Its commit coordinator and deadlock detector give no command before.
     pub coordinator_waits_until: Nanos,
-    /// How often it was started.
-    pub lives: u64,
-    /// What the control plane was told, for tests that ask.
-    pub told: Vec<Event>,
+    /// The events that the control plane has received, for tests to inspect.
+    pub events: Vec<Event>,
     sockets: SimSockets,
 }
 
 pub struct Cluster {
+    machines: Machines<Up>,
+    pub hosts: Vec<Host>,
     pub net: SimNet,
-    pub random: SeededRandom,
-    pub nodes: Vec<Node>,
     pub limits: Limits,
     /// How many shard groups a node adds when it starts.
     pub shards: u32,
@@ -113,10 +84,21 @@ pub struct Cluster {
     /// Streams of which nothing arrives, whatever link carries them.
     kept: Set<(usize, usize, u8)>,
     plan: Plan,
-    time: Arc<AtomicU64>,
-    trace: u64,
-    last_token: u64,
     pub primaries: Primaries,
+}
+
+impl Deref for Cluster {
+    type Target = Machines<Up>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.machines
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.machines
+    }
 }
 
 impl Cluster {
@@ -132,16 +114,12 @@ impl Cluster {
             address: format!("127.0.0.1:{}", 7_001 + n),
         };
         let members: Vec<_> = (0..plan.nodes).map(member).collect();
-        let disk = |n: usize| {
-            let node = NodeId(n as u32 + 1);
-            let fs = SimFs::new(plan.seed ^ u64::from(node.0) << 40);
-            let vfs: Arc<dyn Vfs> = Arc::new(fs.clone());
-            let cluster = CLUSTER ^ plan.seed;
-            let formation = Formation { cluster, node, members: members.clone() };
-            form(&vfs, Path::new(DIR), &formation, b"").expect("a fresh disk");
-            (node, fs)
-        };
-        Self::with(plan, (0..plan.nodes).map(disk).collect())
+        let disks = fresh_disks(plan.seed, plan.nodes as u32, |node, fs| {
+            let formation =
+                Formation { cluster: cluster_id(plan.seed), node, members: members.clone() };
+            form(fs, Path::new(DIR), &formation, b"").expect("a fresh disk");
+        });
+        Self::with(plan, disks)
     }
 
     /// Nodes on disks that were formed before.
@@ -150,8 +128,8 @@ impl Cluster {
     }
 
     fn with(plan: Plan, disks: Vec<(NodeId, SimFs)>) -> Self {
-        let mut random = SeededRandom::new(plan.seed);
-        let time = Arc::new(AtomicU64::new(1_000 * MS));
+        let mut machines = Machines::new(plan.seed, disks);
+        let random = &mut machines.random;
         // One host more than nodes: clients are there.
         let net = SimNet::new(random.next_u64(), plan.nodes + 1);
         let delay_max = MS / 10 + random.below(20 * MS);
@@ -159,38 +137,23 @@ impl Cluster {
         let (nodes, carried) = (plan.nodes, 2);
         let packets = SimTrouble { nodes, delay_max, carried, ..SimTrouble::default() };
         net.set_trouble(packets);
-        let node = |(n, (id, fs)): (usize, (NodeId, SimFs))| Node {
-            id,
-            fs,
-            clock: Arc::new(NodeClock::of(Arc::clone(&time))),
-            up: None,
-            paused_until: 0,
-            sync_ns: 0,
-            hangs_until: 0,
+        let host = |n| Host {
             sql_waits_until: 0,
             coordinator_waits_until: 0,
-            lives: 0,
-            told: Vec::new(),
+            events: Vec::new(),
             sockets: net.host(n),
         };
-        let nodes = disks.into_iter().enumerate().map(node).collect();
-        let limits = Limits::default();
-        let (trace, last_token) = (plan.seed, 0);
-        let kept = Set::new();
         Self {
+            machines,
+            hosts: (0..plan.nodes).map(host).collect(),
             net,
-            random,
-            nodes,
-            limits,
+            limits: Limits::default(),
             shards: 0,
             keeps_plans: false,
             keeps_elections: None,
             packets,
-            kept,
+            kept: Set::new(),
             plan,
-            time,
-            trace,
-            last_token,
             primaries: Primaries::default(),
         }
     }
@@ -224,21 +187,9 @@ impl Cluster {
         self.core(n).replication().leader(group).0
     }
 
-    pub fn now(&self) -> Nanos {
-        self.time.load(Ordering::Relaxed)
-    }
-
-    pub fn is_paused(&self, n: usize) -> bool {
-        self.nodes[n].paused_until > self.now()
-    }
-
     /// The host where clients are.
     pub fn clients(&self) -> SimSockets {
         self.net.host(self.plan.nodes)
-    }
-
-    pub fn up(&mut self, n: usize) -> &mut Up {
-        self.nodes[n].up.as_mut().expect("it runs")
     }
 
     pub fn core(&mut self, n: usize) -> &mut NodeCore {
@@ -247,106 +198,6 @@ impl Cluster {
 
     pub fn post(&mut self, n: usize, command: Command) {
         self.up(n).commands.push(command);
-    }
-
-    /// A token that nothing else has.
-    pub fn token(&mut self) -> u64 {
-        self.last_token += 1;
-        self.last_token
-    }
-
-    /// Mixes something that happened into the trace.
-    pub fn note(&mut self, what: &[u8]) {
-        self.trace = xxh3_64_with_seed(what, self.trace);
-    }
-
-    /// A hash over all that was told, and of every call to every disk.
-    pub fn trace(&self) -> u64 {
-        self.nodes.iter().fold(self.trace, |hash, node| hash ^ node.fs.trace_hash())
-    }
-
-    /// Starts a node on what its disk holds.
-    ///
-    /// # Errors
-    /// Those of opening its directory.
-    pub fn open(&mut self, n: usize) -> Result<(), Error> {
-        let now = self.now();
-        let node = &mut self.nodes[n];
-        assert!(node.up.is_none(), "{} runs", node.id);
-        node.lives += 1;
-        // What a former life had is gone.
-        self.net.crash(n, true);
-        let random = SeededRandom::new(self.plan.seed).fork(node.lives << 8 | n as u64);
-        let runtime = Arc::new(Runtime::inline(Arc::new(RealSpawner), random.fork(1)));
-        let settings = NodeSettings {
-            memory_bytes: 16 << 20,
-            cores: 2,
-            sessions_max: self.plan.sessions,
-            sql_memory_bytes: 16 << 20,
-            log_bytes_max: 1 << 30,
-            slow_statement_ns: 500 * MS,
-            network: phantom_raft::Network::default(),
-            // So short that runs collect versions while they read. A shard's leader keeps nothing for a
-            // snapshot that it has not seen yet.
-            keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
-            // In some runs nearly all transactions are large, in some a few, in the others none.
-            intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
-        };
-        let fs: Arc<dyn Vfs> = Arc::new(node.fs.clone());
-        let (clock, draws) = (Arc::clone(&node.clock) as _, Box::new(random.fork(2)));
-        let workers = Arc::clone(&runtime);
-        let mut core = NodeCore::open(fs, Path::new(DIR), &settings, workers, clock, draws)?;
-        let incarnation = core.replication().incarnation();
-        let limits =
-            Limits { clients_max: self.plan.slots, operators_max: self.plan.slots, ..self.limits };
-        let mut connections = Connections::new(limits);
-        connections.add_listener(node.sockets.listen(PG), Kind::Clients);
-        connections.add_listener(node.sockets.listen(PEER), Kind::Peers);
-        connections.add_listener(node.sockets.listen(ADMIN), Kind::Operators);
-        connections.attach(core);
-        let control = Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
-        let groups = shards::sets(self.shards).map(shards::group_of);
-        let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
-        let (wakes_at, written) = (now, Map::new());
-        node.up = Some(Up { connections, runtime, control, commands, wakes_at, written });
-        Ok(())
-    }
-
-    /// Starts a node whose disk may fail as the test said: then it ends and is started later.
-    pub fn start(&mut self, n: usize) {
-        if let Err(error) = self.open(n) {
-            self.fell(n, &error);
-        }
-    }
-
-    /// A node ended by an error, as only its disk may make it.
-    fn fell(&mut self, n: usize, error: &Error) {
-        let fs = &self.nodes[n].fs;
-        let has_failed = fs.faults_fired().iter().any(|fired| *fired > 0);
-        // It may have been full a while ago: the log goes on in what it has reserved.
-        let free = fs.space().expect("a simulated disk tells").free;
-        let is_full = free < FULL || fs.was_full();
-        // Of the last sync before a stop nobody knows what it has written.
-        let of_disks =
-            [sqlstate::IO_ERROR, sqlstate::DISK_FULL, sqlstate::STATEMENT_COMPLETION_UNKNOWN];
-        let is_of_the_disk = of_disks.contains(&error.sqlstate);
-        assert!(is_of_the_disk && (has_failed || is_full), "{}: {error:?}", self.nodes[n].id);
-        // What it wrote last may or may not be on the disk.
-        self.end(n, true, Crash::AnySubset(50));
-    }
-
-    /// The process ends, or the whole machine: then only its clients hear of it. What was not synced
-    /// survives as `policy` says.
-    pub fn end(&mut self, n: usize, has_power: bool, policy: Crash) {
-        let seed = self.random.next_u64();
-        let clients = self.plan.nodes;
-        let node = &mut self.nodes[n];
-        node.fs.stop();
-        node.up = None;
-        node.fs = node.fs.crash(seed, policy);
-        self.note(b"crash");
-        self.net.reset(n, clients);
-        self.net.crash(n, has_power);
     }
 
     /// Ends a node as SIGTERM does.
@@ -362,74 +213,8 @@ impl Cluster {
     /// Ends a node as SIGTERM does, or as its disk does if that fails.
     pub fn stop_if_it_can(&mut self, n: usize) {
         if let Err(error) = self.stop(n) {
-            self.fell(n, &error);
+            self.fail(n, &error);
         }
-    }
-
-    /// Lets time pass.
-    pub fn pass(&mut self, time: Nanos) {
-        self.time.fetch_add(time, Ordering::Relaxed);
-        self.net.pass(self.now());
-    }
-
-    /// Lets a node run; it ends if its disk failed.
-    pub fn run(&mut self, n: usize, items: u64) {
-        if let Err(error) = self.try_run(n, items) {
-            self.fell(n, &error);
-        }
-    }
-
-    /// Some background items, then a turn if something has come or it is time.
-    ///
-    /// # Errors
-    /// What ends the node.
-    pub fn try_run(&mut self, n: usize, items: u64) -> Result<(), Error> {
-        let now = self.now();
-        self.net.pass(now);
-        if self.is_paused(n) {
-            return Ok(());
-        }
-        let node = &mut self.nodes[n];
-        let has_coordinator = now >= node.coordinator_waits_until;
-        let Node { sockets, up, clock, hangs_until, sync_ns, sql_waits_until, id, .. } = node;
-        let Some(up) = up else { return Ok(()) };
-        // A machine's own time may have run ahead.
-        let at = clock.monotonic_ns();
-        let core = up.connections.core().expect("it was attached");
-        let pending = core.replication().engine().log().pace(at).pending;
-        up.runtime.let_log_wait(now < *hangs_until || (1..*sync_ns).contains(&pending));
-        up.runtime.let_sql_wait(now < *sql_waits_until);
-        let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
-        up.control.look(at, &mut up.commands);
-        if has_coordinator {
-            up.commands.append(&mut up.control.transactions.commands);
-        }
-        let ready = sockets.take_ready();
-        if !worked && ready.is_empty() && up.commands.is_empty() && at < up.wakes_at {
-            return Ok(());
-        }
-        // One that was paused has heard nothing yet.
-        self.primaries.ask(*id, core);
-        let commands = std::mem::take(&mut up.commands);
-        let turn = up.connections.turn(sockets, &ready, commands, at)?;
-        let mut sleep_ns = turn.sleep_ns;
-        if sleep_ns > 0 && !sockets.has_ready() {
-            let again = up.connections.turn(sockets, &[], Vec::new(), at)?;
-            assert!(!again.moved, "{id} sleeps for {sleep_ns} ns over work");
-            sleep_ns = again.sleep_ns;
-        }
-        up.wakes_at = at.saturating_add(sleep_ns);
-        let core = up.connections.core().expect("it was attached");
-        self.primaries.ask(*id, core);
-        let broken = core.replication().check();
-        assert!(broken.is_empty(), "{broken:#?}");
-        let is_full = core.replication().disk().is_short();
-        let events = up.connections.take_events();
-        for event in &events {
-            self.on_event(n, at, event, is_full);
-        }
-        self.nodes[n].told.extend(events);
-        Ok(())
     }
 
     fn on_event(&mut self, n: usize, at: Nanos, event: &Event, is_full: bool) {
@@ -466,46 +251,9 @@ impl Cluster {
         }
     }
 
-    /// One step in which nothing is wrong.
-    pub fn calm_step(&mut self, time: Nanos) {
-        self.pass(time);
-        (0..self.nodes.len()).for_each(|n| self.run(n, CALM_ITEMS));
-    }
-
-    /// Lets so many milliseconds pass.
-    pub fn steps(&mut self, ms: u64) {
-        (0..ms).for_each(|_| self.calm_step(MS));
-    }
-
-    /// Runs without trouble until something has come.
-    pub fn calm_until<T>(&mut self, what: &str, look: impl FnMut(&mut Self) -> Option<T>) -> T {
-        self.look_every(CALM_STEP, what, look)
-    }
-
-    /// Runs without trouble until something holds; looks every millisecond.
-    pub fn until(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
-        self.look_every(MS, what, |cluster| holds(cluster).then_some(()));
-    }
-
-    fn look_every<T>(
-        &mut self,
-        step: Nanos,
-        what: &str,
-        mut look: impl FnMut(&mut Self) -> Option<T>,
-    ) -> T {
-        let end = self.now() + PATIENCE;
-        loop {
-            if let Some(found) = look(self) {
-                return found;
-            }
-            assert!(self.now() < end, "not within a minute without trouble: {what}");
-            self.calm_step(step);
-        }
-    }
-
     /// The events of a node since the last time.
-    pub fn take_told(&mut self, n: usize) -> Vec<Event> {
-        std::mem::take(&mut self.nodes[n].told)
+    pub fn take_events(&mut self, n: usize) -> Vec<Event> {
+        std::mem::take(&mut self.hosts[n].events)
     }
 
     /// A counter of a node's core.
@@ -546,25 +294,98 @@ impl Cluster {
     }
 }
 
-impl Troubled for Cluster {
-    fn random(&mut self) -> &mut SeededRandom {
-        &mut self.random
+impl Simulation for Cluster {
+    type Process = Up;
+
+    // A failed last sync before a stop has an unknown outcome.
+    const DISK_ERRORS: &[SqlState] =
+        &[sqlstate::IO_ERROR, sqlstate::DISK_FULL, sqlstate::STATEMENT_COMPLETION_UNKNOWN];
+
+    fn boot(&mut self, n: usize, boot: Boot) -> Result<Up, Error> {
+        let Boot { fs, clock, runtime, random } = boot;
+        // The sockets of the previous process are gone.
+        self.net.crash(n, true);
+        let settings = NodeSettings {
+            memory_bytes: 16 << 20,
+            cores: 2,
+            sessions_max: self.plan.sessions,
+            sql_memory_bytes: 16 << 20,
+            log_bytes_max: 1 << 30,
+            slow_statement_ns: 500 * MS,
+            network: phantom_raft::Network::default(),
+            // So short that runs collect versions while they read. A shard's leader keeps nothing for a
+            // snapshot that it has not seen yet.
+            keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
+            // In some runs nearly all transactions are large, in some a few, in the others none.
+            intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
+        };
+        let draws = Box::new(random.fork(2));
+        let workers = Arc::clone(&runtime);
+        let mut core = NodeCore::open(fs, Path::new(DIR), &settings, workers, clock, draws)?;
+        let incarnation = core.replication().incarnation();
+        let limits =
+            Limits { clients_max: self.plan.slots, operators_max: self.plan.slots, ..self.limits };
+        let sockets = &mut self.hosts[n].sockets;
+        let mut connections = Connections::new(limits);
+        connections.add_listener(sockets.listen(PG), Kind::Clients);
+        connections.add_listener(sockets.listen(PEER), Kind::Peers);
+        connections.add_listener(sockets.listen(ADMIN), Kind::Operators);
+        connections.attach(core);
+        let control = Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
+        let groups = shards::sets(self.shards).map(shards::group_of);
+        let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
+        let (wakes_at, written) = (self.now(), Map::new());
+        Ok(Up { connections, runtime, control, commands, wakes_at, written })
     }
 
-    fn count(&self) -> usize {
-        self.nodes.len()
-    }
-
-    fn now(&self) -> Nanos {
-        Self::now(self)
-    }
-
-    fn is_up(&self, n: usize) -> bool {
-        self.nodes[n].up.is_some()
-    }
-
-    fn start(&mut self, n: usize) {
-        Self::start(self, n);
+    fn try_run(&mut self, n: usize, items: u64) -> Result<(), Error> {
+        let now = self.now();
+        self.net.pass(now);
+        if self.is_paused(n) {
+            return Ok(());
+        }
+        let (node, host) = (&mut self.machines.nodes[n], &mut self.hosts[n]);
+        let Some(up) = &mut node.up else { return Ok(()) };
+        // A machine's own time may have run ahead.
+        let (id, at) = (node.id, node.clock.monotonic_ns());
+        let core = up.connections.core().expect("it was attached");
+        let pending = core.replication().engine().log().pace(at).pending;
+        let is_sync_delayed = node.is_sync_delayed(now, pending);
+        let (up, sockets) = (node.up.as_mut().expect("checked above"), &mut host.sockets);
+        up.runtime.let_log_wait(is_sync_delayed);
+        up.runtime.let_sql_wait(now < host.sql_waits_until);
+        let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
+        up.control.look(at, &mut up.commands);
+        if now >= host.coordinator_waits_until {
+            up.commands.append(&mut up.control.transactions.commands);
+        }
+        let ready = sockets.take_ready();
+        if !worked && ready.is_empty() && up.commands.is_empty() && at < up.wakes_at {
+            return Ok(());
+        }
+        // A node that was paused has not received anything yet.
+        let core = up.connections.core().expect("it was attached");
+        self.primaries.ask(id, core);
+        let commands = std::mem::take(&mut up.commands);
+        let turn = up.connections.turn(sockets, &ready, commands, at)?;
+        let mut sleep_ns = turn.sleep_ns;
+        if sleep_ns > 0 && !sockets.has_ready() {
+            let again = up.connections.turn(sockets, &[], Vec::new(), at)?;
+            assert!(!again.moved, "{id} sleeps for {sleep_ns} ns over work");
+            sleep_ns = again.sleep_ns;
+        }
+        up.wakes_at = at.saturating_add(sleep_ns);
+        let core = up.connections.core().expect("it was attached");
+        self.primaries.ask(id, core);
+        let broken = core.replication().check();
+        assert!(broken.is_empty(), "{broken:#?}");
+        let is_full = core.replication().disk().is_short();
+        let events = up.connections.take_events();
+        for event in &events {
+            self.on_event(n, at, event, is_full);
+        }
+        self.hosts[n].events.extend(events);
+        Ok(())
     }
 
     fn crash(&mut self, n: usize, policy: Crash) {
@@ -572,28 +393,14 @@ impl Troubled for Cluster {
         self.end(n, has_power, policy);
     }
 
-    fn pause(&mut self, n: usize, until: Nanos) {
-        self.nodes[n].paused_until = until;
+    fn disconnect(&mut self, n: usize, has_power: bool) {
+        // Clients notice in either case.
+        self.net.reset(n, self.plan.nodes);
+        self.net.crash(n, has_power);
     }
 
-    fn run_ahead(&mut self, n: usize, by: Nanos) {
-        self.nodes[n].clock.run_ahead(by);
-    }
-
-    fn set_wall(&mut self, n: usize, offset_ns: i64) {
-        self.nodes[n].clock.offset_ns.store(offset_ns, std::sync::atomic::Ordering::Relaxed);
-    }
-
-    fn set_sync(&mut self, n: usize, sync_ns: Nanos) {
-        self.nodes[n].sync_ns = sync_ns;
-    }
-
-    fn hang(&mut self, n: usize, until: Nanos) {
-        self.nodes[n].hangs_until = until;
-    }
-
-    fn set_faults(&mut self, n: usize, script: FaultScript) {
-        self.nodes[n].fs.set_faults(script);
+    fn deliver(&mut self) {
+        self.net.pass(self.now());
     }
 
     fn set_packets(&mut self, slow: u64, flip: u64) {
@@ -601,8 +408,8 @@ impl Troubled for Cluster {
         self.net.set_trouble(self.packets);
     }
 
-    fn cut(&mut self, from: usize, to: usize) {
-        self.part(from, to);
+    fn cut(&mut self, a: usize, b: usize) {
+        self.part(a, b);
     }
 
     fn lose(&mut self, from: usize, to: usize) {
@@ -623,17 +430,5 @@ impl Troubled for Cluster {
         let SimTrouble { nodes, delay_max, carried, .. } = self.packets;
         self.packets = SimTrouble { nodes, delay_max, carried, ..SimTrouble::default() };
         self.net.set_trouble(self.packets);
-    }
-
-    fn dial(&mut self) {
-        // Control planes dial by themselves.
-    }
-
-    fn pass(&mut self, time: Nanos) {
-        Self::pass(self, time);
-    }
-
-    fn run(&mut self, n: usize, items: u64) {
-        Self::run(self, n, items);
     }
 }

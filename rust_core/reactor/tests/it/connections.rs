@@ -3,9 +3,10 @@
 use phantom_reactor::net::ListenerId;
 use phantom_reactor::net::sim::SimTrouble;
 use phantom_reactor::traffic::{Command, Event};
+use phantom_sim::{MS, Simulation};
 
 use crate::client::{Client, message, query, startup};
-use crate::cluster::{Cluster, MS, PG, Plan};
+use crate::cluster::{Cluster, PG, Plan};
 use crate::control::plan;
 
 const S: u64 = 1_000 * MS;
@@ -129,7 +130,7 @@ fn a_listener_lets_in_as_many_as_it_has_slots_and_the_rest_in_turn() {
     outside.pump();
     assert!(outside.heard.is_empty() && !outside.has_ended, "it waits");
     let full = |event: &Event| *event == Event::ListenerFull(ListenerId(0));
-    assert_eq!(cluster.take_told(0).iter().filter(|event| full(event)).count(), 1);
+    assert_eq!(cluster.take_events(0).iter().filter(|event| full(event)).count(), 1);
     inside.pop().unwrap().close();
     cluster.until_ready(&mut outside, 1);
     assert_eq!(counts(&mut cluster), (2, 2, 0));
@@ -218,7 +219,7 @@ fn what_a_client_ran_ends_when_its_connection_is_gone() {
     cluster.until("its session is gone", |cluster| counts(cluster) == (0, 0, 0));
     assert_eq!(cluster.counter(0, "sessions"), 0);
     // A plan that comes now is for nobody.
-    let asked = cluster.take_told(0).into_iter().find_map(|event| match event {
+    let asked = cluster.take_events(0).into_iter().find_map(|event| match event {
         Event::Session(session, event, _, body) => Some((session, event, body)),
         _ => None,
     });
@@ -245,13 +246,13 @@ fn a_drain_ends_idle_sessions_at_once_and_busy_ones_when_they_have_answered() {
     let mut late = Client::connect(&cluster, 0);
     cluster.until_ended(&mut late);
     assert!(late.was_reset && late.heard.is_empty(), "nobody comes in");
-    assert!(!cluster.take_told(0).contains(&Event::ClientsGone));
+    assert!(!cluster.take_events(0).contains(&Event::ClientsGone));
     busy.is_deaf = false;
     cluster.until_ended(&mut busy);
     assert_eq!(busy.values(), ["x".repeat(1 << 20)]);
     assert_eq!(busy.errors(), ["57P01"]);
     cluster.steps(10);
-    assert!(cluster.take_told(0).contains(&Event::ClientsGone));
+    assert!(cluster.take_events(0).contains(&Event::ClientsGone));
 }
 
 #[test]
@@ -264,7 +265,7 @@ fn a_drain_waits_no_longer_than_its_grace() {
     cluster.steps(200);
     cluster.post(0, Command::Drain(3 * S));
     let begun = cluster.now();
-    cluster.until("it is cut", |cluster| cluster.take_told(0).contains(&Event::ClientsGone));
+    cluster.until("it is cut", |cluster| cluster.take_events(0).contains(&Event::ClientsGone));
     let took = cluster.now() - begun;
     assert!((3 * S..3 * S + 50 * MS).contains(&took), "{took}");
     assert_eq!(counts(&mut cluster), (0, 0, 0));

@@ -10,8 +10,9 @@ use phantom_reactor::net::sim::address;
 use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
 use phantom_replication::features::FEATURES;
 use phantom_replication::link::STREAMS;
+use phantom_sim::MS;
 
-use crate::cluster::{MS, PEER};
+use crate::cluster::PEER;
 use crate::schema::Changes;
 use crate::shards::transactions::Transactions;
 

@@ -3,6 +3,7 @@
 use phantom_base::GroupId;
 use phantom_query::catalog::Table;
 use phantom_reactor::traffic::Event;
+use phantom_sim::Simulation;
 use phantom_types::TypeId;
 
 use crate::cluster::Cluster;
@@ -26,7 +27,7 @@ fn started() -> (Cluster, Client) {
     client.query("INSERT INTO birds VALUES (1)");
     assert_eq!(finished(&mut cluster, &mut client), Vec::<String>::new());
     client.prepare("p", PREPARED);
-    cluster.take_told(0);
+    cluster.take_events(0);
     (cluster, client)
 }
 
@@ -45,7 +46,7 @@ fn plans(cluster: &mut Cluster, client: &mut Client, times: usize, count: &str) 
         client.query(TEXT);
         assert_eq!(finished(cluster, client), [count]);
     }
-    let told = cluster.take_told(0);
+    let told = cluster.take_events(0);
     told.iter().filter(|event| matches!(event, Event::Session(_, _, "plan", _))).count()
 }
 

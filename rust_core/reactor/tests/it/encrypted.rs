@@ -8,10 +8,11 @@ use phantom_reactor::connections::Security;
 use phantom_reactor::filter::{Certificates, Pem, Tls};
 use phantom_reactor::net::sim::SimTrouble;
 use phantom_reactor::traffic::Event;
+use phantom_sim::{MS, Simulation};
 use rustls::version;
 
 use crate::client::{Client, query, startup};
-use crate::cluster::{Cluster, MS, PEER, PG, Plan};
+use crate::cluster::{Cluster, PEER, PG, Plan};
 use authority::{Authority, Wanted, client};
 
 #[path = "../kit/authority.rs"]
@@ -265,7 +266,7 @@ fn a_thousand_clients_that_come_at_once_stop_no_heartbeat() {
     cluster.until("there are leaders", |cluster| {
         [GroupId::SYSTEM, GroupId::ROWS].iter().all(|group| cluster.leader(0, *group) > 0)
     });
-    (0..3).for_each(|n| drop(cluster.take_told(n)));
+    (0..3).for_each(|n| drop(cluster.take_events(n)));
     let mut clients: Vec<_> = (0..CLIENTS).map(|_| Client::dial(&cluster, 0, PG)).collect();
     cluster.until("all are in", |cluster| counts(cluster).0 >= CLIENTS);
     let (pem, trusted) =
@@ -291,7 +292,7 @@ fn a_thousand_clients_that_come_at_once_stop_no_heartbeat() {
     for n in 0..3 {
         let is_trouble =
             |event: &Event| matches!(event, Event::ElectionDue(_) | Event::LinkDown(..));
-        let told = cluster.take_told(n);
+        let told = cluster.take_events(n);
         assert!(!told.iter().any(is_trouble), "node {n}: {told:?}");
     }
     assert_eq!(links(&mut cluster), [2, 2, 2]);
@@ -299,7 +300,7 @@ fn a_thousand_clients_that_come_at_once_stop_no_heartbeat() {
 
 /// The TLS failures that a node has reported: whether it dialled, and the reason.
 fn distrusted(cluster: &mut Cluster, n: usize) -> Vec<(bool, String)> {
-    let told = cluster.take_told(n).into_iter();
+    let told = cluster.take_events(n).into_iter();
     told.filter_map(|event| match event {
         Event::Distrusted { dialled, why, .. } => Some((dialled, why)),
         _ => None,
@@ -416,7 +417,7 @@ fn nodes_with_certificates_are_linked_and_know_whose_link_it_is() {
             cluster.net.set_trouble(cuts(3, 5));
         }
         cluster.until("all are linked", |cluster| links(cluster) == [2, 2, 2]);
-        for event in cluster.take_told(0) {
+        for event in cluster.take_events(0) {
             let (Event::First { certified, .. } | Event::Answer { certified, .. }) = event else {
                 continue;
             };
@@ -446,7 +447,7 @@ fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
         cluster.steps(3_000);
         assert_eq!(links(&mut cluster), [1, 0, 1]);
         let failed = |event: &Event| matches!(event, Event::DialFailed { is_refused: true, .. });
-        assert!(cluster.take_told(1).iter().any(failed));
+        assert!(cluster.take_events(1).iter().any(failed));
     }
     // A client's certificate is the authority's, and no node's.
     let mut cluster = cluster(Plan::of(1), &authority);
@@ -454,7 +455,7 @@ fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
     posing.encrypt(side(&authority, Some(&Wanted::client("alice")), &[]));
     posing.say(&[&7_u32.to_be_bytes()[..], b"let me!"].concat());
     cluster.until_ended(&mut posing);
-    assert!(!cluster.take_told(0).iter().any(|event| matches!(event, Event::First { .. })));
+    assert!(!cluster.take_events(0).iter().any(|event| matches!(event, Event::First { .. })));
 }
 
 #[test]
@@ -462,14 +463,14 @@ fn links_of_nodes_with_certificates_that_finish_say_so() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan::of(3), &authority);
     cluster.until("all are linked", |cluster| links(cluster) == [2, 2, 2]);
-    (0..3).for_each(|n| drop(cluster.take_told(n)));
+    (0..3).for_each(|n| drop(cluster.take_events(n)));
     cluster.post(0, phantom_reactor::traffic::Command::FinishLinks);
     cluster.steps(100);
     let why = |event: &Event| match event {
         Event::LinkDown(_, _, why) => Some(why.clone()),
         _ => None,
     };
-    let told: Vec<String> = cluster.take_told(1).iter().filter_map(why).collect();
+    let told: Vec<String> = cluster.take_events(1).iter().filter_map(why).collect();
     assert!(told.iter().any(|why| why == "the peer has hung up"), "{told:?}");
     assert!(!told.iter().any(|why| why.contains("cut short")), "{told:?}");
 }

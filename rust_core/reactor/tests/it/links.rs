@@ -2,10 +2,11 @@
 
 use phantom_base::NodeId;
 use phantom_reactor::traffic::{Command, Event, Peer};
+use phantom_sim::{MS, Simulation};
 use phantom_vfs::Crash;
 
 use crate::client::{Client, query};
-use crate::cluster::{Cluster, MS, PEER, Plan};
+use crate::cluster::{Cluster, PEER, Plan};
 
 fn framed(message: &[u8]) -> Vec<u8> {
     [&(message.len() as u32).to_be_bytes()[..], message].concat()
@@ -31,15 +32,15 @@ fn a_statement_through_each_node_is_answered() {
 #[test]
 fn a_link_that_breaks_is_told_and_comes_back() {
     let mut cluster = Cluster::serving(Plan::of(3));
-    (0..3).for_each(|n| drop(cluster.take_told(n)));
+    (0..3).for_each(|n| drop(cluster.take_events(n)));
     cluster.net.reset(0, 1);
     cluster.steps(20);
     let down = |told: &[Event], peer: u32| {
         told.iter().filter(|it| matches!(it, Event::LinkDown(of, ..) if of.0 == peer)).count()
     };
-    assert_eq!(down(&cluster.take_told(0), 2), 1);
-    assert_eq!(down(&cluster.take_told(1), 1), 1);
-    assert_eq!(down(&cluster.take_told(2), 1), 0);
+    assert_eq!(down(&cluster.take_events(0), 2), 1);
+    assert_eq!(down(&cluster.take_events(1), 1), 1);
+    assert_eq!(down(&cluster.take_events(2), 1), 0);
     cluster.until("the link is there again", |cluster| links(cluster) == [2, 2, 2]);
 }
 
@@ -91,7 +92,7 @@ fn a_stranger_at_the_peer_listener_is_heard_once_and_not_for_long() {
 fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
     let mut cluster = Cluster::serving(Plan::of(2));
     let told = |cluster: &mut Cluster| {
-        cluster.take_told(0).into_iter().find_map(|event| match event {
+        cluster.take_events(0).into_iter().find_map(|event| match event {
             Event::First { conn, message, .. } if message == b"stream" => Some(conn),
             _ => None,
         })
@@ -101,7 +102,7 @@ fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
     for _ in 0..2 {
         let mut stranger = Client::dial(&cluster, 0, PEER);
         // The control plane of the test does not know it; the test adopts it first.
-        cluster.take_told(0);
+        cluster.take_events(0);
         stranger.say(&framed(b"stream"));
         cluster.pass(MS);
         cluster.run(0, 0);
@@ -127,15 +128,15 @@ fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
 #[test]
 fn links_that_finish_lose_nothing() {
     let mut cluster = Cluster::serving(Plan::of(3));
-    cluster.take_told(0);
+    cluster.take_events(0);
     cluster.post(0, Command::Control(NodeId(2), b"last words".to_vec()));
     cluster.post(0, Command::FinishLinks);
-    cluster.take_told(1);
+    cluster.take_events(1);
     let mut heard = false;
     cluster.until("its peers have hung up", |cluster| {
-        let told = cluster.take_told(1);
+        let told = cluster.take_events(1);
         heard |= told.contains(&Event::Control(NodeId(1), b"last words".to_vec()));
-        let downs = cluster.nodes[0].told.iter();
+        let downs = cluster.hosts[0].events.iter();
         downs.filter(|it| matches!(it, Event::LinkDown(..))).count() >= 2
     });
     assert!(heard);

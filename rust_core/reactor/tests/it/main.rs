@@ -3,7 +3,6 @@
 //!
 //! ```text
 //! cluster      nodes with listeners, disks and clocks; control decides for each, schema what tables there are
-//! trouble      what goes wrong with machines, drawn by the seed; seeds says which seeds
 //! client       a client of PostgreSQL's protocol that says and hears bytes
 //! connections  what a client may count on, whatever it does to its connection
 //! encrypted    the same with certificates, and who is let in by them
@@ -23,8 +22,6 @@
 
 mod chaos;
 mod client;
-#[path = "../../../replication/tests/kit/clock.rs"]
-mod clock;
 mod cluster;
 mod connections;
 mod control;
@@ -33,19 +30,9 @@ mod encrypted;
 mod links;
 mod primaries;
 mod schema;
-#[path = "../../../replication/tests/kit/seeds.rs"]
-mod seeds;
 mod shards;
 mod slow;
 mod sockets;
 mod statements;
-#[path = "../../../replication/tests/kit/trace.rs"]
 mod trace;
-#[path = "../../../replication/tests/kit/trouble.rs"]
-mod trouble;
 mod upgrade;
-
-/// What the trace of a seed is of.
-fn traced(seed: u64) -> impl std::fmt::Debug {
-    statements::scenario::run(seed)
-}

@@ -5,10 +5,11 @@ use phantom_node::core::NodeCore;
 use phantom_node::health::{Phase, Profile};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::traffic::{Command, Event};
+use phantom_sim::{MS, Simulation};
 use phantom_wire::http::Response;
 
 use crate::client::Client;
-use crate::cluster::{ADMIN, Cluster, MS, Plan};
+use crate::cluster::{ADMIN, Cluster, Plan};
 
 /// Who was the primary of each term, from when to when by its clock.
 #[derive(Debug, Default)]
@@ -74,7 +75,7 @@ fn statuses(cluster: &mut Cluster, mut client: Client) -> Vec<u16> {
 fn told_to_the_control_plane(cluster: &mut Cluster, n: usize, client: &mut Client) -> ConnId {
     cluster.calm_until("the control plane is asked", |cluster| {
         client.pump();
-        cluster.take_told(n).into_iter().find_map(|event| match event {
+        cluster.take_events(n).into_iter().find_map(|event| match event {
             Event::Http { conn, .. } => Some(conn),
             _ => None,
         })

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use minicbor::Decoder;
 use minicbor::data::Type;
 use phantom_reactor::traffic::{Command, Event};
+use phantom_sim::{MS, Simulation};
 
-use crate::cluster::{Cluster, MS};
+use crate::cluster::Cluster;
 use crate::control::plan;
 use crate::statements::client::Client;
 use crate::statements::resets::{answered, connected};
@@ -21,7 +22,7 @@ fn started() -> Cluster {
     let mut cluster = Cluster::new(4, 1);
     cluster.start(0);
     prepare(&mut cluster);
-    cluster.take_told(0);
+    cluster.take_events(0);
     cluster
 }
 
@@ -38,7 +39,7 @@ fn value(input: &mut Decoder<'_>) -> String {
 /// Slow statements that were told of since the last time, and how many were left out.
 fn told(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
     let (mut statements, mut left_out) = (Vec::new(), Vec::new());
-    for event in cluster.take_told(0) {
+    for event in cluster.take_events(0) {
         let Event::Core(event) = event else { continue };
         let mut input = Decoder::new(&event);
         input.array().unwrap();
@@ -166,7 +167,7 @@ fn what_a_decision_takes_is_told_as_such() {
         Event::Session(session, number, "plan", body) => Some((*session, *number, plan(body))),
         _ => None,
     };
-    let (session, number, plan) = cluster.take_told(0).iter().find_map(wanted).expect("a plan");
+    let (session, number, plan) = cluster.take_events(0).iter().find_map(wanted).expect("a plan");
     cluster.post(0, Command::Resume(session, number, plan));
     assert_eq!(answer(&mut cluster, &mut client), None);
     let told = one_told(&mut cluster);

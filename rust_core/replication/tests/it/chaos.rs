@@ -5,11 +5,12 @@
 //! ```
 
 use phantom_base::Random;
+use phantom_sim::seeds::{self, sometimes};
+use phantom_sim::trouble::{self, Trouble, strength};
+use phantom_sim::{MS, Simulation};
 
-use crate::machines::MS;
-use crate::seeds;
-use crate::trouble::{self, Trouble, sometimes, strength};
-use crate::world::{GROUPS, World};
+use crate::cluster::World;
+use crate::world::GROUPS;
 
 /// Runs are this many times as long as those of whole nodes, and faults as many times rarer.
 const RARITY: u64 = 2;
@@ -104,7 +105,7 @@ pub fn run(seed: u64) -> (u64, [u64; 4]) {
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nobody_reads_the_past() {
-    let (seeds, total) = seeds::run_all("chaos", 40, |seed| run(seed).1);
+    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "chaos", 40, |seed| run(seed).1);
     println!("{seeds} seeds: [writes, barriers, elections, reads by lease] {total:?}");
     assert!(total.iter().all(|count| *count >= 2 * seeds), "too little happened: {total:?}");
 }

@@ -5,12 +5,12 @@ use phantom_base::{Random, Set, Term};
 use phantom_raft::{FreeSpace, RoleName};
 use phantom_replication::Refused;
 use phantom_replication::entry::NewEntry;
+use phantom_sim::{MS, Machine, Simulation, seeds};
 use phantom_vfs::{Crash, FaultScript};
 
-use crate::machines::{MS, Node};
+use crate::cluster::World;
 use crate::rules::{leader, settle};
-use crate::seeds;
-use crate::world::{GROUPS, Replica, World};
+use crate::world::{GROUPS, Replica};
 
 const ROWS: phantom_base::GroupId = GROUPS[1];
 /// The disk reserve; below a quarter of it no entry is stored.
@@ -67,7 +67,7 @@ fn opens_a_barrier(world: &mut World, n: usize) -> bool {
 
 /// Who leads as soon as anybody does.
 fn first_leader(world: &mut World) -> usize {
-    let leads = |node: &Node<Replica>| {
+    let leads = |node: &Machine<Replica>| {
         let status = node.up.as_ref().and_then(|up| up.replication.status(ROWS));
         status.is_some_and(|status| status.group.role == RoleName::Leader)
     };
@@ -81,7 +81,7 @@ fn first_leader(world: &mut World) -> usize {
 }
 
 fn term(world: &World) -> Term {
-    let status = |node: &Node<Replica>| node.up.as_ref()?.replication.status(ROWS);
+    let status = |node: &Machine<Replica>| node.up.as_ref()?.replication.status(ROWS);
     world.nodes.iter().filter_map(status).map(|status| status.group.term).max().unwrap()
 }
 
@@ -300,7 +300,8 @@ fn fill_and_empty(seed: u64) -> u64 {
 
 #[test]
 fn disks_that_fill_and_empty_lose_nothing_acknowledged() {
-    let (seeds, [kept]) = seeds::run_all("disks_that", 20, |seed| [fill_and_empty(seed)]);
+    let (seeds, [kept]) =
+        seeds::run_all(env!("CARGO_PKG_NAME"), "disks_that", 20, |seed| [fill_and_empty(seed)]);
     println!("{seeds} seeds: {kept} writes");
     assert!(kept > 40 * seeds, "too little happened: {kept}");
 }

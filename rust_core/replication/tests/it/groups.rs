@@ -3,10 +3,11 @@
 use phantom_base::{GroupId, NodeId};
 use phantom_raft::{Members, Step};
 use phantom_replication::{Mark, Refused, Replication};
+use phantom_sim::Simulation;
 use phantom_vfs::Crash;
 
+use crate::cluster::World;
 use crate::rules::{leader, settle, started};
-use crate::world::World;
 
 const NEW: GroupId = GroupId(77);
 

@@ -13,12 +13,12 @@ use phantom_lsm::{Direction, Keyspace, Sight, Span};
 use phantom_raft::{Members, RoleName, Step};
 use phantom_replication::entry::NewEntry;
 use phantom_replication::{Replication, SnapshotReply, Status, records_span};
+use phantom_sim::trouble::{self, Trouble};
+use phantom_sim::{MS, Simulation, seeds};
 use phantom_vfs::Crash;
 
-use crate::machines::MS;
-use crate::seeds;
-use crate::trouble::{self, Trouble};
-use crate::world::{World, key_of};
+use crate::cluster::World;
+use crate::world::key_of;
 
 const NODES: usize = 5;
 const SHARD: GroupId = GroupId(3);
@@ -290,7 +290,7 @@ fn run(seed: u64) -> [u64; 5] {
 #[test]
 #[ignore = "slow"] // Simulates five nodes, at about two seconds a seed.
 fn replicas_that_join_move_and_crash_inside_snapshots_lose_nothing_and_agree() {
-    let (seeds, total) = seeds::run_all("moves", 10, run);
+    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "moves", 10, run);
     println!("{seeds} seeds: [writes, additions, snapshots, crashes in them, drops] {total:?}");
     assert!(
         seeds < 10 || total.iter().all(|it| *it >= seeds / 2),

@@ -1,10 +1,11 @@
 //! Nodes that were started with different networks: the slowest holds for all.
 
 use phantom_raft::Network;
+use phantom_sim::Simulation;
 use phantom_vfs::Crash;
 
+use crate::cluster::World;
 use crate::rules::{settle, started};
-use crate::world::World;
 
 fn networks(world: &mut World) -> Vec<Network> {
     (0..3).map(|n| world.up(n).replication.network()).collect()

@@ -15,11 +15,11 @@ use phantom_replication::{
 };
 use phantom_runtime::Runtime;
 use phantom_runtime::real::RealSpawner;
+use phantom_sim::{MS, NodeClock, Simulation};
 use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
 
-use crate::clock::NodeClock;
-use crate::machines::MS;
-use crate::world::{GROUPS, World};
+use crate::cluster::World;
+use crate::world::GROUPS;
 
 fn formation(cluster: u64) -> Formation {
     let member = FormedMember { node: NodeId(1), name: "one".into(), address: String::new() };

@@ -1,10 +1,11 @@
 //! How long a cluster takes to serve after its nodes were started, in simulated time.
 
+use phantom_sim::{MS, Simulation};
 use phantom_vfs::Crash;
 
-use crate::machines::MS;
+use crate::cluster::World;
 use crate::rules::{leader, settle, started};
-use crate::world::{GROUPS, World};
+use crate::world::GROUPS;
 
 /// Milliseconds until a write is acknowledged and a read by lease is open.
 fn served_after(world: &mut World) -> u64 {

@@ -6,22 +6,34 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
-use phantom_base::{Error, GroupId, Map, NodeId, Set, Timestamp};
+use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Timestamp};
 use phantom_lsm::Keyspace;
 use phantom_raft::{BarrierAnswer, Event, Limits, Network};
 use phantom_replication::entry::{BoundTable, NewEntry};
 use phantom_replication::frame::BadFrame;
 use phantom_replication::{Replication, Settings, SnapshotReply};
 use phantom_runtime::Runtime;
+use phantom_sim::{Boot, DIR, MS, Machine};
 use phantom_vfs::Vfs;
 
+use crate::cluster::World;
 use crate::judge::{Judge, Witness};
-use crate::machines::{DIR, Life, MS, Machines, Node, Place, Polled};
 
 pub const GROUPS: [GroupId; 2] = [GroupId::SYSTEM, GroupId::ROWS];
 
-/// Nodes with replication alone.
-pub type World = Machines<Replica>;
+/// The output of one `poll`.
+pub struct Polled {
+    /// Peers and streams with bytes to send.
+    pub out: Vec<(NodeId, u8)>,
+    /// Groups for which an election is due.
+    pub elections: Vec<GroupId>,
+    /// Events, for the trace.
+    pub events: Vec<u8>,
+    /// Whether anything was done.
+    pub moved: bool,
+    /// How long the node may sleep; 0 while work remains.
+    pub sleep_ns: Nanos,
+}
 
 /// The replication of a node that runs.
 pub struct Replica {
@@ -29,6 +41,8 @@ pub struct Replica {
     pub runtime: Arc<Runtime>,
     /// The tokens that this incarnation has not answered yet.
     owed: Set<u64>,
+    /// When to campaign, by group.
+    pub campaigns: Map<GroupId, Nanos>,
 }
 
 /// What all replicas of a world share.
@@ -62,11 +76,10 @@ fn answer(error: &phantom_replication::Error) -> Error {
     Error::new(error.sqlstate(), error.to_string())
 }
 
-impl Life for Replica {
-    type Common = Common;
-
-    fn open(place: Place, common: &mut Common) -> Result<Self, Error> {
-        let Place { fs, cluster, runtime, clock, random } = place;
+impl Replica {
+    pub fn open(boot: Boot, cluster: u64, common: &Common) -> Result<Self, Error> {
+        let Boot { fs, clock, runtime, random } = boot;
+        let random = Box::new(random.fork(2));
         let settings = Settings {
             cluster: Some(cluster),
             limits: Limits::of(common.network),
@@ -83,28 +96,16 @@ impl Life for Replica {
         let runtime_too = Arc::clone(&runtime);
         let opened = Replication::open(fs, Path::new(DIR), settings, runtime_too, clock, random);
         let replication = opened.map_err(|error| answer(&error))?;
-        Ok(Self { replication, runtime, owed: Set::new() })
+        Ok(Self { replication, runtime, owed: Set::new(), campaigns: Map::new() })
     }
 
-    fn runtime(&self) -> &Runtime {
-        &self.runtime
-    }
-
-    fn replication(&mut self) -> &mut Replication {
-        &mut self.replication
-    }
-
-    fn disconnected(&mut self, peer: NodeId) {
-        self.replication.disconnected(peer);
-    }
-
-    fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame> {
+    pub fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame> {
         let fed = self.replication.feed(peer, stream, bytes)?;
         assert_eq!(fed, bytes.len(), "Raft's own bytes press nobody back");
         Ok(fed)
     }
 
-    fn poll(&mut self, id: NodeId, common: &mut Common) -> Result<Polled, Error> {
+    pub fn poll(&mut self, id: NodeId, common: &mut Common) -> Result<Polled, Error> {
         let effects = self.replication.poll(2 * MS).map_err(|error| answer(&error))?;
         let mut judge = common.judge.lock();
         for done in &effects.done {
@@ -115,10 +116,10 @@ impl Life for Replica {
             self.owed.remove(&answer.token);
             judge.barrier(answer);
         }
-        let mut told = String::new();
+        let mut shown = String::new();
         let mut elections = Vec::new();
         for event in effects.events {
-            write!(told, "{event:?}").expect("a string");
+            write!(shown, "{event:?}").expect("a string");
             judge.event(id, &event);
             if let Event::ElectionDue(gids) = &event {
                 elections.extend(gids);
@@ -130,10 +131,11 @@ impl Life for Replica {
             judge.mark(id, gid, self.replication.status(gid).expect("a group").mark);
         }
         let (moved, sleep_ns) = (effects.moved, effects.sleep_ns);
-        Ok(Polled { out: effects.out, elections, told: told.into_bytes(), moved, sleep_ns })
+        Ok(Polled { out: effects.out, elections, events: shown.into_bytes(), moved, sleep_ns })
     }
 
-    fn ended(self, common: &mut Common) {
+    /// Releases the checker from the answers that this incarnation will never give.
+    pub fn forget_tokens(&self, common: &Common) {
         common.judge.lock().forget(&self.owed);
     }
 }
@@ -163,9 +165,10 @@ impl World {
 
     pub fn barrier(&mut self, n: usize, gid: GroupId) {
         let token = self.token();
+        let judge = Arc::clone(&self.common.judge);
         let Some(up) = self.nodes[n].up.as_mut() else { return };
         let Ok(answer) = up.replication.barrier(gid, token) else { return };
-        let mut judge = self.common.judge.lock();
+        let mut judge = judge.lock();
         judge.ask(token, gid);
         if let Some(outcome) = answer {
             judge.lease(gid, outcome);
@@ -197,7 +200,7 @@ impl World {
 
     /// Whether all nodes have applied the same, which is all that is committed.
     pub fn has_converged(&self) -> bool {
-        let status = |node: &Node<Replica>, gid| node.up.as_ref()?.replication.status(gid);
+        let status = |node: &Machine<Replica>, gid| node.up.as_ref()?.replication.status(gid);
         GROUPS.iter().all(|gid| {
             let all: Vec<_> = self.nodes.iter().map(|node| status(node, *gid)).collect();
             let leads = |s: &phantom_replication::Status| s.group.members.len() > 1;

@@ -3,12 +3,13 @@
 use phantom_base::{GroupId, NodeId, marks};
 use phantom_query::catalog::{Index, IndexKey, Table};
 use phantom_reactor::traffic::Command;
+use phantom_sim::{MS, Simulation};
 use phantom_types::{Datum, TypeId};
 use phantom_vfs::Crash;
 
 use super::transactions::{Action, commit_command};
 use super::{distribution, group_of, sets};
-use crate::cluster::{Cluster, MS};
+use crate::cluster::Cluster;
 use crate::statements::client::{Answer, Client};
 use crate::statements::control;
 use crate::statements::resets::{answered, connected, small_steps};
@@ -102,14 +103,14 @@ impl Bank {
 
     /// Sends COMMIT, holds the coordinators back, and waits until two parts are prepared.
     fn prepare(&mut self, client: &mut Client) {
-        self.cluster.nodes.iter_mut().for_each(|node| node.coordinator_waits_until = u64::MAX);
+        self.cluster.hosts.iter_mut().for_each(|node| node.coordinator_waits_until = u64::MAX);
         client.query("COMMIT");
         self.until_all_count("prepared_parts", 2);
         self.cluster.steps(100);
     }
 
     fn resume(&mut self) {
-        self.cluster.nodes.iter_mut().for_each(|node| node.coordinator_waits_until = 0);
+        self.cluster.hosts.iter_mut().for_each(|node| node.coordinator_waits_until = 0);
     }
 
     /// Acts as the coordinator of the gateway's first commit.
@@ -229,7 +230,7 @@ fn a_client_gets_its_answer_although_its_coordinator_hangs() {
     let mut bank = Bank::open(1);
     let mut client = bank.prepared_transfer();
     bank.resume();
-    bank.cluster.nodes[GATEWAY].coordinator_waits_until = u64::MAX;
+    bank.cluster.hosts[GATEWAY].coordinator_waits_until = u64::MAX;
     assert_eq!(bank.answer(&mut client).error, None);
     // The answer leaves at the last vote. The gateway waits ten seconds more for its coordinator.
     (0..250).for_each(|_| bank.cluster.calm_step(50 * MS));

@@ -12,8 +12,8 @@ use std::ops::Range;
 
 use phantom_base::{GroupId, marks};
 use phantom_query::catalog::{Distribution, FIRST_SHARD_SET, Sharding};
+use phantom_sim::seeds;
 
-use crate::seeds;
 use crate::statements::scenario;
 
 const SEEDS: u64 = 300;
@@ -53,7 +53,7 @@ pub fn distribution(count: u32) -> Distribution {
 #[test]
 fn workloads_across_shards_show_no_anomaly_that_their_level_forbids() {
     let run = |seed| scenario::run_with(seed, 2 + (seed % 3) as u32).1;
-    let (seeds, total) = seeds::run_all("across_shards", SEEDS, run);
+    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "across_shards", SEEDS, run);
     let reached = MARKS.map(|name| (name, marks::count(name)));
     println!("{} {total:?}\n{reached:?}", scenario::KINDS);
     let is_enough = !scenario::is_little(seeds, &total) && reached.iter().all(|(_, n)| *n > 0);

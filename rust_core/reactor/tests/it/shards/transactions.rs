@@ -4,8 +4,7 @@
 use minicbor::Decoder;
 use phantom_base::{GroupId, Map, Nanos, Set};
 use phantom_reactor::traffic::{Command, Event};
-
-use crate::cluster::MS;
+use phantom_sim::MS;
 
 /// Tokens of tests lie below this one.
 const FIRST_TOKEN: u64 = 1 << 40;

@@ -2,6 +2,7 @@
 //! that a disk has, and that may be too late to cancel, is not waited for without end.
 
 use phantom_reactor::traffic::Event;
+use phantom_sim::{MS, Simulation};
 use phantom_vfs::Crash;
 
 use super::client::Client;
@@ -9,7 +10,6 @@ use super::resets::{answered, connected, small_steps, started};
 use super::workload::prepare;
 use crate::client::Client as Wire;
 use crate::cluster::Cluster;
-use crate::cluster::MS;
 
 /// No table, and no point plan: a worker of the gateway runs it.
 const COUNT: &str = "SELECT count(*) + $1::int8";
@@ -61,13 +61,13 @@ fn a_statement_is_cancelled_through_any_node_and_no_control_plane_hears_of_it() 
         cluster.keeps_plans = true;
         client.query("SELECT count(*) FROM rows");
         assert_eq!(small_steps(&mut cluster, &mut client, 100), None);
-        (0..3).for_each(|n| drop(cluster.take_told(n)));
+        (0..3).for_each(|n| drop(cluster.take_events(n)));
         let mut listener = client.cancel_through(&cluster, through);
         is_closed(&mut cluster, &mut listener);
         let answer = cluster.calm_until("it is cancelled", |it| answered(it, &mut client));
         assert_eq!(answer.error.expect("an error").0, "57014", "through {through}");
         for n in 0..3 {
-            let told = cluster.take_told(n);
+            let told = cluster.take_events(n);
             let is_asked = |event: &Event| matches!(event, Event::Session(..) | Event::Control(..));
             assert!(!told.iter().any(is_asked), "{told:?}");
         }

@@ -2,11 +2,12 @@
 //! and the rows of dropped tables.
 
 use phantom_base::{GroupId, Random, SeededRandom};
+use phantom_sim::{MS, Simulation};
 use phantom_vfs::Vfs;
 
 use super::resets::started;
 use super::workload::prepare;
-use crate::cluster::{Cluster, MS};
+use crate::cluster::Cluster;
 
 /// Each change writes so much; all together several times what a memtable holds.
 const VALUE_BYTES: usize = 64 << 10;

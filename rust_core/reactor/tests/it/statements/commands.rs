@@ -3,6 +3,7 @@
 use phantom_base::GroupId;
 use phantom_query::catalog::Table;
 use phantom_reactor::traffic::Command;
+use phantom_sim::Simulation;
 
 use super::client::{Answer, Client, Progress};
 use super::control;

@@ -8,7 +8,7 @@ use super::client::{Answer, Client};
 use super::control;
 use super::resets::{answered, connected, leader, started};
 use crate::cluster::Cluster;
-use crate::cluster::MS;
+use phantom_sim::{MS, Simulation};
 
 /// More than the node's thread may do at once: tens of millions of steps.
 const COSTLY: &str = "repeat($1::text, 20000) LIKE '%' || repeat($1::text, 2000) || 'b'";

@@ -6,13 +6,13 @@
 use std::path::{Path, PathBuf};
 
 use phantom_base::{Error, NodeId, Random, SeededRandom, sqlstate};
+use phantom_sim::{DIR, MS, Simulation};
 use phantom_types::TypeId;
 use phantom_vfs::{Crash, SimFs, Vfs};
 
 use super::client::{Answer, Client, Progress};
 use super::control;
 use crate::cluster::Cluster;
-use crate::cluster::{DIR, MS};
 
 /// Enough for blocks that a node reads only when it is asked.
 const ROWS: u32 = 24;

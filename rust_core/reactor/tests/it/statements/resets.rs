@@ -2,6 +2,7 @@
 //! is under way then must not answer another one, and nothing that it held is held any more.
 
 use phantom_base::GroupId;
+use phantom_sim::{MS, Simulation};
 use phantom_types::TypeId;
 
 use super::client::{Answer, Client, Progress};
@@ -9,7 +10,6 @@ use super::control;
 use super::judges::checker::{Checker, Op, value};
 use super::workload::{COUNT, SCAN, prepare};
 use crate::cluster::Cluster;
-use crate::cluster::MS;
 
 const ROWS: u64 = 20;
 /// Simulated milliseconds in which a statement has gone to its leader and back.

@@ -3,6 +3,7 @@
 
 use phantom_base::{GroupId, NodeId};
 use phantom_replication::link::STREAM_BULK;
+use phantom_sim::Simulation;
 
 use super::client::{Answer, Client};
 use super::control;
@@ -67,14 +68,14 @@ fn a_read_whose_link_broke_once_still_follows_its_group_to_another_leader() {
     let first = leader(&mut cluster);
     let (gateway, second) = ((first + 1) % 3, (first + 2) % 3);
     let mut client = connected(&mut cluster, gateway);
-    (0..3).for_each(|n| cluster.nodes[n].sql_waits_until = u64::MAX);
+    (0..3).for_each(|n| cluster.hosts[n].sql_waits_until = u64::MAX);
     client.query(SCAN);
     assert_eq!(small_steps(&mut cluster, &mut client, VOTES_STEPS), None, "a worker has it");
     cluster.net.reset(first, gateway);
     assert_eq!(small_steps(&mut cluster, &mut client, VOTES_STEPS), None, "it was sent again");
     cluster.nodes[first].paused_until = u64::MAX;
     succeed(&mut cluster, &mut client, second, gateway);
-    cluster.nodes[second].sql_waits_until = 0;
+    cluster.hosts[second].sql_waits_until = 0;
     let answer = cluster.calm_until(SCAN, |cluster| answered(cluster, &mut client));
     assert_eq!((answer.error, answer.rows.len()), (None, 1));
 }
@@ -212,7 +213,7 @@ fn overtaken(cluster: &mut Cluster, text: &str, rises: bool) -> Answer {
     let first = leader(cluster);
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     let mut client = connected(cluster, first);
-    cluster.nodes[first].sql_waits_until = u64::MAX;
+    cluster.hosts[first].sql_waits_until = u64::MAX;
     client.execute(text, &["a".to_owned()]);
     unanswered_until(cluster, &mut client, "it is at its leader", |cluster| {
         requests(cluster, first) == 1
@@ -245,6 +246,6 @@ fn overtaken(cluster: &mut Cluster, text: &str, rises: bool) -> Answer {
         succeed(cluster, &mut client, first, third);
         cluster.nodes[second].paused_until = 0;
     }
-    cluster.nodes[first].sql_waits_until = 0;
+    cluster.hosts[first].sql_waits_until = 0;
     cluster.calm_until(text, |cluster| answered(cluster, &mut client))
 }

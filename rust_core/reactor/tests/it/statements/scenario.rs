@@ -7,14 +7,15 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Random};
 use phantom_reactor::traffic::Command;
+use phantom_sim::seeds::{self, sometimes};
+use phantom_sim::trouble::{self, Trouble, strength};
+use phantom_sim::{MS, Simulation};
 
 use super::control;
 use super::judges::Judges;
 use super::workload::{Workload, prepare};
 use crate::cluster::Cluster;
-use crate::cluster::MS;
-use crate::trouble::{self, Trouble, sometimes, strength};
-use crate::{seeds, shards};
+use crate::shards;
 
 const NODES: u32 = 3;
 const SEEDS: u64 = 100;
@@ -107,11 +108,11 @@ impl Run {
         }
         if sometimes(&mut cluster.random, self.slow_workers) {
             let waits = cluster.random.below(SQL_WAITS_MAX);
-            cluster.nodes[n].sql_waits_until = cluster.now() + waits;
+            cluster.hosts[n].sql_waits_until = cluster.now() + waits;
         }
         if sometimes(&mut cluster.random, self.slow_coordinator) {
             let waits = cluster.random.below(COORDINATOR_WAITS_MAX);
-            cluster.nodes[n].coordinator_waits_until = cluster.now() + waits;
+            cluster.hosts[n].coordinator_waits_until = cluster.now() + waits;
         }
     }
 
@@ -120,7 +121,7 @@ impl Run {
         self.workload.impatience = 0;
         trouble::end(&mut self.cluster);
         let Self { cluster, workload, judges, .. } = self;
-        cluster.nodes.iter_mut().for_each(|node| node.sql_waits_until = 0);
+        cluster.hosts.iter_mut().for_each(|node| node.sql_waits_until = 0);
         cluster.calm_until("all statements end", |cluster| {
             workload.step(cluster, judges, false);
             workload.is_idle().then_some(())
@@ -185,7 +186,8 @@ pub fn run_with(seed: u64, shards: u32) -> (u64, Counts) {
 
 #[test]
 fn every_statement_ends_and_is_told_the_truth() {
-    let (seeds, total) = seeds::run_all("statements", SEEDS, |seed| run(seed).1);
+    let (seeds, total) =
+        seeds::run_all(env!("CARGO_PKG_NAME"), "statements", SEEDS, |seed| run(seed).1);
     println!("{KINDS} {total:?}");
     // A few seeds may have little of some kind.
     let is_little = is_little(seeds, &total);

@@ -8,10 +8,9 @@ use std::sync::Arc;
 use phantom_log::{Log, Stream};
 use phantom_lsm::{Direction, Engine, EngineOptions, Keyspace, Ops, Sight, Snapshot, Span};
 use phantom_replication::entry::{Decoded, decode_entry};
+use phantom_sim::NodeClock;
 use phantom_vfs::Vfs;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::clock::NodeClock;
 
 const PLAIN: [Keyspace; 3] = [Keyspace::PREPARED, Keyspace::TRANSACTIONS, Keyspace::APPLIED];
 /// Bytes beyond this are told by their hash.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, Map, Random, SeededRandom};
 use phantom_replication::claim::claim;
+use phantom_sim::{DIR, MS, Simulation};
 use phantom_types::TypeId;
 use phantom_vfs::{FileClass, SimFs, Vfs, write_all_at};
 
 use super::{NODES, PARTS, contents, disk, frames};
 use crate::cluster::Cluster;
-use crate::cluster::{DIR, MS};
 use crate::statements::control;
 
 /// The environment variable that names a folder if the fixture is to be written.

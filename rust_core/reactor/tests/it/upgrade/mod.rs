@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use phantom_base::NodeId;
+use phantom_sim::{DIR, Simulation};
 use phantom_vfs::{Crash, FileClass, OpenMode, RealFs, SimFs, Vfs, read_exact_at, write_all_at};
 
 use crate::cluster::Cluster;
-use crate::cluster::DIR;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/upgrade");
 

@@ -1,14 +1,13 @@
 //! Tests that a wrong wall clock costs nothing, and that a node whose time runs ahead is
 //! unavailable only for as long as its lead.
 
-use std::sync::atomic::Ordering;
-
+use phantom_sim::{MS, Simulation};
 use phantom_vfs::Crash;
 
 use super::{is_served, leadership};
-use crate::machines::MS;
+use crate::cluster::World;
 use crate::rules::{settle, started};
-use crate::world::{GROUPS, World};
+use crate::world::GROUPS;
 
 const GID: phantom_base::GroupId = GROUPS[1];
 const SECOND: i64 = 1_000_000_000;
@@ -16,7 +15,7 @@ const HOUR: i64 = 3_600 * SECOND;
 
 fn set_wall(world: &World, nodes: &[usize], offset_ns: i64) {
     for n in nodes {
-        world.nodes[*n].clock.offset_ns.store(offset_ns, Ordering::Relaxed);
+        world.nodes[*n].clock.set_offset(offset_ns);
     }
 }
 

@@ -9,10 +9,10 @@ mod clocks;
 mod syncs;
 
 use phantom_base::{GroupId, Nanos, NodeId, Term};
+use phantom_sim::MS;
 
-use crate::machines::MS;
+use crate::cluster::World;
 use crate::rules::settle;
-use crate::world::World;
 
 const STEP_MS: u64 = 5;
 

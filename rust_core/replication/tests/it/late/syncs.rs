@@ -2,9 +2,9 @@
 //! slow disk is replaced.
 
 use super::{is_served, leadership, write_for};
-use crate::machines::MS;
 use crate::rules::{settle, started};
 use crate::world::GROUPS;
+use phantom_sim::MS;
 
 const GID: phantom_base::GroupId = GROUPS[1];
 

@@ -5,9 +5,17 @@
 
 use std::panic::{RefUnwindSafe, catch_unwind};
 
-/// Runs every seed: `usual` of them if nobody says how many. Returns how many there were, and the
-/// sums of what each run counted. A failure prints the command that replays it, by the test's `name`.
+use phantom_base::{Random, SeededRandom};
+
+/// Draws whether an event occurs that has a chance of one in `one_in`; 0 is never.
+pub fn sometimes(random: &mut SeededRandom, one_in: u64) -> bool {
+    one_in > 0 && random.one_in(one_in)
+}
+
+/// Runs every seed, `usual` of them by default. Returns their number, and the sums of the runs'
+/// counts. A failure prints the command that replays it, from the test's `package` and `name`.
 pub fn run_all<const N: usize>(
+    package: &str,
     name: &str,
     usual: u64,
     run: impl Fn(u64) -> [u64; N] + RefUnwindSafe,
@@ -19,7 +27,6 @@ pub fn run_all<const N: usize>(
     let mut total = [0; N];
     for seed in seeds.clone() {
         let Ok(counts) = catch_unwind(|| run(seed)) else {
-            let package = env!("CARGO_PKG_NAME");
             panic!("replay: PHANTOM_SEED={seed} cargo test -p {package} --test it {name}");
         };
         total = std::array::from_fn(|i| total[i] + counts[i]);

@@ -1,16 +1,15 @@
-//! The links between simulated nodes.
+//! A network of byte streams between simulated nodes.
 //!
-//! A link is two byte streams each way, as with TCP: ordered within a stream, unordered across
+//! A link is `STREAMS` byte streams each way, as with TCP: ordered within a stream, unordered across
 //! streams and peers, and delayed. A loss drops all later bytes until both ends reconnect. Unlike
 //! with TCP, packets may also be duplicated and bits may flip. The bytes are opaque here.
 
 use std::collections::VecDeque;
 
 use phantom_base::{Map, Nanos, Random, SeededRandom, Set};
-use phantom_replication::link::STREAMS;
 
-use crate::machines::MS;
-use crate::trouble::sometimes;
+use crate::clock::MS;
+use crate::seeds::sometimes;
 
 struct Packet {
     at: Nanos,
@@ -18,7 +17,7 @@ struct Packet {
 }
 
 /// One direction of a pair.
-struct Way {
+struct Way<const STREAMS: usize> {
     streams: [VecDeque<Packet>; STREAMS],
     /// Everything is lost until the pair connects again.
     broken: bool,
@@ -26,8 +25,8 @@ struct Way {
 }
 
 /// All links of a cluster.
-pub struct Links {
-    ways: Map<(usize, usize), Way>,
+pub struct Links<const STREAMS: usize> {
+    ways: Map<(usize, usize), Way<STREAMS>>,
     /// Pairs that cannot connect.
     cuts: Set<(usize, usize)>,
     /// One in so many packets takes 20 times as long; 0 is never, here and below.
@@ -42,32 +41,32 @@ fn pair(a: usize, b: usize) -> (usize, usize) {
     (a.min(b), a.max(b))
 }
 
-impl Links {
-    /// Links of so many nodes, none of them up.
+impl<const STREAMS: usize> Links<STREAMS> {
+    /// Creates the links of `nodes` nodes, all disconnected, and draws their delays.
     pub fn new(nodes: usize, random: &mut SeededRandom) -> Self {
         let mut ways = Map::new();
         for from in 0..nodes {
             for to in (0..nodes).filter(|to| *to != from) {
                 let delay_max = MS / 10 + random.below(20 * MS);
-                let streams = Default::default();
+                let streams = std::array::from_fn(|_| VecDeque::new());
                 ways.insert((from, to), Way { streams, broken: true, delay_max });
             }
         }
         Self { ways, cuts: Set::new(), slow: 0, repeat: 0, flip: 0 }
     }
 
-    fn way(&mut self, from: usize, to: usize) -> &mut Way {
+    fn way(&mut self, from: usize, to: usize) -> &mut Way<STREAMS> {
         self.ways.get_mut(&(from, to)).expect("a pair of nodes")
     }
 
-    /// Loses what is under way from one to the other, and all that follows.
+    /// Drops the packets in flight in one direction, and all later ones.
     pub fn lose(&mut self, from: usize, to: usize) {
         let way = self.way(from, to);
         way.broken = true;
-        way.streams = Default::default();
+        way.streams = std::array::from_fn(|_| VecDeque::new());
     }
 
-    /// Lets bytes through again.
+    /// Reconnects a pair.
     pub fn mend(&mut self, a: usize, b: usize) {
         for (from, to) in [(a, b), (b, a)] {
             self.lose(from, to);
@@ -75,20 +74,20 @@ impl Links {
         }
     }
 
-    /// The pair cannot connect until `join_all`.
+    /// Disconnects a pair until `join_all`.
     pub fn cut(&mut self, a: usize, b: usize) {
         self.cuts.insert(pair(a, b));
         self.lose(a, b);
         self.lose(b, a);
     }
 
-    /// Nothing is wrong with any link any more.
+    /// Ends all cuts and packet faults.
     pub fn calm(&mut self) {
         self.join_all();
         (self.slow, self.repeat, self.flip) = (0, 0, 0);
     }
 
-    /// Every pair can connect.
+    /// Ends all cuts.
     pub fn join_all(&mut self) {
         self.cuts.clear();
     }
@@ -107,7 +106,7 @@ impl Links {
         self.ways.keys().copied().collect()
     }
 
-    /// Puts bytes under way.
+    /// Sends a packet, with the faults that are drawn for it.
     pub fn send(
         &mut self,
         (from, to, stream): (usize, usize, usize),
@@ -147,7 +146,7 @@ impl Links {
         due.then(|| queue.pop_front().expect("just seen").bytes)
     }
 
-    /// Puts back what the receiver did not take yet.
+    /// Requeues bytes that the receiver has not accepted.
     pub fn put_back(
         &mut self,
         (from, to, stream): (usize, usize, usize),

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicI64;
 use phantom_base::sync::{AtomicU64, Ordering};
 use phantom_base::{Clock, Nanos};
 
+/// One millisecond.
 pub const MS: Nanos = 1_000_000;
 /// Wall time at the start: 2024 or so.
 const EPOCH_NS: i64 = 1_700_000_000_000_000_000;
@@ -14,18 +15,23 @@ const EPOCH_NS: i64 = 1_700_000_000_000_000_000;
 pub struct NodeClock {
     world: Arc<AtomicU64>,
     ahead_ns: AtomicU64,
-    pub offset_ns: AtomicI64,
+    offset_ns: AtomicI64,
 }
 
 impl NodeClock {
-    /// A clock that nobody moves.
+    /// A clock that stands still.
     pub fn still() -> Self {
         Self::of(Arc::new(AtomicU64::new(MS)))
     }
 
-    /// One of many that the same time moves.
+    /// A clock that follows the time of a simulation.
     pub fn of(world: Arc<AtomicU64>) -> Self {
         Self { world, ahead_ns: AtomicU64::new(0), offset_ns: AtomicI64::new(0) }
+    }
+
+    /// Sets how far the wall clock is off.
+    pub fn set_offset(&self, offset_ns: i64) {
+        self.offset_ns.store(offset_ns, Ordering::Relaxed);
     }
 
     /// Lets more time pass on this machine than elsewhere, as after a day without the others.

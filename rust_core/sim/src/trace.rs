@@ -1,14 +1,15 @@
-//! Determinism: a seed gives the same trace in every process.
+//! Checks determinism: a seed gives the same trace in every process.
+//!
+//! The test program runs itself, so it must have a test `trace::prints_the_trace_of_a_seed` that calls
+//! `print_on_request`.
 
 use std::process::Command;
 
-use crate::traced;
-
 const SEED: &str = "PHANTOM_TRACE_SEED";
 
-/// Prints the trace of a seed; does nothing unless the test below asks.
-#[test]
-fn prints_the_trace_of_a_seed() {
+/// Prints the trace of a seed in a process that `assert_repeatable` has started, and does nothing
+/// otherwise.
+pub fn print_on_request<T: std::fmt::Debug>(traced: impl FnOnce(u64) -> T) {
     if let Ok(seed) = std::env::var(SEED) {
         let seed = seed.parse().expect("a seed");
         println!("trace {:x?}", traced(seed));
@@ -27,8 +28,9 @@ fn trace_in_a_process(seed: u64, noise: &str) -> String {
     line.1.to_owned()
 }
 
-#[test]
-fn same_seed_same_trace() {
+/// Asserts that processes with different environments agree on the trace of a seed, and that seeds
+/// differ.
+pub fn assert_repeatable() {
     for seed in [1, 3] {
         let one = trace_in_a_process(seed, "");
         let other = trace_in_a_process(seed, &"x".repeat(10_000));
