@@ -4,13 +4,13 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Nanos, NodeId, sqlstate};
 use phantom_raft::{Event, FreeSpace, Members, Network};
 use phantom_replication::{
-    ClockNews, DiskReport, Formation, FormedMember, Peers, Replication, RestoredRow, Status,
+    ClockEvent, DiskReport, Formation, FormedMember, Peers, Replication, RestoredRow, Status,
 };
 use phantom_txn::cbor::{Read, WRITES, Written};
 use phantom_txn::leader::work::{Expected, RowPut, RowSpan};
 use phantom_types::{Datum, codec};
 
-pub use phantom_txn::answers::{encode_bytes, encode_failed, encode_ok, encode_told};
+pub use phantom_txn::answers::{encode_bool, encode_bytes, encode_failed, encode_ok};
 
 /// The settings with which a node is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -190,7 +190,7 @@ pub fn encode_numbers(numbers: &[(&str, u64)]) -> Vec<u8> {
 
 /// Writes [kind, ..]: `became_leader`, group, term | `lost_leadership`, group, term, why |
 /// `member_too_far_behind`, group, node, first | `network`, name | `support_withdrawn`, node |
-/// `members_changed`, group, members | `leader_lost`, [group..]. Elections that are due are told by themselves.
+/// `members_changed`, group, members | `leader_lost`, [group..]. Due elections are reported separately.
 pub fn encode_event(event: &Event) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
@@ -251,13 +251,13 @@ pub fn encode_disk(disk: &DiskReport) -> Vec<u8> {
 }
 
 /// Writes a clock event: ["clock", kind, ms].
-pub fn encode_clock(news: ClockNews) -> Vec<u8> {
-    let (what, ns) = match news {
-        ClockNews::Waits { wait_ns } => ("waits", wait_ns),
-        ClockNews::Starts { wait_ns } => ("starts", wait_ns),
-        ClockNews::Asks => ("asks", 0),
-        ClockNews::Settled => ("settled", 0),
-        ClockNews::Forward { by_ns } => ("forward", by_ns),
+pub fn encode_clock(event: ClockEvent) -> Vec<u8> {
+    let (what, ns) = match event {
+        ClockEvent::Waits { wait_ns } => ("waits", wait_ns),
+        ClockEvent::Starts { wait_ns } => ("starts", wait_ns),
+        ClockEvent::Asks => ("asks", 0),
+        ClockEvent::Settled => ("settled", 0),
+        ClockEvent::Forward { by_ns } => ("forward", by_ns),
     };
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);

@@ -56,7 +56,7 @@ struct Shared {
     waker: Waker,
     events: Mutex<Waiting>,
     /// Wakes the control plane.
-    news: Waker,
+    events_waker: Waker,
     window: Window,
     end: Mutex<End>,
     ended: Condvar,
@@ -109,13 +109,13 @@ impl Reactor {
             inbox: Mutex::default(),
             waker: Waker::with_eventfd()?,
             events: Mutex::default(),
-            news: Waker::with_eventfd()?,
+            events_waker: Waker::with_eventfd()?,
             window: Window::default(),
             end: Mutex::default(),
             ended: Condvar::new(),
         });
         net.watch(shared.waker.fd().expect("it was made with one"))?;
-        shared.news.rest();
+        shared.events_waker.rest();
         let resp_usage = (connections.resp_usage(), Arc::clone(&world.clock));
         let thread = Thread {
             shared: Arc::clone(&shared),
@@ -160,23 +160,23 @@ impl Reactor {
 
     /// Readable while there are events.
     pub fn wakefd(&self) -> BorrowedFd<'_> {
-        self.shared.news.fd().expect("it was made with one")
+        self.shared.events_waker.fd().expect("it was made with one")
     }
 
     /// The oldest events that were not taken, in order; the descriptor stays readable while there
     /// are more.
     pub fn take_events(&self, limit: usize) -> Vec<Event> {
-        let news = &self.shared.news;
-        news.empty();
-        news.hush();
+        let events_waker = &self.shared.events_waker;
+        events_waker.empty();
+        events_waker.hush();
         let (taken, has_more) = {
             let mut events = self.shared.events.lock();
             (events.take(limit), !events.is_empty())
         };
         if has_more {
-            news.ring();
+            events_waker.ring();
         }
-        news.rest();
+        events_waker.rest();
         taken
     }
 
@@ -260,13 +260,13 @@ impl Thread {
             Ok(patience) => self.connections.detach().map_or(Ok(()), |core| core.close(patience)),
             Err(error) => Err(error),
         };
-        // Connections close with their sockets; peers and clients are told by the system.
+        // Connections close with their sockets; the kernel notifies peers and clients.
         drop(self.net);
         let failed = how.clone().err();
         let mut end = self.shared.end.lock();
         end.how = Some(how);
         self.shared.ended.notify_all();
-        self.shared.news.ring();
+        self.shared.events_waker.ring();
         let Some(error) = failed else { return };
         let is_deaf = |end: &mut End| !end.is_heard_of;
         if self.shared.ended.wait_while_for(&mut end, is_deaf, HEAR_OF_THE_END).timed_out() {
@@ -292,16 +292,16 @@ impl Thread {
                 self.connections.attach(core);
             }
             let now = self.world.clock.monotonic_ns();
-            self.go_on_alone(now);
+            self.run_fallbacks(now);
             let turn = self.connections.turn(&mut self.net, &ready, inbox.commands, now)?;
             // Only now, since commands that were posted before the stop must take effect.
             if let Some(patience) = inbox.stop {
                 return Ok(patience);
             }
             let slow = self.count(turn.laps);
-            let told = self.tell(now, turn.moved, slow);
+            let has_refused = self.publish(now, turn.moved, slow);
             let due = self.pace.due_at().min(self.shared.events.lock().wakes_at());
-            sleep_ns = if told { 0 } else { turn.sleep_ns.min(due.saturating_sub(now)) };
+            sleep_ns = if has_refused { 0 } else { turn.sleep_ns.min(due.saturating_sub(now)) };
         }
     }
 
@@ -370,7 +370,7 @@ impl Thread {
 
     /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.
     /// Returns whether any session's request was refused.
-    fn tell(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
+    fn publish(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
         events.extend(panics::take_reports().into_iter().map(Event::Panic));
@@ -392,10 +392,10 @@ impl Thread {
             events.into_iter().filter_map(|event| waiting.push(event, now, random).err()).collect();
         let is_gone = waiting.is_gone();
         drop(waiting);
-        self.shared.news.ring();
-        let told = !unanswered.is_empty();
+        self.shared.events_waker.ring();
+        let has_refused = !unanswered.is_empty();
         self.answer(unanswered, is_gone);
-        told
+        has_refused
     }
 
     /// Publishes a status snapshot, if there is a core.
@@ -426,7 +426,7 @@ impl Thread {
     }
 
     /// Runs the overdue fallbacks for an unresponsive control plane.
-    fn go_on_alone(&mut self, now: Nanos) {
+    fn run_fallbacks(&mut self, now: Nanos) {
         let (overdue, is_gone) = {
             let mut waiting = self.shared.events.lock();
             (waiting.overdue(now), waiting.is_gone())

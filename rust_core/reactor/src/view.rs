@@ -80,10 +80,10 @@ pub struct Pace {
 
 impl Pace {
     /// Records a turn, and returns whether a snapshot is due. `moved` means that the turn did work,
-    /// and `told` that it produced events.
-    pub fn turned(&mut self, now: Nanos, moved: bool, told: bool) -> bool {
+    /// and `has_events` that it produced events.
+    pub fn turned(&mut self, now: Nanos, moved: bool, has_events: bool) -> bool {
         self.is_stale |= moved;
-        told || now >= self.due_at()
+        has_events || now >= self.due_at()
     }
 
     /// Records that a snapshot was published.

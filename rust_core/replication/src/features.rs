@@ -15,10 +15,10 @@
 ///      are NOT VALID
 /// 64   idempotency keys: rows that are written where none is that has not expired
 /// 128  databases beside the first, whose schemas have its number behind their names
-/// 256  statements that find out what is in a table
+/// 256  statements that collect table statistics
 /// 512  writes for the leader of one term alone, and the question whether one has committed
-/// 1024 answers to heartbeats that tell of a full disk which still accepts removals
-/// 2048 word to a leader that a transaction has gone back to a savepoint
+/// 1024 answers to heartbeats that report a full disk which still accepts removals
+/// 2048 notice to a leader that a transaction has rolled back to a savepoint
 /// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
 /// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
 /// 16384 shard groups, and descriptors of distributed and reference tables

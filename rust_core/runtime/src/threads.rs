@@ -87,14 +87,14 @@ impl Threads {
             background: queue(),
             index: queue(),
         };
-        threads.work_off("sql", cores, SQL_STACK_BYTES, &threads.sql);
+        threads.spawn_workers("sql", cores, SQL_STACK_BYTES, &threads.sql);
         threads.alive.parse(&*threads.spawner, &threads.parse);
-        threads.work_off("background", 1, 0, &threads.background);
-        threads.work_off("index", cores.div_ceil(4), 0, &threads.index);
+        threads.spawn_workers("background", 1, 0, &threads.background);
+        threads.spawn_workers("index", cores.div_ceil(4), 0, &threads.index);
         threads
     }
 
-    fn work_off(&self, name: &str, workers: usize, stack_bytes: usize, queue: &Arc<JobQueue>) {
+    fn spawn_workers(&self, name: &str, workers: usize, stack_bytes: usize, queue: &Arc<JobQueue>) {
         for n in 0..workers {
             let queue = Arc::clone(queue);
             let body = move || queue.work();
@@ -144,11 +144,11 @@ impl Threads {
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let done = Arc::new((Mutex::new(None), Condvar::new()));
-        let told = Arc::clone(&done);
+        let shared = Arc::clone(&done);
         let body = move || {
             let outcome = job();
-            *told.0.lock() = Some(outcome);
-            told.1.notify_all();
+            *shared.0.lock() = Some(outcome);
+            shared.1.notify_all();
         };
         self.spawner.spawn(name, 0, Box::new(body));
         let mut outcome = done.0.lock();

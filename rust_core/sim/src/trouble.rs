@@ -159,7 +159,7 @@ pub fn any(cluster: &mut impl Simulation) -> usize {
     cluster.random.below(count) as usize
 }
 
-/// Lets the log of a node, or of every node, take from 1 ms to 2 s from now on, or no time again.
+/// Draws a new sync latency of up to 2 s, for one node or for all.
 fn slow_down(cluster: &mut impl Simulation, n: usize) {
     let most_ms = [1, 20, 200, SYNC_MAX_MS][cluster.random.below(4) as usize];
     let sync_ns = cluster.random.below(most_ms) * MS;
@@ -171,7 +171,7 @@ fn slow_down(cluster: &mut impl Simulation, n: usize) {
     }
 }
 
-/// Puts a node's wall clock up to so many milliseconds before or after the others'.
+/// Draws an offset of a node's wall clock, of up to `most_ms` in either direction.
 pub fn set_clock(cluster: &mut impl Simulation, n: usize, most_ms: i64) {
     let offset = cluster.random.below(2 * most_ms.cast_unsigned()).cast_signed() - most_ms;
     cluster.nodes[n].clock.set_offset(offset * MS.cast_signed());

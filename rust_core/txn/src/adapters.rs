@@ -70,8 +70,8 @@ impl gateway::Leaders for Replication {
         Self::position(self)
     }
 
-    fn named_by_all(&self) -> u64 {
-        Self::named_by_all(self)
+    fn common_features(&self) -> u64 {
+        Self::common_features(self)
     }
 
     fn has_shards(&self) -> bool {
@@ -97,7 +97,7 @@ pub fn refusal(replication: &mut Replication, group: GroupId, refused: Refused) 
         Refused::Raft(phantom_raft::Refused::DiskFull) => {
             Refusal::NoSpace(no_space(replication, group))
         }
-        refused => Refusal::Failed(refused.told()),
+        refused => Refusal::Failed(refused.to_client_error()),
     }
 }
 

@@ -14,8 +14,8 @@ pub fn encode_ok(write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Written) -> V
     bytes
 }
 
-/// Writes [true, it].
-pub fn encode_told(it: bool) -> Vec<u8> {
+/// Writes [true, a boolean].
+pub fn encode_bool(it: bool) -> Vec<u8> {
     encode_ok(|out| out.bool(it).map(|_| ()))
 }
 

@@ -45,7 +45,7 @@ struct Barrier {
 pub struct OwnBarriers {
     open: Map<u64, Barrier>,
     next: u64,
-    /// Those to be asked for again, since nobody led.
+    /// Barriers to request again, because their group had no leader.
     again: Vec<u64>,
     ended: VecDeque<(Purpose, Result<(), Error>)>,
 }

@@ -210,7 +210,7 @@ impl NodeCore {
         self.runtime.submit(Pool::Background, Box::new(search));
     }
 
-    /// Tells the engine what a worker has found; false while it is still searching.
+    /// Passes the dropped ranges that a worker has found to the engine; false while it is still searching.
     fn take_search(&mut self) -> bool {
         let Collection { search, dropped, .. } = &mut self.collection;
         let Some(results) = search else { return true };

@@ -131,7 +131,7 @@ impl NodeCore {
     /// `22023` for spans that do not decode.
     pub fn read_rows(&mut self, token: u64, group: GroupId, spans: &[u8]) -> Result<(), Error> {
         let work = Work::ReadRows(control::decode_spans(spans)?);
-        self.give(token, group, work);
+        self.submit_work(token, group, work);
         Ok(())
     }
 
@@ -141,11 +141,11 @@ impl NodeCore {
     /// `22023` for writes that do not decode.
     pub fn write_rows(&mut self, token: u64, group: GroupId, puts: &[u8]) -> Result<(), Error> {
         let work = Work::WriteRows(control::decode_puts(puts)?);
-        self.give(token, group, work);
+        self.submit_work(token, group, work);
         Ok(())
     }
 
-    pub(super) fn give(&mut self, token: u64, group: GroupId, work: Work) {
+    pub(super) fn submit_work(&mut self, token: u64, group: GroupId, work: Work) {
         let catalog_version = self.catalog.snapshot().version();
         let start = Start { catalog_version, ..Start::new(Owner::Control(token), group, work) };
         let context =
@@ -163,8 +163,8 @@ impl NodeCore {
     /// `Effects::rows`.
     pub fn run(&mut self, token: u64, text: &str) {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.run_own(&mut below, token, text);
+        let (sessions, mut services) = self.split(now);
+        sessions.run_own(&mut services, token, text);
     }
 
     /// The temporary schemas as CBOR: each one's name, its owner, and whether the owner is alive.
@@ -174,8 +174,8 @@ impl NodeCore {
 
     /// The login data of a role for a client at address `from`, as CBOR (`Sessions::role`).
     pub fn role(&mut self, name: &str, from: &str) -> Vec<u8> {
-        let (sessions, below) = self.split(self.clock.monotonic_ns());
-        sessions.role(&below, name, from)
+        let (sessions, services) = self.split(self.clock.monotonic_ns());
+        sessions.role(&services, name, from)
     }
 
     // Search.
@@ -222,8 +222,8 @@ impl NodeCore {
         // The node may have slept, and a statement without tables reads the clock at once.
         self.replication.clock_now();
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.feed(&mut below, id, bytes)
+        let (sessions, mut services) = self.split(now);
+        sessions.feed(&mut services, id, bytes)
     }
 
     /// Bytes for a client.
@@ -231,8 +231,8 @@ impl NodeCore {
         let out = self.sessions.take_out(id, max)?;
         if out.goes_on {
             let now = self.clock.monotonic_ns();
-            let (sessions, mut below) = self.split(now);
-            sessions.go_on(&mut below, id);
+            let (sessions, mut services) = self.split(now);
+            sessions.go_on(&mut services, id);
         }
         Some(out)
     }
@@ -263,36 +263,36 @@ impl NodeCore {
         outcome: &[u8],
     ) -> Result<(), Error> {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.answer(&mut below, id, event, outcome)
+        let (sessions, mut services) = self.split(now);
+        sessions.answer(&mut services, id, event, outcome)
     }
 
     /// Ends a session with 57P01 if no statement runs in it.
     pub fn end_idle_session(&mut self, id: SessionId) {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.end_if_idle(&mut below, id);
+        let (sessions, mut services) = self.split(now);
+        sessions.end_if_idle(&mut services, id);
     }
 
     /// Cancels the statement of the session with that pid, or terminates the session if `ends`, on
     /// behalf of a session on another node.
     pub(super) fn signal(&mut self, pid: u32, ends: bool) {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.signal(&mut below, pid, ends);
+        let (sessions, mut services) = self.split(now);
+        sessions.signal(&mut services, pid, ends);
     }
 
     /// Ends the running statement of the session with that pid, if the secret is right.
     pub fn cancel_by_key(&mut self, pid: u32, secret: u32) -> bool {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.cancel_by_key(&mut below, pid, secret)
+        let (sessions, mut services) = self.split(now);
+        sessions.cancel_by_key(&mut services, pid, secret)
     }
 
     /// Forgets a session and what it runs.
     pub fn close_session(&mut self, id: SessionId) {
         let now = self.clock.monotonic_ns();
-        let (sessions, mut below) = self.split(now);
-        sessions.close(&mut below, id);
+        let (sessions, mut services) = self.split(now);
+        sessions.close(&mut services, id);
     }
 }

@@ -25,7 +25,7 @@ use phantom_txn::catalog::Placement;
 use phantom_txn::cbor::Read;
 
 use super::{NodeCore, answer};
-use crate::control::{encode_failed, encode_ok, encode_told};
+use crate::control::{encode_bool, encode_failed, encode_ok};
 
 enum Command<'a> {
     ChangeMembers(GroupId, LogIndex, Step, NodeId),
@@ -43,7 +43,7 @@ impl NodeCore {
     pub fn command_replica(&mut self, token: u64, command: &[u8]) {
         let outcome = match self.decode(&mut Decoder::new(command)) {
             // After a fatal error the next poll fails too, and ends the node.
-            Ok(command) => match self.obey(token, command) {
+            Ok(command) => match self.execute(token, command) {
                 Ok(outcome) => outcome.map_err(|refused| refusal(&refused)),
                 Err(error) => Err(answer(&error)),
             },
@@ -55,25 +55,27 @@ impl NodeCore {
     }
 
     /// Returns the result, or `None` if a worker will give it.
-    fn obey(
+    fn execute(
         &mut self,
         token: u64,
         command: Command<'_>,
     ) -> phantom_replication::Result<Result<Option<Vec<u8>>, Refused>> {
         let replication = &mut self.replication;
-        let (told, later) = (|it| Some(encode_told(it)), |()| None);
+        let (answered, later) = (|it| Some(encode_bool(it)), |()| None);
         Ok(match command {
             Command::ChangeMembers(group, expected, step, node) => {
                 let changed = replication.change_members(group, expected, step, node);
                 changed.map(|index| Some(encode_ok(|out| out.u64(index.0).map(drop))))
             }
-            Command::AddReplica(group, list) => replication.add_replica(group, list)?.map(told),
-            Command::DropReplica(group, list) => replication.drop_replica(group, &list)?.map(told),
+            Command::AddReplica(group, list) => replication.add_replica(group, list)?.map(answered),
+            Command::DropReplica(group, list) => {
+                replication.drop_replica(group, &list)?.map(answered)
+            }
             Command::PrepareInstall(group) => replication.prepare_install(group, token)?.map(later),
             Command::OpenSnapshot(group, request) => {
                 // An older release would take the floor for the newest commit.
                 let has_history =
-                    replication.named_by_all() & phantom_replication::features::CHANGES != 0;
+                    replication.common_features() & phantom_replication::features::CHANGES != 0;
                 let horizon = self.leaders.horizon();
                 let history = horizon.read_history(group, horizon.history_floor(group), true);
                 let history = history.filter(|_| has_history).map(|(reading, _)| reading);
@@ -85,7 +87,7 @@ impl NodeCore {
             }
             Command::CloseSnapshot(name) => {
                 replication.close_snapshot(name);
-                Ok(told(true))
+                Ok(answered(true))
             }
             Command::InstallChunk(group, chunk) => {
                 replication.install_chunk(group, chunk, token).map(later)

@@ -91,14 +91,14 @@ impl NodeCore {
     /// is known at once; otherwise that arrives in `Effects::results`.
     pub fn command_session(&mut self, token: u64, command: &[u8]) -> Option<Vec<u8>> {
         self.replication.clock_now();
-        let (sessions, mut below) = self.split(self.clock.monotonic_ns());
-        sessions.command_own(&mut below, token, command)
+        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+        sessions.command_own(&mut services, token, command)
     }
 
     /// Closes the internal session of a connection.
     pub fn close_own_session(&mut self, id: SessionId) {
-        let (sessions, mut below) = self.split(self.clock.monotonic_ns());
-        sessions.close_own(&mut below, id);
+        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+        sessions.close_own(&mut services, id);
     }
 
     /// Opens a read of a table's rows in a group, if that needs no wait.
@@ -168,11 +168,11 @@ impl Store for KeyStore<'_> {
     fn start(&mut self, role: &str, text: &str, parameters: &[Parameter<'_>]) -> bool {
         self.has_started = true;
         self.opened.clear();
-        let (sessions, mut below) = self.core.split(self.core.clock.monotonic_ns());
+        let (sessions, mut services) = self.core.split(self.core.clock.monotonic_ns());
         let is_unusable =
             |(id, of): &mut (SessionId, String)| of != role || sessions.is_closing(*id);
         if let Some((id, _)) = self.access.session.take_if(is_unusable) {
-            sessions.close_own(&mut below, id);
+            sessions.close_own(&mut services, id);
         }
         let open = || {
             let id = sessions.open_own(role, None);
@@ -186,7 +186,7 @@ impl Store for KeyStore<'_> {
             caller.add(text, parameters, false);
             caller.sync();
         };
-        sessions.call(&mut below, *id, Recipient::Connection, write).is_ok()
+        sessions.call(&mut services, *id, Recipient::Connection, write).is_ok()
     }
 
     fn take_result(&mut self) -> Option<Called> {

@@ -6,7 +6,7 @@
 //!
 //! - `commands`: input between two turns
 //! - `groups`: commands that change replicas, and snapshots
-//! - `carry`: executes the effects of the gateway and the leaders
+//! - `effects`: executes the effects of the gateway and the leaders
 //! - `keys`: statements and lookups for the Redis protocol
 //! - `leaders`: the leader state of each group
 //! - `barriers`: the core's own read barriers
@@ -18,10 +18,10 @@
 
 mod barriers;
 mod cancels;
-mod carry;
 mod collection;
 mod commands;
 mod counts;
+mod effects;
 mod groups;
 mod keys;
 mod leaders;
@@ -58,7 +58,7 @@ use self::leaders::Leaders;
 use self::replicas::Current;
 use crate::control::{self, NodeSettings};
 use crate::health::EPOCH_US;
-use crate::session::{Below, Logins, SessionEvent, SessionId, Sessions};
+use crate::session::{Logins, SessionEvent, SessionId, Sessions, TxnServices};
 
 /// The limit on the values that a query computes at once, and on the rows that it holds back.
 const QUERY_VALUES_BYTES: usize = 256 << 20;
@@ -111,8 +111,8 @@ pub struct NodeCore {
     remote_reads: RemoteReads,
     indexes: Indexes,
     vectors: VectorIndexes,
-    announcements: carry::Announcements,
-    relay: carry::Relay,
+    announcements: effects::Announcements,
+    relay: effects::Relay,
     commits: commit::Commits,
     parts: Parts,
     sessions: Sessions,
@@ -181,9 +181,9 @@ fn configure(
     clock: &Arc<dyn Clock>,
     random: &mut dyn Random,
 ) {
-    sessions.live_in(replication.incarnation());
-    sessions.tell_of_slow(settings.slow_statement_ns);
-    sessions.tell_times_by(Arc::clone(clock));
+    sessions.set_incarnation(replication.incarnation());
+    sessions.set_slow_threshold(settings.slow_statement_ns);
+    sessions.set_clock(Arc::clone(clock));
     sessions.draw_from(SecureRandom::drawn(&mut *random));
     let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
     sessions.log_in_with(Logins::new(replication.bootstrap_record(), secret));
@@ -231,7 +231,7 @@ impl NodeCore {
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;
-        let around = shared.surroundings(fs, &runtime, &clock);
+        let around = shared.index_resources(fs, &runtime, &clock);
         let (vectors, indexes) =
             (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
         let remote_reads = RemoteReads::new(&runtime, of_query.clone());
@@ -249,8 +249,8 @@ impl NodeCore {
             remote_reads,
             indexes,
             vectors,
-            announcements: carry::Announcements::new(&runtime),
-            relay: carry::Relay::default(),
+            announcements: effects::Announcements::new(&runtime),
+            relay: effects::Relay::default(),
             commits: commit::Commits::new(parts),
             rendered: runtime.mailbox(),
             collection,
@@ -283,8 +283,8 @@ impl NodeCore {
         if self.memory.has_fallen_by(TRIMMED_BYTES) {
             self.runtime.submit(Pool::Sql, Box::new(trim));
         }
-        let (sessions, mut below) = self.split(self.clock.monotonic_ns());
-        let own = sessions.take_own_news(&mut below);
+        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+        let own = sessions.take_own_output(&mut services);
         let mut effects = std::mem::take(&mut self.pending);
         effects.asked = own.asked;
         effects.rows.extend(own.ended);
@@ -322,7 +322,7 @@ impl NodeCore {
                     event => self.pending.events.push(control::encode_event(event)),
                 }
                 self.on_event(&event);
-                self.carry(start);
+                self.perform_effects(start);
             }
             let clock = effects.clock.into_iter().map(control::encode_clock);
             self.pending.events.extend(clock);
@@ -335,15 +335,15 @@ impl NodeCore {
             for barrier in effects.barriers {
                 if OwnBarriers::owns(barrier.token) {
                     self.barriers.answered(&barrier);
-                    self.tell_of_barriers();
+                    self.report_barriers();
                 } else {
                     self.barrier_ended(barrier.gid, barrier.token, barrier.outcome);
                 }
-                self.carry(start);
+                self.perform_effects(start);
             }
             for done in effects.done {
                 self.proposal_ended(&done);
-                self.carry(start);
+                self.perform_effects(start);
             }
             moved |= self.take_worked();
             let (now, went_on, wake) = self.upper_half();
@@ -379,17 +379,17 @@ impl NodeCore {
         self.gateway.step(gateway::Input::Time, context);
         self.leaders.look_at_time(&mut self.replication, now);
         self.poll_shard_work(now);
-        let mut moved = self.carry(now);
-        let (sessions, mut below) = self.split(now);
-        moved |= sessions.turn(&mut below);
+        let mut moved = self.perform_effects(now);
+        let (sessions, mut services) = self.split(now);
+        moved |= sessions.turn(&mut services);
         moved |= self.send_cancels() | self.send_notifications(now);
         for wait in self.sessions.take_catalog_waits() {
             moved = true;
             self.ask_catalog_barrier(now, Purpose::Catalog(wait));
         }
         self.barriers.ask_again(&mut self.replication, now);
-        self.tell_of_barriers();
-        moved |= self.carry(now);
+        self.report_barriers();
+        moved |= self.perform_effects(now);
         self.poll_shard_work(now);
         self.report_shard_work(now);
         self.indexes.poll(&self.replication, now, &mut self.pending.rows);
@@ -413,17 +413,17 @@ impl NodeCore {
         self.vectors.poll(&self.replication, now, self.sessions.awaits_builds());
         let built = self.sessions.take_built(|index| self.vectors.is_built(index));
         for id in &built {
-            let (sessions, mut below) = self.split(now);
-            sessions.end_build(&mut below, *id);
+            let (sessions, mut services) = self.split(now);
+            sessions.end_build(&mut services, *id);
         }
         !built.is_empty()
     }
 
-    fn split(&mut self, now: Nanos) -> (&mut Sessions, Below<'_>) {
+    fn split(&mut self, now: Nanos) -> (&mut Sessions, TxnServices<'_>) {
         self.renew_role(now);
         self.sessions.clock_ms = self.replication.hlc().ms();
         let wall_us = i64::try_from(self.clock.wall_ns() / 1_000).unwrap_or(i64::MAX) - EPOCH_US;
-        let below = Below {
+        let services = TxnServices {
             gateway: &mut self.gateway,
             spans: &mut self.spans,
             commits: &mut self.commits,
@@ -431,7 +431,7 @@ impl NodeCore {
             now,
             wall_us,
         };
-        (&mut self.sessions, below)
+        (&mut self.sessions, services)
     }
 
     fn ask_catalog_barrier(&mut self, now: Nanos, purpose: Purpose) {
@@ -440,10 +440,10 @@ impl NodeCore {
 
     fn ask_barrier(&mut self, group: GroupId, now: Nanos, purpose: Purpose) {
         self.barriers.ask(&mut self.replication, group, now, purpose);
-        self.tell_of_barriers();
+        self.report_barriers();
     }
 
-    fn tell_of_barriers(&mut self) {
+    fn report_barriers(&mut self) {
         while let Some((purpose, result)) = self.barriers.next_ended() {
             match purpose {
                 Purpose::Control(token) => {
@@ -456,8 +456,8 @@ impl NodeCore {
                 Purpose::Holds => self.collection.holds_are_current(result.is_ok()),
                 Purpose::Search(token) => self.indexes.barrier_ended(token, result),
                 Purpose::Catalog(wait) => {
-                    let (sessions, mut below) = self.split(self.clock.monotonic_ns());
-                    sessions.catalog_is_new(&mut below, wait, result);
+                    let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+                    sessions.catalog_is_new(&mut services, wait, result);
                 }
                 Purpose::Replica(group, request, asked) => {
                     self.replica_is_current((group, request, asked), result.is_ok());

@@ -40,7 +40,7 @@ impl NodeCore {
     pub(super) fn renew_role(&mut self, now: Nanos) {
         if now >= self.role_until {
             self.role_until = now + STALE_NS;
-            self.sessions.stand_by(self.replication.leased_stamp(GroupId::SYSTEM).is_none());
+            self.sessions.set_standby(self.replication.leased_stamp(GroupId::SYSTEM).is_none());
         }
     }
 }

@@ -10,14 +10,14 @@ use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
 use super::state::Running;
-use super::{Below, SLOT_BITS, SessionId, Sessions};
+use super::{SLOT_BITS, SessionId, Sessions, TxnServices};
 
 /// How long a cancelled write waits for its leader to report the outcome.
-const TOLD_NS: Nanos = 2_000_000_000;
+const CANCEL_OUTCOME_WAIT_NS: Nanos = 2_000_000_000;
 
 impl Sessions {
     /// Ends the running statement with an error; a FATAL one ends the session.
-    pub fn cancel(&mut self, below: &mut Below<'_>, id: SessionId, error: Error) {
+    pub fn cancel(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: Error) {
         let Some(session) = self.live.get_mut(&id) else { return };
         // A repeated cancel request does not extend the wait.
         let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
@@ -25,36 +25,36 @@ impl Sessions {
             && let Some(running) = session.running.as_mut()
             && running.stage.has_request()
             && let owner = Owner::Session(id, running.number)
-            && (below.gateway.is_write_at_leader(owner) || below.commits.has_client(owner))
+            && (services.gateway.is_write_at_leader(owner) || services.commits.has_client(owner))
         {
-            below.tell(Input::AskToCancel(owner));
+            services.send(Input::AskToCancel(owner));
             // It may be too late to cancel, so the leader's reply decides the result.
             running.cancelled.get_or_insert(error);
-            self.wait_to_be_told(id, below.now, is_asked);
+            self.await_cancel_outcome(id, services.now, is_asked);
             return;
         }
         // A schema change that has committed is reported as committed.
-        if error.severity != Severity::Fatal && self.tell_of_commit(below, id) {
+        if error.severity != Severity::Fatal && self.report_commit(services, id) {
             return;
         }
         let Some(session) = self.live.get_mut(&id) else { return };
         session.cancel(error);
-        self.advance(below, id);
+        self.advance(services, id);
     }
 
     /// Ends a session with 57P01 if it is in no transaction.
-    pub fn end_if_idle(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub fn end_if_idle(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         session.is_leaving = true;
         if session.pg.is_idle() && !session.pg.is_in_block() {
             let message = "terminating connection due to administrator command";
             let error = Error::new(sqlstate::ADMIN_SHUTDOWN, message);
-            self.cancel(below, id, error.with_severity(Severity::Fatal));
+            self.cancel(services, id, error.with_severity(Severity::Fatal));
         }
     }
 
     /// Ends the running statement of the session with that pid, if the secret is right.
-    pub fn cancel_by_key(&mut self, below: &mut Below<'_>, pid: u32, secret: u32) -> bool {
+    pub fn cancel_by_key(&mut self, services: &mut TxnServices<'_>, pid: u32, secret: u32) -> bool {
         let wanted = Identity { pid, secret };
         let Some(id) = self.by_pid.get(&pid).copied() else { return false };
         if self.live.get(&id).is_none_or(|session| session.pg.identity() != wanted) {
@@ -62,15 +62,15 @@ impl Sessions {
         }
         let message = "canceling statement due to user request";
         let error = Error::new(sqlstate::QUERY_CANCELED, message);
-        self.cancel(below, id, error.with_routine("ProcessInterrupts"));
+        self.cancel(services, id, error.with_routine("ProcessInterrupts"));
         true
     }
 
     /// Cancels a session's statement, or forwards the request to the node that the pid names.
-    pub(super) fn cancel_anywhere(&mut self, below: &mut Below<'_>, session: Identity) {
+    pub(super) fn cancel_anywhere(&mut self, services: &mut TxnServices<'_>, session: Identity) {
         let node = session.pid >> SLOT_BITS;
         if node == self.pid_node() {
-            self.cancel_by_key(below, session.pid, session.secret);
+            self.cancel_by_key(services, session.pid, session.secret);
         } else {
             self.cancels.push((node, session));
         }
@@ -82,27 +82,32 @@ impl Sessions {
     }
 
     /// Sets the deadline for the outcome of a cancelled write, unless the session `waits` already.
-    fn wait_to_be_told(&mut self, id: SessionId, now: Nanos, waits: bool) {
+    fn await_cancel_outcome(&mut self, id: SessionId, now: Nanos, waits: bool) {
         if waits {
             return;
         }
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some(running) = session.running.as_mut() else { return };
-        if let Some(deadline) = running.deadline.replace(now + TOLD_NS) {
+        if let Some(deadline) = running.deadline.replace(now + CANCEL_OUTCOME_WAIT_NS) {
             self.deadlines.remove(&(deadline, id));
         }
-        self.deadlines.insert((now + TOLD_NS, id));
+        self.deadlines.insert((now + CANCEL_OUTCOME_WAIT_NS, id));
     }
 
     /// Fails a cancelled write with 40003, because its outcome was not reported in time.
-    fn was_not_told(&mut self, below: &mut Below<'_>, id: SessionId, why: &Error) {
+    fn fail_with_unknown_outcome(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        why: &Error,
+    ) {
         phantom_base::mark!("a_cancelled_write_was_not_told");
         let message = format!("{}, and what has become of it is unknown", why.message);
         let error = Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
             .with_hint("Look whether it took effect before you send it again.");
         let Some(session) = self.live.get_mut(&id) else { return };
         session.cancel(error);
-        self.advance(below, id);
+        self.advance(services, id);
     }
 
     /// The earliest time at which a timeout expires, a sleep ends or the slow statement log is due.
@@ -132,7 +137,7 @@ impl Sessions {
         self.deadlines.insert((end, id));
     }
 
-    fn end_idle(&mut self, below: &mut Below<'_>, id: SessionId) {
+    fn end_idle(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let (code, what) = if session.pg.is_in_block() {
             (sqlstate::IDLE_IN_TRANSACTION_TIMEOUT, "idle-in-transaction")
@@ -142,32 +147,32 @@ impl Sessions {
         let error = Error::new(code, format!("terminating connection due to {what} timeout"));
         session.idle_until = None;
         session.cancel(error.with_severity(Severity::Fatal).with_routine("ProcessInterrupts"));
-        self.advance(below, id);
+        self.advance(services, id);
     }
 
-    pub(super) fn pass_deadlines(&mut self, below: &mut Below<'_>) {
-        self.slow.pass(below.now);
-        self.wake(below);
+    pub(super) fn pass_deadlines(&mut self, services: &mut TxnServices<'_>) {
+        self.slow.pass(services.now);
+        self.wake(services);
         while let Some((deadline, id)) = self.deadlines.first().copied() {
-            if deadline > below.now {
+            if deadline > services.now {
                 break;
             }
             self.deadlines.remove(&(deadline, id));
-            if self.goes_on_entering(id, deadline) {
+            if self.resume_login(id, deadline) {
                 continue;
             }
             if self.live.get(&id).is_some_and(|session| session.idle_until == Some(deadline)) {
-                self.end_idle(below, id);
+                self.end_idle(services, id);
                 continue;
             }
             let running = self.live.get(&id).and_then(|session| session.running.as_ref());
             if let Some(why) = running.and_then(|running| running.cancelled.clone()) {
-                self.was_not_told(below, id, &why);
+                self.fail_with_unknown_outcome(services, id, &why);
                 continue;
             }
             let message = "canceling statement due to statement timeout";
             let error = Error::new(sqlstate::QUERY_CANCELED, message);
-            self.cancel(below, id, error.with_routine("ProcessInterrupts"));
+            self.cancel(services, id, error.with_routine("ProcessInterrupts"));
         }
     }
 }

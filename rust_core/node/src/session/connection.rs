@@ -6,9 +6,11 @@ use phantom_sql::system::Usage;
 use phantom_types::Dictionary;
 use phantom_wire::pg::{Admission, Identity};
 
-use super::roles::logins::Entering;
+use super::roles::logins::PendingLogin;
 use super::state::Session;
-use super::{Below, PID_NODES, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions};
+use super::{
+    PID_NODES, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions, TxnServices,
+};
 
 impl Sessions {
     /// Opens a session for a client at address `from`. `secret` authenticates cancel requests.
@@ -65,16 +67,16 @@ impl Sessions {
     }
 
     /// Processes bytes from a client. Returns how many were consumed.
-    pub fn feed(&mut self, below: &mut Below<'_>, id: SessionId, bytes: &[u8]) -> usize {
+    pub fn feed(&mut self, services: &mut TxnServices<'_>, id: SessionId, bytes: &[u8]) -> usize {
         let Some(session) = self.live.get_mut(&id) else { return bytes.len() };
         if let Some(end) = session.idle_until.take() {
             self.deadlines.remove(&(end, id));
         }
-        session.began.get_or_insert(below.wall_us);
+        session.began.get_or_insert(services.wall_us);
         let taken = session.pg.feed(bytes);
         session.leaves_input = taken < bytes.len();
-        session.hold_arriving(below.gateway.memory());
-        self.advance(below, id);
+        session.hold_arriving(services.gateway.memory());
+        self.advance(services, id);
         taken
     }
 
@@ -87,8 +89,8 @@ impl Sessions {
     }
 
     /// Resumes a session that had paused because its output buffer was full.
-    pub fn go_on(&mut self, below: &mut Below<'_>, id: SessionId) {
-        self.advance(below, id);
+    pub fn go_on(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.advance(services, id);
     }
 
     /// Whether a connection is to be closed once its output is sent.
@@ -110,21 +112,21 @@ impl Sessions {
     /// attention.
     pub fn take_notified(&mut self) -> Vec<SessionId> {
         let mut moved = std::mem::take(&mut self.notify);
-        moved.retain(|id| self.live.get(id).is_some_and(|session| session.has_news()));
+        moved.retain(|id| self.live.get(id).is_some_and(|session| session.needs_attention()));
         moved.into_iter().collect()
     }
 
     /// Closes a session: stops its statement, rolls back its transaction and releases its locks.
-    pub fn close(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub fn close(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if let Some(session) = self.live.get_mut(&id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);
         }
-        self.stop(below, id);
-        self.roll_back(below, id);
-        self.leave_locks(below, id);
+        self.stop(services, id);
+        self.roll_back(services, id);
+        self.leave_locks(services, id);
         if let Some(session) = self.live.get(&id) {
-            let entering = session.entering.as_ref().and_then(Entering::waits_until);
-            for end in session.idle_until.into_iter().chain(entering) {
+            let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
+            for end in session.idle_until.into_iter().chain(pending_login) {
                 self.deadlines.remove(&(end, id));
             }
         }

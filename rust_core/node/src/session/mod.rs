@@ -85,13 +85,13 @@ pub enum Protocol {
 }
 
 pub use decisions::SessionEvent;
-pub use own::{OwnNews, Recipient};
+pub use own::{OwnOutput, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
 pub use state::SessionOut;
 
-/// The parts of the node that sessions use during a turn.
-pub struct Below<'a> {
+/// The services of `phantom_txn` that sessions use during a turn, and the time of that turn.
+pub struct TxnServices<'a> {
     /// Sends requests to group leaders.
     pub gateway: &'a mut Gateway,
     /// Runs jobs that span groups.
@@ -106,9 +106,9 @@ pub struct Below<'a> {
     pub wall_us: i64,
 }
 
-impl Below<'_> {
+impl TxnServices<'_> {
     /// Passes an input to the gateway.
-    fn tell(&mut self, input: gateway::Input) {
+    fn send(&mut self, input: gateway::Input) {
         let context = gateway::Context { leaders: self.leaders, now: self.now };
         // The statement may be a job that spans groups instead of a flow.
         match input {
@@ -170,7 +170,7 @@ pub struct Sessions {
     /// The cluster's time in Unix milliseconds, for statements that read no table.
     pub(crate) clock_ms: u64,
     /// The node's incarnation: the count of its starts.
-    life: u32,
+    incarnation: u32,
     /// Whether a session has ended that may have left an orphaned temporary schema.
     has_left: bool,
     /// Whether this node is a standby rather than the primary.
@@ -219,7 +219,7 @@ impl Sessions {
             logins: Logins::new(Vec::new(), [0; 32]),
             own: own::OwnSessions::default(),
             clock_ms: 0,
-            life: 0,
+            incarnation: 0,
             has_left: false,
             is_standby: false,
             profile: Arc::default(),
@@ -229,7 +229,7 @@ impl Sessions {
     }
 
     /// Sets whether this node is a standby rather than the primary.
-    pub fn stand_by(&mut self, is_standby: bool) {
+    pub fn set_standby(&mut self, is_standby: bool) {
         self.is_standby = is_standby;
     }
 
@@ -250,12 +250,12 @@ impl Sessions {
     }
 
     /// Sets the threshold of the slow statement log; 0 disables it.
-    pub fn tell_of_slow(&mut self, limit_ns: Nanos) {
+    pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
         self.slow = Slow::new(limit_ns);
     }
 
     /// Sets the clock for the timings of EXPLAIN ANALYZE.
-    pub fn tell_times_by(&mut self, clock: Arc<dyn Clock>) {
+    pub fn set_clock(&mut self, clock: Arc<dyn Clock>) {
         self.clock = Some(clock);
     }
 
@@ -276,22 +276,22 @@ impl Sessions {
 
     /// Runs one turn: handles signals, workers' results and timers, then advances every ready session.
     /// Returns whether any progress was made.
-    pub fn turn(&mut self, below: &mut Below<'_>) -> bool {
-        self.started.get_or_insert(below.wall_us);
-        let mut moved = self.on_signals(below);
+    pub fn turn(&mut self, services: &mut TxnServices<'_>) -> bool {
+        self.started.get_or_insert(services.wall_us);
+        let mut moved = self.on_signals(services);
         for prepared in self.prepared.take() {
             moved = true;
-            self.was_prepared(below, prepared);
+            self.on_prepared(services, prepared);
         }
         for local in self.local.take() {
             moved = true;
-            self.was_run_here(below, local);
+            self.on_local_run(services, local);
         }
-        self.pass_deadlines(below);
+        self.pass_deadlines(services);
         // One round: a session that is ready again has its next turn after the others.
         for id in std::mem::take(&mut self.ready) {
             moved = true;
-            self.advance(below, id);
+            self.advance(services, id);
         }
         moved
     }
@@ -303,28 +303,28 @@ impl Sessions {
     }
 
     /// Steps a session until it must wait, or has used up its turn.
-    fn advance(&mut self, below: &mut Below<'_>, id: SessionId) {
+    fn advance(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         for _ in 0..STEPS_A_TURN {
             let catalog_version = self.catalog_version(id);
             let Some(session) = self.live.get_mut(&id) else { return };
             session.pg.catalog_is(catalog_version);
             session.pg.stands_by(self.is_standby);
-            let progress = session.pg.step(below.wall_us);
+            let progress = session.pg.step(services.wall_us);
             self.tally.follow(&mut session.pg, &mut session.counted);
             let is_answered =
-                session.timing.stepped(below.now, progress, session.running.is_some());
+                session.timing.stepped(services.now, progress, session.running.is_some());
             if is_answered {
-                self.finish_timing(below, id);
+                self.finish_timing(services, id);
             }
             let Some(session) = self.live.get_mut(&id) else { return };
             session.arriving.count(session.pg.arriving_bytes().min(session.arriving.held()));
-            session.hold_kept(below.gateway.memory());
+            session.hold_kept(services.gateway.memory());
             let mut asked = false;
             while let Some(request) =
                 self.live.get_mut(&id).and_then(|session| session.pg.next_request())
             {
                 asked = true;
-                self.request(below, id, request);
+                self.request(services, id, request);
             }
             let Some(session) = self.live.get_mut(&id) else { return };
             session.is_flooded = progress == Progress::Flooded;
@@ -334,7 +334,7 @@ impl Sessions {
                 // An answer may have come at once.
                 Progress::Waiting if asked || self.ready.remove(&id) => {}
                 Progress::Waiting | Progress::Idle | Progress::Flooded => {
-                    self.watch_idleness(below.now, id);
+                    self.watch_idleness(services.now, id);
                     self.notify.insert(id);
                     return;
                 }
@@ -349,7 +349,7 @@ impl Sessions {
         self.notify.insert(id);
     }
 
-    fn request(&mut self, below: &mut Below<'_>, id: SessionId, request: Request) {
+    fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
         let has_names = matches!(
             request,
             Request::Split(_) | Request::Prepare { .. } | Request::Renew(_) | Request::Run { .. }
@@ -359,46 +359,50 @@ impl Sessions {
         }
         match request {
             Request::Split(text) => {
-                self.time_text(below.now, id, &text);
+                self.time_text(services.now, id, &text);
                 self.split(id, text);
             }
             Request::Prepare { text, parameter_types } => {
-                self.time_text(below.now, id, &text);
+                self.time_text(services.now, id, &text);
                 self.prepare(id, text, parameter_types);
             }
             Request::Renew(statement) => {
-                self.time_text(below.now, id, &statement.text);
+                self.time_text(services.now, id, &statement.text);
                 self.renew(id, statement);
             }
             Request::Run { statement, parameters, is_part } => {
                 self.statements += 1;
                 let parameters = parameters.into();
                 let values = Vec::new();
-                self.begin(below, id, Again { statement, parameters, is_part, rebound: 0, values });
+                self.begin(
+                    services,
+                    id,
+                    Again { statement, parameters, is_part, rebound: 0, values },
+                );
             }
-            Request::Commit => self.commit(below, id),
-            Request::Rollback => self.roll_back(below, id),
-            Request::Savepoint => self.savepoint(below, id),
-            Request::RollbackTo(savepoint) => self.roll_back_to(below, id, savepoint),
+            Request::Commit => self.commit(services, id),
+            Request::Rollback => self.roll_back(services, id),
+            Request::Savepoint => self.savepoint(services, id),
+            Request::RollbackTo(savepoint) => self.roll_back_to(services, id, savepoint),
             Request::Release(savepoint) => self.release_savepoint(id, savepoint),
             Request::More => {
                 let session = self.live.get_mut(&id).expect("it has just asked");
-                session.timing.asked_for_more(below.now);
+                session.timing.asked_for_more(services.now);
                 if let Some(running) = session.running.as_mut() {
                     running.output.is_wanted = true;
                 }
-                self.hand_over(below, id);
+                self.hand_over(services, id);
             }
             Request::Listening(listens) => self.listeners.set(id, listens),
             Request::Notify(notified) => self.publish(id, notified),
-            Request::Unlock => self.leave_locks(below, id),
+            Request::Unlock => self.leave_locks(services, id),
             Request::Login { role, database, by_password } => {
-                self.log_in(below, id, (role, database), by_password);
+                self.log_in(services, id, (role, database), by_password);
             }
-            Request::WrongPassword(role) => self.was_wrong(below, id, role),
-            Request::Stop => self.stop(below, id),
+            Request::WrongPassword(role) => self.record_wrong_password(services, id, role),
+            Request::Stop => self.stop(services, id),
             Request::Cancel { pid, secret } => {
-                self.cancel_anywhere(below, Identity { pid, secret });
+                self.cancel_anywhere(services, Identity { pid, secret });
             }
         }
     }
@@ -406,14 +410,14 @@ impl Sessions {
     fn time_text(&mut self, now: Nanos, id: SessionId, text: &Arc<str>) {
         let session = self.live.get_mut(&id).expect("it has just asked");
         session.timing.begin(now, text);
-        let told = slow::cut(text);
-        session.text = if told.len() < text.len() { told.into() } else { Arc::clone(text) };
+        let shown = slow::cut(text);
+        session.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
         session.timing.wait(now, Some(Wait::Text));
     }
 
     /// Abandons a session's current statement.
-    fn stop(&mut self, below: &mut Below<'_>, id: SessionId) {
-        self.finish_timing(below, id);
+    fn stop(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.finish_timing(services, id);
         let Some(session) = self.live.get_mut(&id) else { return };
         session.again = None;
         // Results still to come from the parse pool or a catalog wait belong to the abandoned request.
@@ -429,10 +433,10 @@ impl Sessions {
             is_cancelled.store(true, Ordering::Relaxed);
         }
         if running.stage.has_request() {
-            below.tell(gateway::Input::Cancel(Owner::Session(id, running.number)));
+            services.send(gateway::Input::Cancel(Owner::Session(id, running.number)));
         }
         if running.may_change_session_locks() {
-            self.doubt_locks(below, id);
+            self.discard_unknown_locks(services, id);
         }
     }
 

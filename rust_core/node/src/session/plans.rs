@@ -236,7 +236,11 @@ impl Sessions {
         self.runtime.submit_steps(Box::new(steps), is_long);
     }
 
-    pub(super) fn was_prepared(&mut self, below: &mut super::Below<'_>, prepared: Prepared) {
+    pub(super) fn on_prepared(
+        &mut self,
+        services: &mut super::TxnServices<'_>,
+        prepared: Prepared,
+    ) {
         let id = prepared.session;
         let Some(session) = self.live.get(&id) else { return };
         if session.preparing != prepared.preparing {
@@ -249,9 +253,9 @@ impl Sessions {
         }
         match (prepared.wanted, prepared.result) {
             (Wanted::Again, Ok(Bound::Statement(statement))) => {
-                self.run_again(below, id, statement);
+                self.run_again(services, id, statement);
             }
-            (Wanted::Again, Err(error)) => self.fail_running(below, id, error),
+            (Wanted::Again, Err(error)) => self.fail_running(services, id, error),
             (wanted, Ok(bound)) => {
                 let version = prepared.catalog_version;
                 self.keep(id, &wanted, &bound, version);
@@ -324,7 +328,7 @@ impl Sessions {
     /// Resumes a session whose catalog barrier has opened or failed.
     pub fn catalog_is_new(
         &mut self,
-        below: &mut super::Below<'_>,
+        services: &mut super::TxnServices<'_>,
         wait: CatalogWait,
         result: Result<(), Error>,
     ) {
@@ -339,19 +343,19 @@ impl Sessions {
         match (wait.awaited, result) {
             (Awaited::Text(wanted), Ok(())) => self.submit(id, wanted, true),
             (Awaited::Query(statement, route), result) => {
-                self.may_read_catalog(below, id, (statement, route), result);
+                self.may_read_catalog(services, id, (statement, route), result);
             }
-            (Awaited::Decision, Ok(())) => self.decide_change(below, id),
-            (Awaited::TableLocks, Ok(())) => self.end_locking(below, id),
+            (Awaited::Decision, Ok(())) => self.decide_change(services, id),
+            (Awaited::TableLocks, Ok(())) => self.end_locking(services, id),
             // Without a leader, the local catalog must suffice.
-            (Awaited::Login, _) => self.answer_login(below, id),
+            (Awaited::Login, _) => self.answer_login(services, id),
             // The change is committed even if the barrier failed.
-            (Awaited::Commit, _) => self.end_commit(below, id),
+            (Awaited::Commit, _) => self.end_commit(services, id),
             (
                 Awaited::Text(Wanted::Again) | Awaited::Decision | Awaited::TableLocks,
                 Err(error),
             ) => {
-                self.fail_running(below, id, error);
+                self.fail_running(services, id, error);
             }
             (Awaited::Text(_), Err(error)) => self.resume(id, Outcome::Failed(error)),
         }

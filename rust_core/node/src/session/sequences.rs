@@ -10,11 +10,11 @@ use phantom_txn::leader::work::{Expected, RowPut, Work};
 use phantom_wire::pg::Outcome;
 
 use super::state::Stage;
-use super::{Below, SessionId, Sessions};
+use super::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// Writes the positions of the sequences that a session's statement has set.
-    pub(super) fn set_sequences(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(super) fn set_sequences(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let catalog = self.catalog_of(id);
         let group = self.catalog.group();
         let catalog_version = self.snapshot().version();
@@ -37,11 +37,11 @@ impl Sessions {
                     lock_timeout_ms: 0,
                     ..session.request(id, group, Work::WriteRows(puts))
                 };
-                below.tell(Input::Start(start));
+                services.send(Input::Start(start));
             }
             Err(error) => {
                 running.stage = Stage::Ended(Outcome::Failed(error));
-                self.hand_over(below, id);
+                self.hand_over(services, id);
             }
         }
     }

@@ -14,10 +14,10 @@ use phantom_base::{Nanos, SqlState};
 use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::{PgSession, Progress};
 
-use super::{Below, SessionId, Sessions};
+use super::{SessionId, Sessions, TxnServices};
 
 /// The limit on logged statements per second. People read the log, and a slow node has other work.
-const TOLD_A_SECOND: u32 = 10;
+const REPORTS_PER_SECOND: u32 = 10;
 const S: Nanos = 1_000_000_000;
 /// The limit on a logged text, in bytes: enough to recognise the statement.
 const TEXT_BYTES: usize = 1_000;
@@ -170,7 +170,7 @@ pub struct Slow {
     count: u64,
     /// The end of the current rate limit window.
     second_ends: Nanos,
-    told: u32,
+    reported: u32,
     left_out: u64,
     /// Pending events for the control plane, as CBOR.
     events: Vec<Vec<u8>>,
@@ -180,7 +180,7 @@ impl Slow {
     /// Creates a log for statements that take at least `limit_ns`; 0 disables it.
     pub fn new(limit_ns: Nanos) -> Self {
         let limit_ns = if limit_ns == 0 { Nanos::MAX } else { limit_ns };
-        Self { limit_ns, count: 0, second_ends: 0, told: 0, left_out: 0, events: Vec::new() }
+        Self { limit_ns, count: 0, second_ends: 0, reported: 0, left_out: 0, events: Vec::new() }
     }
 
     /// The number of slow statements so far, logged or not.
@@ -213,33 +213,33 @@ impl Slow {
                 .expect(WRITES);
             self.events.push(event);
         }
-        (self.told, self.left_out) = (0, 0);
+        (self.reported, self.left_out) = (0, 0);
     }
 
     /// Counts a statement if it is slow. Returns whether to log it.
-    fn is_told(&mut self, now: Nanos, took_ns: Nanos) -> bool {
+    fn count_if_slow(&mut self, now: Nanos, took_ns: Nanos) -> bool {
         if took_ns < self.limit_ns {
             return false;
         }
         self.count += 1;
         self.pass(now);
-        if self.told == 0 {
+        if self.reported == 0 {
             self.second_ends = now + S;
         }
-        let is_told = self.told < TOLD_A_SECOND;
-        self.told += u32::from(is_told);
-        self.left_out += u64::from(!is_told);
-        is_told
+        let is_reported = self.reported < REPORTS_PER_SECOND;
+        self.reported += u32::from(is_reported);
+        self.left_out += u64::from(!is_reported);
+        is_reported
     }
 }
 
 impl Sessions {
     /// Records the duration of a completed or abandoned statement, and logs it if it was slow.
-    pub(super) fn finish_timing(&mut self, below: &Below<'_>, id: SessionId) {
+    pub(super) fn finish_timing(&mut self, services: &TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
-        let Some((took_ns, timing)) = session.timing.finish(below.now) else { return };
+        let Some((took_ns, timing)) = session.timing.finish(services.now) else { return };
         self.tally.statements.add(took_ns);
-        if self.slow.is_told(below.now, took_ns) {
+        if self.slow.count_if_slow(services.now, took_ns) {
             let event = encode(took_ns, &timing, &session.pg, &session.from);
             self.slow.events.push(event);
         }
@@ -251,8 +251,8 @@ pub fn cut(text: &str) -> &str {
     const WORD: &[u8] = b"password";
     let mut end = text.len().min(TEXT_BYTES);
     // A text may be very long, so search only the prefix.
-    let told = text.as_bytes().get(..end).unwrap_or_default();
-    let mut words = told.windows(WORD.len());
+    let reported = text.as_bytes().get(..end).unwrap_or_default();
+    let mut words = reported.windows(WORD.len());
     if let Some(at) = words.position(|word| word.eq_ignore_ascii_case(WORD)) {
         end = at + WORD.len();
     }

@@ -17,8 +17,8 @@ use super::decisions::schema::Change;
 use super::internal_requests::InternalRequests;
 use super::internal_requests::locks::Locks;
 use super::internal_requests::tables::PendingLocks;
-use super::roles::logins::Entering;
-use super::roles::rights::Almighty;
+use super::roles::logins::PendingLogin;
+use super::roles::rights::SuperuserCache;
 use super::slow::Timing;
 use super::transaction::Transaction;
 use super::{Protocol, SessionEvent, SessionId};
@@ -48,9 +48,9 @@ pub struct Session {
     pub new_indexes: Vec<u32>,
     pub event: Option<SessionEvent>,
     /// Caches the finding that the session's role is a superuser.
-    pub almighty: Almighty,
+    pub superuser_cache: SuperuserCache,
     /// A login that waits for the lookup of its role.
-    pub entering: Option<Entering>,
+    pub pending_login: Option<PendingLogin>,
     /// The deadline of the idle timeout.
     pub idle_until: Option<Nanos>,
     /// The id of the event that awaits the control plane's answer.
@@ -261,9 +261,9 @@ impl Session {
             again: None,
             new_indexes: Vec::new(),
             event: None,
-            almighty: None,
+            superuser_cache: None,
             has_changed_prefixes: false,
-            entering: None,
+            pending_login: None,
             idle_until: None,
             asked: None,
             closing: false,
@@ -300,7 +300,7 @@ impl Session {
     }
 
     /// Whether the session needs its connection's attention.
-    pub fn has_news(&self) -> bool {
+    pub fn needs_attention(&self) -> bool {
         let is_awaited = self.leaves_input || self.is_leaving;
         self.pg.has_out() || self.event.is_some() || self.closing || is_awaited
     }

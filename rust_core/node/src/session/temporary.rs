@@ -19,34 +19,34 @@ use super::{SessionId, Sessions};
 struct Owner {
     node: u32,
     /// The node's incarnation: the count of its starts.
-    life: u32,
+    incarnation: u32,
     session: SessionId,
 }
 
 impl Owner {
     fn schema(self) -> String {
-        let Self { node, life, session } = self;
-        format!("{TEMPORARY}_{node}_{life}_{session}")
+        let Self { node, incarnation, session } = self;
+        format!("{TEMPORARY}_{node}_{incarnation}_{session}")
     }
 
     fn of(schema: &str) -> Option<Self> {
         let mut parts = schema.strip_prefix(TEMPORARY)?.strip_prefix('_')?.split('_');
         let node = parts.next()?.parse().ok()?;
-        let life = parts.next()?.parse().ok()?;
+        let incarnation = parts.next()?.parse().ok()?;
         let session = parts.next()?.parse().ok()?;
-        parts.next().is_none().then_some(Self { node, life, session })
+        parts.next().is_none().then_some(Self { node, incarnation, session })
     }
 }
 
 impl Sessions {
     /// Sets the node's incarnation: the count of its starts.
-    pub fn live_in(&mut self, life: u32) {
-        self.life = life;
+    pub fn set_incarnation(&mut self, incarnation: u32) {
+        self.incarnation = incarnation;
     }
 
     /// The schema in which a session makes temporary tables.
     pub(super) fn temporary_schema(&self, session: SessionId) -> String {
-        Owner { node: self.node, life: self.life, session }.schema()
+        Owner { node: self.node, incarnation: self.incarnation, session }.schema()
     }
 
     /// Checks that a session's database, and its temporary schema if it had one, still exist. Otherwise
@@ -91,11 +91,14 @@ impl Sessions {
         let mut bytes = Vec::new();
         let mut out = Encoder::new(&mut bytes);
         out.array(schemas.len() as u64).expect(WRITES);
-        for (name, Owner { node, life, session }) in schemas {
-            let is_own = (node, life) == (self.node, self.life);
+        for (name, Owner { node, incarnation, session }) in schemas {
+            let is_own = (node, incarnation) == (self.node, self.incarnation);
             let lives = is_own && self.live.contains_key(&session);
             let written = out.array(4).and_then(|out| out.str(name)).and_then(|out| out.u32(node));
-            written.and_then(|out| out.u32(life)).and_then(|out| out.bool(lives)).expect(WRITES);
+            written
+                .and_then(|out| out.u32(incarnation))
+                .and_then(|out| out.bool(lives))
+                .expect(WRITES);
         }
         bytes
     }
@@ -107,7 +110,7 @@ mod tests {
 
     #[test]
     fn the_name_of_a_schema_tells_whose_it_is() {
-        let owner = Owner { node: 3, life: 17, session: 1 << 40 };
+        let owner = Owner { node: 3, incarnation: 17, session: 1 << 40 };
         assert_eq!(owner.schema(), "pg_temp_3_17_1099511627776");
         assert_eq!(Owner::of(&owner.schema()), Some(owner));
         for other in

@@ -11,7 +11,7 @@ use phantom_txn::gateway::{Gateway, Leaders};
 use phantom_txn::span::Spans;
 use phantom_types::QueryMemory;
 
-use super::{Below, Protocol, SessionId, Sessions};
+use super::{Protocol, SessionId, Sessions, TxnServices};
 
 /// A cluster in which no group has a leader.
 struct Nobody;
@@ -41,7 +41,7 @@ impl Leaders for Nobody {
         (0, Timestamp::MIN)
     }
 
-    fn named_by_all(&self) -> u64 {
+    fn common_features(&self) -> u64 {
         phantom_replication::features::FEATURES
     }
 }
@@ -69,14 +69,17 @@ impl Connection {
         connection
     }
 
-    fn with<T>(&mut self, what: impl FnOnce(&mut Sessions, &mut Below<'_>) -> T) -> T {
+    fn with<T>(&mut self, what: impl FnOnce(&mut Sessions, &mut TxnServices<'_>) -> T) -> T {
         let Self { sessions, gateway, spans, commits, .. } = self;
-        what(sessions, &mut Below { gateway, spans, commits, leaders: &Nobody, now: 0, wall_us: 0 })
+        what(
+            sessions,
+            &mut TxnServices { gateway, spans, commits, leaders: &Nobody, now: 0, wall_us: 0 },
+        )
     }
 
     fn say(&mut self, bytes: &[u8]) {
         let id = self.id;
-        let taken = self.with(|sessions, below| sessions.feed(below, id, bytes));
+        let taken = self.with(|sessions, services| sessions.feed(services, id, bytes));
         assert_eq!(taken, bytes.len());
     }
 
@@ -88,11 +91,11 @@ impl Connection {
     /// Takes all output; whether there was any.
     fn hears(&mut self) -> bool {
         let id = self.id;
-        self.with(|sessions, below| {
+        self.with(|sessions, services| {
             let take = || {
                 let out = sessions.take_out(id, 1 << 20)?;
                 if out.goes_on {
-                    sessions.go_on(below, id);
+                    sessions.go_on(services, id);
                 }
                 Some(out)
             };

@@ -8,7 +8,7 @@ use phantom_wire::pg::Refusal;
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Fate, Hands, Part, WRITE_BYTES_A_TURN};
+use super::{Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
 use crate::traffic::Event;
 
 /// The most bytes taken from a session at once.
@@ -36,28 +36,30 @@ pub fn greet(
     protocol: Protocol,
     part: &mut Part,
     socket: &mut Socket,
-    hands: &mut Hands<'_>,
-) -> io::Result<Fate> {
-    let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+    context: &mut StepContext<'_>,
+) -> io::Result<Disposition> {
+    let Some(count) = socket.recv(context.net, context.buffer)? else {
+        return Ok(Disposition::Stays);
+    };
     if count == 0 {
-        return Ok(Fate::Closes(Ending::ClientLeft));
+        return Ok(Disposition::Closes(Ending::ClientLeft));
     }
-    let opened = match hands.core.as_deref_mut() {
-        _ if hands.is_starting => Err(starting_up()),
+    let opened = match context.core.as_deref_mut() {
+        _ if context.is_starting => Err(starting_up()),
         Some(core) => core.open_session(protocol, &socket.address),
-        None => return Ok(Fate::Closes(Ending::NoCore)),
+        None => return Ok(Disposition::Closes(Ending::NoCore)),
     };
     match opened {
         Ok(session) => {
-            hands.opened = Some(session);
+            context.opened = Some(session);
             let mut client = Client::new(session);
-            let fate = client.feed(count, socket, hands);
+            let fate = client.feed(count, socket, context);
             *part = Part::Client(client);
             fate
         }
         Err(error) => {
             let mut refused = Refused::new(Refusal::new(error));
-            let fate = refused.hear(count, socket, hands);
+            let fate = refused.hear(count, socket, context);
             *part = Part::Refused(refused);
             fate
         }
@@ -95,15 +97,25 @@ impl Client {
     }
 
     /// Reads the socket once and feeds the session.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         if !self.wants_bytes() {
-            return Ok(Fate::Stays);
+            return Ok(Disposition::Stays);
         }
-        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        let Some(count) = socket.recv(context.net, context.buffer)? else {
+            return Ok(Disposition::Stays);
+        };
         if self.phase == Phase::Lingering {
-            return Ok(if count == 0 { Fate::Closes(Ending::SessionEnded) } else { Fate::Stays });
+            return Ok(if count == 0 {
+                Disposition::Closes(Ending::SessionEnded)
+            } else {
+                Disposition::Stays
+            });
         }
-        self.feed(count, socket, hands)
+        self.feed(count, socket, context)
     }
 
     /// Feeds the bytes just read to the session; a count of 0 means EOF.
@@ -111,16 +123,18 @@ impl Client {
         &mut self,
         count: usize,
         socket: &mut Socket,
-        hands: &mut Hands<'_>,
-    ) -> io::Result<Fate> {
-        let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
-        let bytes = hands.buffer.get(..count).unwrap_or_default();
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
+        let Some(core) = context.core.as_deref_mut() else {
+            return Ok(Disposition::Closes(Ending::NoCore));
+        };
+        let bytes = context.buffer.get(..count).unwrap_or_default();
         if bytes.is_empty() {
             self.phase = Phase::SaidAll;
             core.feed_session(self.session, b"");
         } else {
             if self.phase == Phase::Starting {
-                core.admit_to_session(self.session, hands.security.admission(socket));
+                core.admit_to_session(self.session, context.security.admission(socket));
             }
             let taken = core.feed_session(self.session, bytes);
             self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
@@ -128,14 +142,20 @@ impl Client {
                 self.phase = Phase::Misspoken;
             }
         }
-        hands.stirred = true;
-        self.serve(socket, hands)
+        context.stirred = true;
+        self.serve(socket, context)
     }
 
     /// Feeds the session any held input, and forwards its events and output.
-    pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
-        let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
-        if hands.is_draining {
+    pub fn serve(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
+        let Some(core) = context.core.as_deref_mut() else {
+            return Ok(Disposition::Closes(Ending::NoCore));
+        };
+        if context.is_draining {
             core.end_idle_session(self.session);
         }
         let mut budget = WRITE_BYTES_A_TURN;
@@ -149,19 +169,19 @@ impl Client {
                 if taken > 0 && core.session_is_closing(self.session) {
                     self.phase = Phase::Misspoken;
                 }
-                hands.stirred |= taken > 0;
+                context.stirred |= taken > 0;
             }
             while let Some(event) = core.next_session_event(self.session) {
-                let told = Event::Session(self.session, event.id, event.kind, event.body);
-                hands.events.push_back(told);
+                let asked = Event::Session(self.session, event.id, event.kind, event.body);
+                context.events.push_back(asked);
             }
-            socket.hand_over(hands.net);
-            socket.flush(hands.net, &mut budget)?;
+            socket.hand_over(context.net);
+            socket.flush(context.net, &mut budget)?;
             if !socket.has_sent_all() {
                 break;
             }
             let Some(out) = core.take_session_out(self.session, TAKE_BYTES) else { break };
-            hands.stirred |= out.goes_on;
+            context.stirred |= out.goes_on;
             socket.push(out.bytes);
         }
         if self.phase == Phase::Starting && !core.session_is_starting(self.session) {
@@ -173,13 +193,13 @@ impl Client {
             if self.phase != Phase::Misspoken || socket.has_ended() {
                 let has_left = self.phase == Phase::SaidAll;
                 let ending = if has_left { Ending::ClientLeft } else { Ending::SessionEnded };
-                return Ok(Fate::Closes(ending));
+                return Ok(Disposition::Closes(ending));
             }
-            socket.finish(hands.net)?;
+            socket.finish(context.net)?;
             self.phase = Phase::Lingering;
-            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+            socket.deadline = Some(context.now + context.limits.linger_ns);
         }
-        Ok(Fate::Stays)
+        Ok(Disposition::Stays)
     }
 }
 
@@ -187,46 +207,56 @@ impl Client {
 #[derive(Debug)]
 pub struct Refused {
     refusal: Refusal,
-    is_told: bool,
+    is_answered: bool,
 }
 
 impl Refused {
     pub fn new(refusal: Refusal) -> Self {
-        Self { refusal, is_told: false }
+        Self { refusal, is_answered: false }
     }
 
     /// Reads and answers the first message, then drains input until the client closes.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
-        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
-        self.hear(count, socket, hands)
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
+        let Some(count) = socket.recv(context.net, context.buffer)? else {
+            return Ok(Disposition::Stays);
+        };
+        self.hear(count, socket, context)
     }
 
     fn hear(
         &mut self,
         count: usize,
         socket: &mut Socket,
-        hands: &mut Hands<'_>,
-    ) -> io::Result<Fate> {
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         if count == 0 {
-            return Ok(Fate::Closes(Ending::Refused));
+            return Ok(Disposition::Closes(Ending::Refused));
         }
-        if !self.is_told {
-            let bytes = hands.buffer.get(..count).unwrap_or_default();
+        if !self.is_answered {
+            let bytes = context.buffer.get(..count).unwrap_or_default();
             let mut answer = Vec::new();
-            self.is_told = self.refusal.feed(bytes, &mut answer);
+            self.is_answered = self.refusal.feed(bytes, &mut answer);
             socket.push(answer);
         }
-        self.write(socket, hands)
+        self.write(socket, context)
     }
 
     /// Sends the refusal, then shuts down the write side.
-    pub fn write(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn write(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         let had_all = socket.has_sent_all();
-        socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
-        if self.is_told && !had_all && socket.has_sent_all() {
-            socket.finish(hands.net)?;
-            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+        socket.flush(context.net, &mut WRITE_BYTES_A_TURN.clone())?;
+        if self.is_answered && !had_all && socket.has_sent_all() {
+            socket.finish(context.net)?;
+            socket.deadline = Some(context.now + context.limits.linger_ns);
         }
-        Ok(Fate::Stays)
+        Ok(Disposition::Stays)
     }
 }

@@ -14,7 +14,7 @@ use crate::traffic::{Command, Event, LinkName, Peer};
 
 impl Connections {
     /// Executes a command from the control plane.
-    pub(super) fn obey(&mut self, net: &mut dyn Net, command: Command, now: Nanos) {
+    pub(super) fn execute(&mut self, net: &mut dyn Net, command: Command, now: Nanos) {
         self.stirred = true;
         match command {
             Command::Dial { token, to, message } => self.dial(net, token, &to, &message, now),
@@ -47,7 +47,7 @@ impl Connections {
                 }
                 (self.board.profile, self.board.described_at) = (profile, now);
             }
-            Command::Resp(command) => self.obey_resp(net, command, now),
+            Command::Resp(command) => self.execute_resp(net, command, now),
             Command::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
             Command::SetPeers(peers) => {
                 for peer in self.core.as_mut().map(|core| core.set_peers(peers)).unwrap_or_default()
@@ -72,15 +72,15 @@ impl Connections {
                     self.to_write.extend(streams.into_iter().flatten());
                 }
             }
-            command => self.obey_in_core(command),
+            command => self.execute_in_core(command),
         }
     }
 
-    fn obey_in_core(&mut self, command: Command) {
+    fn execute_in_core(&mut self, command: Command) {
         let Some(core) = &mut self.core else { return };
         let refused =
             |token: u64, error: &Error| Event::Ended(token, control::encode_failed(error));
-        let told = |token: u64, it: bool| Event::Ended(token, control::encode_told(it));
+        let answered = |token: u64, it: bool| Event::Ended(token, control::encode_bool(it));
         match command {
             Command::Resume(session, event, outcome) => {
                 // An answer that does not decode has ended its statement with XX000.
@@ -136,9 +136,9 @@ impl Connections {
             }
             Command::Leave(token, group, transfer_target) => {
                 let goes = core.replication().leave_to(group, transfer_target).is_ok();
-                self.events.push_back(told(token, goes));
+                self.events.push_back(answered(token, goes));
             }
-            Command::Look(token) => self.events.push_back(told(token, true)),
+            Command::Look(token) => self.events.push_back(answered(token, true)),
             Command::StepDown(group) => drop(core.replication().step_down(group)),
             Command::Control(peer, message) => core.send_control(peer, message),
             command => unreachable!("{command:?} is no command of the core"),

@@ -11,26 +11,26 @@ use crate::traffic::Event;
 /// The minimum interval between identical reports.
 const AGAIN_NS: Nanos = 60_000_000_000;
 /// The most reports in that interval.
-const TOLD_MAX: usize = 64;
+const REPORTED_MAX: usize = 64;
 
 /// The recently reported failures, with their times.
 #[derive(Debug, Default)]
 pub struct Distrust {
-    told: Map<(String, bool, String), Nanos>,
+    reported: Map<(String, bool, String), Nanos>,
 }
 
 impl Distrust {
     /// Returns the event for a failed handshake, unless it is rate-limited.
-    pub fn tell(&mut self, address: &str, dialled: bool, why: &str, now: Nanos) -> Option<Event> {
-        self.told.retain(|_, at| now < *at + AGAIN_NS);
+    pub fn report(&mut self, address: &str, dialled: bool, why: &str, now: Nanos) -> Option<Event> {
+        self.reported.retain(|_, at| now < *at + AGAIN_NS);
         // An incoming connection has a different port each time.
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let place = if dialled { address } else { host };
         let key = (place.to_owned(), dialled, why.to_owned());
-        if self.told.len() >= TOLD_MAX || self.told.contains_key(&key) {
+        if self.reported.len() >= REPORTED_MAX || self.reported.contains_key(&key) {
             return None;
         }
-        self.told.insert(key, now);
+        self.reported.insert(key, now);
         let (with, why) = (address.to_owned(), why.to_owned());
         Some(Event::Distrusted { with, dialled, why })
     }
@@ -45,16 +45,17 @@ mod tests {
     #[test]
     fn the_same_is_told_once_a_minute_and_no_flood_of_it() {
         let mut distrust = Distrust::default();
-        let mut is_told =
-            |address: &str, dialled, now| distrust.tell(address, dialled, "why", now).is_some();
-        assert!(is_told("10.0.0.1:5000", false, 0));
-        assert!(!is_told("10.0.0.1:5001", false, 59 * S), "the same host");
-        assert!(is_told("10.0.0.2:5000", false, 59 * S));
-        assert!(is_told("10.0.0.1:7400", true, 59 * S));
-        assert!(is_told("10.0.0.1:7401", true, 59 * S), "another node there");
-        assert!(is_told("10.0.0.1:5002", false, 60 * S));
-        let flood = (0..200).filter(|n| is_told(&format!("10.1.0.{n}:1"), false, 61 * S)).count();
-        assert_eq!(flood, TOLD_MAX - 4);
-        assert!(is_told("10.1.0.199:1", false, 200 * S));
+        let mut is_reported =
+            |address: &str, dialled, now| distrust.report(address, dialled, "why", now).is_some();
+        assert!(is_reported("10.0.0.1:5000", false, 0));
+        assert!(!is_reported("10.0.0.1:5001", false, 59 * S), "the same host");
+        assert!(is_reported("10.0.0.2:5000", false, 59 * S));
+        assert!(is_reported("10.0.0.1:7400", true, 59 * S));
+        assert!(is_reported("10.0.0.1:7401", true, 59 * S), "another node there");
+        assert!(is_reported("10.0.0.1:5002", false, 60 * S));
+        let flood =
+            (0..200).filter(|n| is_reported(&format!("10.1.0.{n}:1"), false, 61 * S)).count();
+        assert_eq!(flood, REPORTED_MAX - 4);
+        assert!(is_reported("10.1.0.199:1", false, 200 * S));
     }
 }

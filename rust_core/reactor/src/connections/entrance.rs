@@ -10,7 +10,7 @@ use super::greeting::Greeting;
 use super::operators::Operator;
 use super::socket::Socket;
 use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
-use crate::net::{ConnId, Hitch, ListenerId, Net};
+use crate::net::{AcceptError, ConnId, ListenerId, Net};
 use crate::traffic::Event;
 
 /// The most connections that a listener accepts in one turn.
@@ -132,7 +132,7 @@ impl Entrance {
     }
 
     /// Whether to report that a listener is full; if so, records the time.
-    fn is_to_be_told(&mut self, listener: ListenerId, now: Nanos) -> bool {
+    fn take_full_report(&mut self, listener: ListenerId, now: Nanos) -> bool {
         let Some(state) = self.states.get(listener.0 as usize) else { return false };
         let is_full = state.is_open && state.is_wanted && self.is_full(state.kind);
         let is_due = state.said_at.is_none_or(|at| now >= at + SAY_NS);
@@ -190,7 +190,7 @@ impl Connections {
             let listener = ListenerId(u32::try_from(at).expect("a handful of listeners"));
             for _ in 0..ACCEPTS_A_TURN {
                 let Some(kind) = self.entrance.lets_in(listener, now) else {
-                    if self.entrance.is_to_be_told(listener, now) {
+                    if self.entrance.take_full_report(listener, now) {
                         self.events.push_back(Event::ListenerFull(listener));
                     }
                     break;
@@ -212,12 +212,12 @@ impl Connections {
                     }
                     Err(error) => {
                         moved = true;
-                        match Hitch::of(&error) {
-                            Hitch::OneClient => {}
-                            Hitch::Shortage => {
+                        match AcceptError::of(&error) {
+                            AcceptError::OneClient => {}
+                            AcceptError::Shortage => {
                                 self.entrance.state(listener).not_before = now + SHORTAGE_NS;
                             }
-                            Hitch::Broken => return Err(broken_listener(&error)),
+                            AcceptError::Broken => return Err(broken_listener(&error)),
                         }
                         self.events.push_back(Event::AcceptFailed(listener, error.to_string()));
                     }

@@ -7,7 +7,7 @@ use std::io;
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Fate, Hands, WRITE_BYTES_A_TURN};
+use super::{Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::filter::Tls;
 use crate::traffic::Event;
 
@@ -45,7 +45,11 @@ impl Greeting {
     }
 
     /// Reads no further than the message's end: what follows belongs to a link.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         while self.wants_bytes() && socket.has_to_read() {
             let wanted = match self.length() {
                 None => LENGTH_BYTES - self.received.len(),
@@ -54,26 +58,26 @@ impl Greeting {
                 }
                 Some(_) if TLS.iter().any(|first| self.received.starts_with(first)) => {
                     let why = "it encrypts, and this node does not";
-                    return Ok(Fate::Closes(Ending::BadTls(why.to_owned())));
+                    return Ok(Disposition::Closes(Ending::BadTls(why.to_owned())));
                 }
                 Some(length) => {
                     let why = format!("a message of {length} bytes");
-                    return Ok(Fate::Closes(Ending::Malformed(why)));
+                    return Ok(Disposition::Closes(Ending::Malformed(why)));
                 }
             };
-            let free_space = wanted.min(hands.buffer.len());
-            let into = hands.buffer.get_mut(..free_space).unwrap_or_default();
-            let Some(count) = socket.recv(hands.net, into)? else { break };
+            let free_space = wanted.min(context.buffer.len());
+            let into = context.buffer.get_mut(..free_space).unwrap_or_default();
+            let Some(count) = socket.recv(context.net, into)? else { break };
             if count == 0 {
-                return Ok(Fate::Closes(Ending::Unfinished));
+                return Ok(Disposition::Closes(Ending::Unfinished));
             }
-            self.received.extend_from_slice(hands.buffer.get(..count).unwrap_or_default());
+            self.received.extend_from_slice(context.buffer.get(..count).unwrap_or_default());
             let whole = self.length().map(|length| LENGTH_BYTES + length);
             if whole == Some(self.received.len()) && whole != Some(LENGTH_BYTES) {
-                self.ask(socket, hands);
+                self.ask(socket, context);
             }
         }
-        Ok(Fate::Stays)
+        Ok(Disposition::Stays)
     }
 
     fn length(&self) -> Option<usize> {
@@ -81,14 +85,14 @@ impl Greeting {
         Some(u32::from_be_bytes(*head) as usize)
     }
 
-    fn ask(&mut self, socket: &Socket, hands: &mut Hands<'_>) {
+    fn ask(&mut self, socket: &Socket, context: &mut StepContext<'_>) {
         self.is_asked = true;
         let message = self.received.split_off(LENGTH_BYTES);
         self.received = Vec::new();
         let conn = socket.id;
         let other = socket.filter().encryption().and_then(Tls::other);
         let certified = other.map(|it| it.name.clone());
-        hands.events.push_back(match self.dial {
+        context.events.push_back(match self.dial {
             Some(token) => Event::Answer { token, conn, certified, message },
             None => Event::First { conn, from: socket.address.clone(), certified, message },
         });
@@ -100,9 +104,13 @@ impl Greeting {
     }
 
     /// Sends the queued output.
-    pub fn write(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
-        socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
+    pub fn write(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
+        socket.flush(context.net, &mut WRITE_BYTES_A_TURN.clone())?;
         let is_over = self.is_transferring && socket.has_sent_all();
-        Ok(if is_over { Fate::Closes(Ending::Answered) } else { Fate::Stays })
+        Ok(if is_over { Disposition::Closes(Ending::Answered) } else { Disposition::Stays })
     }
 }

@@ -13,7 +13,7 @@ use phantom_replication::link::STREAMS;
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Fate, Hands, WRITE_BYTES_A_TURN};
+use super::{Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::ConnId;
 use crate::traffic::LinkName;
 
@@ -150,41 +150,49 @@ impl Stream {
     }
 
     /// Reads the socket once and feeds the core.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         if !self.wants_bytes() {
-            return Ok(Fate::Stays);
+            return Ok(Disposition::Stays);
         }
-        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        let Some(count) = socket.recv(context.net, context.buffer)? else {
+            return Ok(Disposition::Stays);
+        };
         if count == 0 {
             self.has_said_all = true;
-            return Ok(Fate::Ended);
+            return Ok(Disposition::Ended);
         }
-        let bytes = hands.buffer.get(..count).unwrap_or_default();
-        let Some(core) = hands.core.as_deref_mut() else { return Ok(Fate::Closes(Ending::NoCore)) };
-        hands.stirred = true;
+        let bytes = context.buffer.get(..count).unwrap_or_default();
+        let Some(core) = context.core.as_deref_mut() else {
+            return Ok(Disposition::Closes(Ending::NoCore));
+        };
+        context.stirred = true;
         match core.feed(self.peer, self.number, bytes) {
             Ok(taken) => {
                 self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
-                Ok(Fate::Stays)
+                Ok(Disposition::Stays)
             }
-            Err(bad) => Ok(Fate::Closes(self.misspoken(&bad))),
+            Err(bad) => Ok(Disposition::Closes(self.bad_frame_ending(&bad))),
         }
     }
 
-    fn misspoken(&self, bad: &BadFrame) -> Ending {
+    fn bad_frame_ending(&self, bad: &BadFrame) -> Ending {
         Ending::BadFrame(format!("stream {}: {bad}", self.number))
     }
 
     /// Retries feeding the held input to the core.
-    pub fn feed_held(&mut self, hands: &mut Hands<'_>) -> Fate {
-        let Some(core) = hands.core.as_deref_mut() else { return Fate::Stays };
+    pub fn feed_held(&mut self, context: &mut StepContext<'_>) -> Disposition {
+        let Some(core) = context.core.as_deref_mut() else { return Disposition::Stays };
         match core.feed(self.peer, self.number, &self.held) {
             Ok(taken) => {
                 self.held.drain(..taken);
-                hands.stirred |= taken > 0;
-                Fate::Stays
+                context.stirred |= taken > 0;
+                Disposition::Stays
             }
-            Err(bad) => Fate::Closes(self.misspoken(&bad)),
+            Err(bad) => Disposition::Closes(self.bad_frame_ending(&bad)),
         }
     }
 
@@ -192,26 +200,26 @@ impl Stream {
     pub fn write(
         &mut self,
         socket: &mut Socket,
-        hands: &mut Hands<'_>,
+        context: &mut StepContext<'_>,
         is_finishing: bool,
     ) -> io::Result<bool> {
         let mut budget = WRITE_BYTES_A_TURN;
         loop {
-            socket.flush(hands.net, &mut budget)?;
+            socket.flush(context.net, &mut budget)?;
             if !socket.has_sent_all() {
                 return Ok(budget == 0);
             }
             if !self.is_up {
                 return Ok(false);
             }
-            let core = hands.core.as_deref_mut();
+            let core = context.core.as_deref_mut();
             let bytes = core.and_then(|core| core.take_out(self.peer, self.number, TAKE_BYTES));
             let Some(bytes) = bytes else { break };
             socket.push(bytes);
         }
         if is_finishing && !self.has_finished {
             self.has_finished = true;
-            socket.finish(hands.net)?;
+            socket.finish(context.net)?;
         }
         Ok(false)
     }

@@ -143,7 +143,7 @@ struct Conn {
 
 /// What becomes of a connection after a step.
 #[derive(Debug, PartialEq, Eq)]
-enum Fate {
+enum Disposition {
     Stays,
     /// The peer has sent EOF on this stream.
     Ended,
@@ -152,7 +152,7 @@ enum Fate {
 
 /// The shared state that a step of one connection can use.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
-struct Hands<'a> {
+struct StepContext<'a> {
     net: &'a mut dyn Net,
     core: Option<&'a mut NodeCore>,
     events: &'a mut VecDeque<Event>,
@@ -200,7 +200,7 @@ pub struct Connections {
     is_starting: bool,
     /// The drain deadline. Sessions end as soon as they are idle, and all are closed at this time.
     drain_until: Option<Nanos>,
-    has_told_of_the_end: bool,
+    has_reported_drained: bool,
     /// Something went into the core since it was driven last.
     stirred: bool,
     endings: Endings,
@@ -232,7 +232,7 @@ impl Connections {
             events: VecDeque::new(),
             is_starting: true,
             drain_until: None,
-            has_told_of_the_end: false,
+            has_reported_drained: false,
             stirred: false,
             endings: Endings::default(),
             distrust: Distrust::default(),
@@ -316,7 +316,7 @@ impl Connections {
             self.hear(net, *word, now);
         }
         for command in commands {
-            self.obey(net, command, now);
+            self.execute(net, command, now);
         }
         moved |= self.ring_timers(net, now);
         laps.end(self.clock.as_deref());
@@ -329,7 +329,7 @@ impl Connections {
         self.finish_rounds();
         laps.end(self.clock.as_deref());
         moved |= self.write(net, now);
-        self.tell_of_the_end();
+        self.report_drained();
         laps.end(self.clock.as_deref());
         Ok(Turn { moved, sleep_ns: self.sleep_ns(now, core_ns), laps })
     }
@@ -345,7 +345,7 @@ impl Connections {
         }
         let timer = self.timers.first().map_or(Nanos::MAX, |(at, _)| at.saturating_sub(now));
         let full = if self.holding.is_empty() { Nanos::MAX } else { FULL_NS };
-        let drained = self.drain_until.filter(|_| !self.has_told_of_the_end);
+        let drained = self.drain_until.filter(|_| !self.has_reported_drained);
         let ends = [self.entrance.wakes_at(), drained.unwrap_or(Nanos::MAX)];
         let due = ends.map(|at| at.saturating_sub(now)).into_iter().fold(Nanos::MAX, Nanos::min);
         core_ns.min(timer).min(full).min(due)
@@ -355,8 +355,8 @@ impl Connections {
         &'a mut self,
         net: &'a mut dyn Net,
         now: Nanos,
-    ) -> (&'a mut Slots<Conn>, Hands<'a>) {
-        let hands = Hands {
+    ) -> (&'a mut Slots<Conn>, StepContext<'a>) {
+        let context = StepContext {
             net,
             core: self.core.as_mut(),
             events: &mut self.events,
@@ -373,7 +373,7 @@ impl Connections {
             closed: None,
             serves_again: false,
         };
-        (&mut self.conns, hands)
+        (&mut self.conns, context)
     }
 
     /// Does a step of a connection, and what follows from it.
@@ -382,13 +382,13 @@ impl Connections {
         net: &mut dyn Net,
         now: Nanos,
         id: ConnId,
-        step: impl FnOnce(&mut Conn, &mut Hands<'_>) -> io::Result<Fate>,
+        step: impl FnOnce(&mut Conn, &mut StepContext<'_>) -> io::Result<Disposition>,
     ) {
-        let (conns, mut hands) = self.split(net, now);
+        let (conns, mut context) = self.split(net, now);
         let Some(conn) = conns.get_mut(id) else { return };
-        let fate = step(conn, &mut hands)
-            .unwrap_or_else(|error| Fate::Closes(Ending::of(&error, conn.socket.filter())));
-        let Hands { stirred, opened, closed, serves_again, .. } = hands;
+        let fate = step(conn, &mut context)
+            .unwrap_or_else(|error| Disposition::Closes(Ending::of(&error, conn.socket.filter())));
+        let StepContext { stirred, opened, closed, serves_again, .. } = context;
         self.stirred |= stirred;
         if serves_again {
             self.to_write.insert(id);
@@ -400,9 +400,9 @@ impl Connections {
             self.sessions.insert(session, id);
         }
         match fate {
-            Fate::Closes(why) => self.close(net, id, &why, now),
-            Fate::Ended => self.stream_ended(net, id, now),
-            Fate::Stays => self.queue(id),
+            Disposition::Closes(why) => self.close(net, id, &why, now),
+            Disposition::Ended => self.stream_ended(net, id, now),
+            Disposition::Stays => self.queue(id),
         }
     }
 
@@ -503,12 +503,12 @@ impl Connections {
 
     /// Forwards a session's events and output.
     fn serve(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
-        self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
-            Part::Client(client) => client.serve(socket, hands),
-            Part::Resp(client) => client.serve(socket, hands),
-            Part::Operator(operator) => operator.serve(socket, hands),
-            Part::Arrived(_) if hands.is_draining => Ok(Fate::Closes(Ending::Drained)),
-            _ => Ok(Fate::Stays),
+        self.step(net, now, id, |Conn { socket, part, .. }, context| match part {
+            Part::Client(client) => client.serve(socket, context),
+            Part::Resp(client) => client.serve(socket, context),
+            Part::Operator(operator) => operator.serve(socket, context),
+            Part::Arrived(_) if context.is_draining => Ok(Disposition::Closes(Ending::Drained)),
+            _ => Ok(Disposition::Stays),
         });
     }
 
@@ -525,20 +525,20 @@ impl Connections {
     fn write_one(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
         let is_finishing = self.links.is_finishing;
         let mut has_more = false;
-        self.step(net, now, id, |Conn { socket, part, .. }, hands| match part {
-            Part::Client(client) => client.serve(socket, hands),
-            Part::Resp(client) => client.serve(socket, hands),
+        self.step(net, now, id, |Conn { socket, part, .. }, context| match part {
+            Part::Client(client) => client.serve(socket, context),
+            Part::Resp(client) => client.serve(socket, context),
             Part::Arrived(_) => {
                 // Only the filter can have output yet, such as a TLS handshake.
-                socket.flush(hands.net, &mut WRITE_BYTES_A_TURN.clone())?;
-                Ok(Fate::Stays)
+                socket.flush(context.net, &mut WRITE_BYTES_A_TURN.clone())?;
+                Ok(Disposition::Stays)
             }
-            Part::Operator(operator) => operator.serve(socket, hands),
-            Part::Refused(refused) => refused.write(socket, hands),
-            Part::Greeting(greeting) => greeting.write(socket, hands),
+            Part::Operator(operator) => operator.serve(socket, context),
+            Part::Refused(refused) => refused.write(socket, context),
+            Part::Greeting(greeting) => greeting.write(socket, context),
             Part::Stream(stream) => {
-                has_more = stream.write(socket, hands, is_finishing)?;
-                Ok(Fate::Stays)
+                has_more = stream.write(socket, context, is_finishing)?;
+                Ok(Disposition::Stays)
             }
         });
         if has_more && self.conns.get(id).is_some() {
@@ -550,10 +550,10 @@ impl Connections {
     fn feed_held(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let mut moved = false;
         for id in std::mem::take(&mut self.holding) {
-            self.step(net, now, id, |Conn { part, .. }, hands| {
-                let Part::Stream(stream) = part else { return Ok(Fate::Stays) };
-                let fate = stream.feed_held(hands);
-                moved |= hands.stirred || fate != Fate::Stays;
+            self.step(net, now, id, |Conn { part, .. }, context| {
+                let Part::Stream(stream) = part else { return Ok(Disposition::Stays) };
+                let fate = stream.feed_held(context);
+                moved |= context.stirred || fate != Disposition::Stays;
                 Ok(fate)
             });
         }
@@ -588,7 +588,7 @@ impl Connections {
     /// Closes a connection, and lets go what it held.
     fn close(&mut self, net: &mut dyn Net, id: ConnId, why: &Ending, now: Nanos) {
         let Some(Conn { mut socket, part, .. }) = self.conns.remove(id) else { return };
-        socket.say_goodbye(net);
+        socket.send_close_notify(net);
         net.close(id);
         self.endings.count(why);
         if let Some(at) = socket.timer {
@@ -602,7 +602,7 @@ impl Connections {
         if let Part::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why
         {
-            let event = self.distrust.tell(&socket.address, dial.is_some(), why, now);
+            let event = self.distrust.report(&socket.address, dial.is_some(), why, now);
             self.events.extend(event);
         }
         match part {
@@ -672,9 +672,9 @@ impl Connections {
         }
     }
 
-    fn tell_of_the_end(&mut self) {
-        if self.drain_until.is_some() && !self.has_told_of_the_end && self.clients().is_empty() {
-            self.has_told_of_the_end = true;
+    fn report_drained(&mut self) {
+        if self.drain_until.is_some() && !self.has_reported_drained && self.clients().is_empty() {
+            self.has_reported_drained = true;
             self.events.push_back(Event::ClientsGone);
         }
     }

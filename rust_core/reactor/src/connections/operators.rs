@@ -18,7 +18,7 @@ use phantom_wire::http::{CONTINUE, Heard, HttpSession, Request, Response};
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Fate, Hands, WRITE_BYTES_A_TURN};
+use super::{Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::ConnId;
 use crate::traffic::Event;
 
@@ -103,27 +103,31 @@ impl Operator {
     }
 
     /// Reads the socket once.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         if !self.wants_bytes() {
-            return Ok(Fate::Stays);
+            return Ok(Disposition::Stays);
         }
-        let size = if self.is_search { hands.buffer.len() } else { READ_BYTES };
-        let into = hands.buffer.get_mut(..size).expect("that of clients is larger");
-        let Some(count) = socket.recv(hands.net, into)? else { return Ok(Fate::Stays) };
+        let size = if self.is_search { context.buffer.len() } else { READ_BYTES };
+        let into = context.buffer.get_mut(..size).expect("that of clients is larger");
+        let Some(count) = socket.recv(context.net, into)? else { return Ok(Disposition::Stays) };
         self.has_ended |= count == 0;
         if self.phase == Phase::Reading {
             self.session.feed(into.get(..count).unwrap_or_default());
         }
         if self.is_search {
-            self.charge(hands.board);
-            if hands.board.search_bytes > SEARCH_BYTES_MAX && self.charged_bytes > SMALL_BYTES {
+            self.charge(context.board);
+            if context.board.search_bytes > SEARCH_BYTES_MAX && self.charged_bytes > SMALL_BYTES {
                 self.session.abandon();
-                self.charge(hands.board);
+                self.charge(context.board);
                 let why = "too many large requests are in progress; try again later";
                 self.respond(socket, &Response::refusal(429, why));
             }
         }
-        self.serve(socket, hands)
+        self.serve(socket, context)
     }
 
     fn charge(&mut self, board: &mut Board) {
@@ -140,74 +144,88 @@ impl Operator {
     }
 
     /// Sends queued output, and processes buffered requests.
-    pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn serve(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         let mut budget = WRITE_BYTES_A_TURN;
         if self.is_search && self.phase == Phase::Answered {
-            self.charge(hands.board);
-            socket.deadline = Some(hands.now + SEARCH_IDLE_NS);
+            self.charge(context.board);
+            socket.deadline = Some(context.now + SEARCH_IDLE_NS);
         }
         loop {
-            socket.flush(hands.net, &mut budget)?;
+            socket.flush(context.net, &mut budget)?;
             match self.phase {
                 Phase::Answered if socket.has_sent_all() => self.phase = Phase::Reading,
                 Phase::LeadershipTransfer if socket.has_sent_all() => {
-                    socket.finish(hands.net)?;
-                    socket.deadline = Some(hands.now + hands.limits.linger_ns);
+                    socket.finish(context.net)?;
+                    socket.deadline = Some(context.now + context.limits.linger_ns);
                     self.phase = Phase::Lingering;
                 }
                 Phase::Reading => match self.session.hear(self.has_ended) {
-                    Heard::Nothing if self.has_ended => return Ok(Fate::Closes(Ending::Answered)),
-                    Heard::Nothing
-                        if self.is_search && hands.is_draining && self.session.is_idle() =>
-                    {
-                        return Ok(Fate::Closes(Ending::Drained));
+                    Heard::Nothing if self.has_ended => {
+                        return Ok(Disposition::Closes(Ending::Answered));
                     }
-                    Heard::Nothing => return Ok(Fate::Stays),
+                    Heard::Nothing
+                        if self.is_search && context.is_draining && self.session.is_idle() =>
+                    {
+                        return Ok(Disposition::Closes(Ending::Drained));
+                    }
+                    Heard::Nothing => return Ok(Disposition::Stays),
                     Heard::Expectation => socket.push(CONTINUE.to_vec()),
                     Heard::Wrong(refusal) => self.respond(socket, &refusal),
                     Heard::Request(request) if self.is_search => {
-                        self.take_search(request, socket, hands);
+                        self.take_search(request, socket, context);
                     }
-                    Heard::Request(request) => self.take(request, socket, hands),
+                    Heard::Request(request) => self.take(request, socket, context),
                 },
-                Phase::Lingering if self.has_ended => return Ok(Fate::Closes(Ending::Answered)),
+                Phase::Lingering if self.has_ended => {
+                    return Ok(Disposition::Closes(Ending::Answered));
+                }
                 // A client that has only half-closed may still read, so the connection stays.
                 Phase::Asked if socket.is_ending || self.has_ended => {
-                    self.report_left(socket.id, hands.board);
-                    return Ok(Fate::Stays);
+                    self.report_left(socket.id, context.board);
+                    return Ok(Disposition::Stays);
                 }
-                _ => return Ok(Fate::Stays),
+                _ => return Ok(Disposition::Stays),
             }
         }
     }
 
-    fn take(&mut self, request: Request, socket: &mut Socket, hands: &mut Hands<'_>) {
-        socket.deadline = Some(hands.now + IDLE_NS);
-        let role_status = hands.core.as_deref_mut().map(NodeCore::role_status).unwrap_or_default();
-        let age_ns = hands.now.saturating_sub(hands.board.described_at);
+    fn take(&mut self, request: Request, socket: &mut Socket, context: &mut StepContext<'_>) {
+        socket.deadline = Some(context.now + IDLE_NS);
+        let role_status =
+            context.core.as_deref_mut().map(NodeCore::role_status).unwrap_or_default();
+        let age_ns = context.now.saturating_sub(context.board.described_at);
         if let Some(checked) =
-            (Health { role_status, profile: &hands.board.profile, age_ns }).check(&request)
+            (Health { role_status, profile: &context.board.profile, age_ns }).check(&request)
         {
-            hands.board.invitations += u64::from(checked.invites);
+            context.board.invitations += u64::from(checked.invites);
             self.respond(socket, &checked.response);
         } else {
             self.phase = Phase::Asked;
             let (conn, from, admission) =
-                (socket.id, socket.address.clone(), hands.security.admission(socket));
-            hands.events.push_back(Event::Http { conn, from, admission, request });
+                (socket.id, socket.address.clone(), context.security.admission(socket));
+            context.events.push_back(Event::Http { conn, from, admission, request });
         }
     }
 
-    fn take_search(&mut self, request: Request, socket: &mut Socket, hands: &mut Hands<'_>) {
-        socket.deadline = Some(hands.now + SEARCH_IDLE_NS);
-        if hands.is_starting {
-            self.charge(hands.board);
+    fn take_search(
+        &mut self,
+        request: Request,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) {
+        socket.deadline = Some(context.now + SEARCH_IDLE_NS);
+        if context.is_starting {
+            self.charge(context.board);
             return self.respond(socket, &Response::refusal(503, "this node is starting"));
         }
         (self.phase, self.is_awaited) = (Phase::Asked, true);
         let (conn, from, admission) =
-            (socket.id, socket.address.clone(), hands.security.admission(socket));
-        hands.events.push_back(Event::Search { conn, from, admission, request });
+            (socket.id, socket.address.clone(), context.security.admission(socket));
+        context.events.push_back(Event::Search { conn, from, admission, request });
     }
 
     fn respond(&mut self, socket: &mut Socket, response: &Response) {

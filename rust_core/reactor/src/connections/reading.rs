@@ -71,16 +71,16 @@ impl Connections {
     }
 
     fn read_one(&mut self, net: &mut dyn Net, id: ConnId, now: Nanos) {
-        self.step(net, now, id, |Conn { socket, part, is_queued }, hands| {
+        self.step(net, now, id, |Conn { socket, part, is_queued }, context| {
             *is_queued = false;
             match part {
-                Part::Operator(operator) => operator.read(socket, hands),
-                Part::Arrived(listener) => client::greet(*listener, part, socket, hands),
-                Part::Client(client) => client.read(socket, hands),
-                Part::Resp(client) => client.read(socket, hands),
-                Part::Refused(refused) => refused.read(socket, hands),
-                Part::Greeting(greeting) => greeting.read(socket, hands),
-                Part::Stream(stream) => stream.read(socket, hands),
+                Part::Operator(operator) => operator.read(socket, context),
+                Part::Arrived(listener) => client::greet(*listener, part, socket, context),
+                Part::Client(client) => client.read(socket, context),
+                Part::Resp(client) => client.read(socket, context),
+                Part::Refused(refused) => refused.read(socket, context),
+                Part::Greeting(greeting) => greeting.read(socket, context),
+                Part::Stream(stream) => stream.read(socket, context),
             }
         });
     }

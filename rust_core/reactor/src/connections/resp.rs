@@ -11,7 +11,7 @@ use phantom_wire::resp::{LaneId, RespSession, Shared, Usage};
 
 use super::ending::Ending;
 use super::socket::Socket;
-use super::{Conn, Connections, Fate, Hands, Part, WRITE_BYTES_A_TURN};
+use super::{Conn, Connections, Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::{ConnId, Net};
 use crate::traffic::{Event, RespCommand, RespEvent};
 
@@ -72,99 +72,113 @@ impl RespClient {
     }
 
     /// Reads the socket once, and serves the commands.
-    pub fn read(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
+    pub fn read(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
         if !self.wants_bytes() {
-            return Ok(Fate::Stays);
+            return Ok(Disposition::Stays);
         }
-        let Some(count) = socket.recv(hands.net, hands.buffer)? else { return Ok(Fate::Stays) };
+        let Some(count) = socket.recv(context.net, context.buffer)? else {
+            return Ok(Disposition::Stays);
+        };
         if self.is_lingering {
-            return Ok(if count == 0 { Fate::Closes(Ending::SessionEnded) } else { Fate::Stays });
+            return Ok(if count == 0 {
+                Disposition::Closes(Ending::SessionEnded)
+            } else {
+                Disposition::Stays
+            });
         }
         if self.reported == Reported::Nothing {
             if count == 0 {
-                return Ok(Fate::Closes(Ending::ClientLeft));
+                return Ok(Disposition::Closes(Ending::ClientLeft));
             }
-            self.open(socket, hands);
+            self.open(socket, context);
         }
-        hands.resp.shared.usage.bytes_in.add(count);
-        self.session.feed(&hands.buffer[..count]);
+        context.resp.shared.usage.bytes_in.add(count);
+        self.session.feed(&context.buffer[..count]);
         socket.is_ending |= count == 0;
-        self.serve(socket, hands)
+        self.serve(socket, context)
     }
 
-    fn open(&mut self, socket: &Socket, hands: &mut Hands<'_>) {
-        if hands.is_starting {
+    fn open(&mut self, socket: &Socket, context: &mut StepContext<'_>) {
+        if context.is_starting {
             self.session.send(LOADING, false);
             return self.session.close();
         }
         self.reported = Reported::Opened;
-        let admission = hands.security.admission(socket);
+        let admission = context.security.admission(socket);
         let opened = RespEvent::Opened(socket.id, socket.address.clone(), admission);
-        hands.events.push_back(Event::Resp(opened));
+        context.events.push_back(Event::Resp(opened));
     }
 
     /// Advances the session and sends its output.
-    pub fn serve(&mut self, socket: &mut Socket, hands: &mut Hands<'_>) -> io::Result<Fate> {
-        if hands.is_draining {
+    pub fn serve(
+        &mut self,
+        socket: &mut Socket,
+        context: &mut StepContext<'_>,
+    ) -> io::Result<Disposition> {
+        if context.is_draining {
             if self.reported == Reported::Nothing {
-                return Ok(Fate::Closes(Ending::Drained));
+                return Ok(Disposition::Closes(Ending::Drained));
             }
             self.session.drain();
         }
-        self.step(socket.id, hands);
+        self.step(socket.id, context);
         if self.session.has_overflowed() {
-            hands.resp.shared.usage.slow_clients.add(1);
-            return Ok(Fate::Closes(Ending::TookTooLong));
+            context.resp.shared.usage.slow_clients.add(1);
+            return Ok(Disposition::Closes(Ending::TookTooLong));
         }
-        let has_ended = socket.is_ending || hands.is_draining;
+        let has_ended = socket.is_ending || context.is_draining;
         if has_ended && self.reported == Reported::Opened && self.session.is_busy() {
             self.reported = Reported::Ended;
-            hands.events.push_back(Event::Resp(RespEvent::Ended(socket.id)));
+            context.events.push_back(Event::Resp(RespEvent::Ended(socket.id)));
         }
         let mut budget = WRITE_BYTES_A_TURN;
-        socket.flush(hands.net, &mut budget)?;
+        socket.flush(context.net, &mut budget)?;
         if !socket.has_sent_all() {
-            return Ok(Fate::Stays);
+            return Ok(Disposition::Stays);
         }
         let out = self.session.take_out();
         if !out.is_empty() {
-            hands.resp.shared.usage.bytes_out.add(out.len());
+            context.resp.shared.usage.bytes_out.add(out.len());
             socket.push(out);
-            socket.hand_over(hands.net);
-            socket.flush(hands.net, &mut budget)?;
+            socket.hand_over(context.net);
+            socket.flush(context.net, &mut budget)?;
         }
         // Other connections have their turn before the next batch.
-        hands.serves_again = self.session.has_more();
+        context.serves_again = self.session.has_more();
         if self.session.is_closing() && socket.has_sent_all() && !self.is_lingering {
-            if socket.has_ended() || hands.is_draining {
-                return Ok(Fate::Closes(Ending::ClientLeft));
+            if socket.has_ended() || context.is_draining {
+                return Ok(Disposition::Closes(Ending::ClientLeft));
             }
-            socket.finish(hands.net)?;
+            socket.finish(context.net)?;
             self.is_lingering = true;
-            socket.deadline = Some(hands.now + hands.limits.linger_ns);
+            socket.deadline = Some(context.now + context.limits.linger_ns);
         }
-        Ok(Fate::Stays)
+        Ok(Disposition::Stays)
     }
 
-    fn step(&mut self, id: ConnId, hands: &mut Hands<'_>) {
-        let Some(core) = hands.core.as_deref_mut() else { return };
+    fn step(&mut self, id: ConnId, context: &mut StepContext<'_>) {
+        let Some(core) = context.core.as_deref_mut() else { return };
         if self.reported == Reported::Nothing {
             return;
         }
-        hands.events.extend(hands.resp.refresh(core).map(Event::Resp));
+        context.events.extend(context.resp.refresh(core).map(Event::Resp));
         let before = self.access.session();
         let mut store = core.key_store(&mut self.access);
         let commands = self.session.step(
-            &mut hands.resp.shared,
+            &mut context.resp.shared,
             &mut store,
             id.number(),
-            hands.now / 1_000_000,
+            context.now / 1_000_000,
         );
-        hands.stirred |= store.has_started() || hands.resp.shared.can_start_round();
+        context.stirred |= store.has_started() || context.resp.shared.can_start_round();
         if self.access.session() != before {
-            (hands.closed, hands.opened) = (before, self.access.session());
+            (context.closed, context.opened) = (before, self.access.session());
         }
-        hands.events.extend(commands.map(|it| Event::Resp(RespEvent::Commands(id, it))));
+        context.events.extend(commands.map(|it| Event::Resp(RespEvent::Commands(id, it))));
     }
 
     /// Whether its opening was reported, so that the serving process has state for it.
@@ -211,7 +225,7 @@ impl Connections {
         self.stirred |= self.resp.shared.can_start_round();
     }
 
-    pub(super) fn obey_resp(&mut self, net: &mut dyn Net, command: RespCommand, now: Nanos) {
+    pub(super) fn execute_resp(&mut self, net: &mut dyn Net, command: RespCommand, now: Nanos) {
         match command {
             RespCommand::Reply(id, bytes, mode) => self.change_resp(id, |socket, session| {
                 if mode.role.is_some() && !session.is_closing() {

@@ -41,7 +41,7 @@ struct Unread {
     /// How much of it was read.
     read: usize,
     /// `recv` has already reported EOF.
-    has_told_end: bool,
+    has_reported_eof: bool,
 }
 
 /// What waits for the wire.
@@ -114,7 +114,7 @@ impl Socket {
             return Ok(Some(count));
         }
         let has_ended = self.filter.has_ended();
-        self.unread.has_told_end |= has_ended;
+        self.unread.has_reported_eof |= has_ended;
         Ok(has_ended.then_some(0))
     }
 
@@ -155,7 +155,7 @@ impl Socket {
     pub fn has_to_read(&self) -> bool {
         let is_announced = self.filter.has_ended();
         !self.unread.plain.is_empty()
-            || (is_announced && !self.unread.has_told_end)
+            || (is_announced && !self.unread.has_reported_eof)
             || (self.may_read && !is_announced)
     }
 
@@ -195,7 +195,7 @@ impl Socket {
 
     /// Sends TLS `close_notify` if the socket accepts it now. Without it, the other side could not
     /// tell a clean close from a truncation attack.
-    pub fn say_goodbye(&mut self, net: &mut dyn Net) {
+    pub fn send_close_notify(&mut self, net: &mut dyn Net) {
         if self.filter.is_encrypted() {
             self.forget_sent();
             self.filter.finish(&mut self.unsent.bytes);

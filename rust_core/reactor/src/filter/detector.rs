@@ -17,7 +17,7 @@ const TLS: u8 = 0x16;
 
 /// The result of protocol detection.
 #[derive(Debug)]
-pub enum Said {
+pub enum Detected {
     /// More bytes are needed.
     Nothing,
     /// A request for an unsupported encryption; another request may follow.
@@ -48,35 +48,35 @@ impl ProtocolDetector {
     }
 
     /// Examines the client's next bytes.
-    pub fn hear(&mut self, bytes: &[u8]) -> Said {
+    pub fn hear(&mut self, bytes: &[u8]) -> Detected {
         if self.is_http {
             return match bytes.first() {
-                None => Said::Nothing,
+                None => Detected::Nothing,
                 Some(&TLS) => {
-                    Said::Tls(Box::new(self.certificates.operator_side()), bytes.to_vec())
+                    Detected::Tls(Box::new(self.certificates.operator_side()), bytes.to_vec())
                 }
-                Some(_) => Said::Plain(bytes.to_vec()),
+                Some(_) => Detected::Plain(bytes.to_vec()),
             };
         }
         self.heard.extend_from_slice(bytes);
         if self.heard.first() == Some(&TLS) {
             let mut tls = self.tls();
             tls.must_name_protocol();
-            return Said::Tls(tls, std::mem::take(&mut self.heard));
+            return Detected::Tls(tls, std::mem::take(&mut self.heard));
         }
         // If bytes follow the request, the client did not wait for the reply. They pass through
         // together, and the session refuses them.
         if self.heard == SSL {
-            return Said::Encrypt(self.tls());
+            return Detected::Encrypt(self.tls());
         }
         if self.heard == GSS {
             self.heard.clear();
-            return Said::Question(GSS);
+            return Detected::Question(GSS);
         }
         if self.heard.len() < SSL.len() && [SSL, GSS].iter().any(|it| it.starts_with(&self.heard)) {
-            return Said::Nothing;
+            return Detected::Nothing;
         }
-        Said::Plain(std::mem::take(&mut self.heard))
+        Detected::Plain(std::mem::take(&mut self.heard))
     }
 
     fn tls(&self) -> Box<Tls> {

@@ -25,7 +25,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use certificates::{Certificates, Pem};
-use detector::{ProtocolDetector, Said};
+use detector::{Detected, ProtocolDetector};
 pub use identity::Identity;
 use rustls::AlertDescription;
 pub use tls::Tls;
@@ -122,17 +122,17 @@ impl Filter {
             Self::Plain => plain.extend_from_slice(wire),
             Self::Tls(tls) => tls.receive(wire, plain, wire_out)?,
             Self::ProtocolDetector(detector) => match detector.hear(wire) {
-                Said::Nothing => {}
-                Said::Question(question) => plain.extend_from_slice(&question),
-                Said::Plain(bytes) => {
+                Detected::Nothing => {}
+                Detected::Question(question) => plain.extend_from_slice(&question),
+                Detected::Plain(bytes) => {
                     *self = Self::Plain;
                     plain.extend_from_slice(&bytes);
                 }
-                Said::Encrypt(tls) => {
+                Detected::Encrypt(tls) => {
                     wire_out.push(b'S');
                     *self = Self::Tls(tls);
                 }
-                Said::Tls(mut tls, bytes) => {
+                Detected::Tls(mut tls, bytes) => {
                     let heard = tls.receive(&bytes, plain, wire_out);
                     *self = Self::Tls(tls);
                     heard?;

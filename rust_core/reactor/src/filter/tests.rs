@@ -32,7 +32,7 @@ fn node(authority: &Authority, name: &str) -> Arc<Certificates> {
     Arc::new(read(&authority.sign(&Wanted::node(name))).unwrap())
 }
 
-/// One side: what it hears, what it has for the wire, and how it ended.
+/// One side: its received plaintext, its output for the wire, and how it ended.
 struct Side {
     filter: Filter,
     plain: Vec<u8>,
@@ -73,7 +73,7 @@ fn pass(from: &mut Side, to: &mut Side, piece: usize) {
 }
 
 /// Carries bytes both ways until nothing moves.
-fn carry(left: &mut Side, right: &mut Side, piece: usize) {
+fn transfer(left: &mut Side, right: &mut Side, piece: usize) {
     while !left.wire_out.is_empty() || !right.wire_out.is_empty() {
         pass(left, right, piece);
         pass(right, left, piece);
@@ -96,12 +96,12 @@ fn two_nodes_hear_what_the_other_says_however_the_wire_is_cut() {
         let (mut left, mut right) = peers(&one, &two);
         left.say(b"before the handshake");
         assert!(left.filter.holds());
-        carry(&mut left, &mut right, piece);
+        transfer(&mut left, &mut right, piece);
         assert!(left.is_open() && right.is_open() && !left.filter.holds());
         assert_eq!((left.other(), right.other()), (Some("n2"), Some("n1")));
         assert_eq!(right.plain, b"before the handshake");
         right.say(&long);
-        carry(&mut left, &mut right, piece);
+        transfer(&mut left, &mut right, piece);
         assert!(left.plain == long, "pieces of {piece}");
     }
 }
@@ -111,7 +111,7 @@ fn an_end_is_known_from_a_cut() {
     let authority = Authority::new();
     let (one, two) = (node(&authority, "n1"), node(&authority, "n2"));
     let (mut left, mut right) = peers(&one, &two);
-    carry(&mut left, &mut right, 1 << 20);
+    transfer(&mut left, &mut right, 1 << 20);
     left.say(b"last words");
     left.filter.finish(&mut left.wire_out);
     left.say(b"not these");
@@ -126,7 +126,7 @@ fn an_end_is_known_from_a_cut() {
     // The other way is open still, and whatever follows the end was said by somebody else.
     right.hear(b"from the street");
     right.say(b"an answer");
-    carry(&mut left, &mut right, 1 << 20);
+    transfer(&mut left, &mut right, 1 << 20);
     assert_eq!(
         (left.plain.as_slice(), right.plain.as_slice()),
         (&b"an answer"[..], &b"last words"[..])
@@ -157,7 +157,7 @@ fn a_byte_that_is_changed_is_never_read() {
     let authority = Authority::new();
     let (one, two) = (node(&authority, "n1"), node(&authority, "n2"));
     let (mut left, mut right) = peers(&one, &two);
-    carry(&mut left, &mut right, 1 << 20);
+    transfer(&mut left, &mut right, 1 << 20);
     left.say(b"transfer 1 to bob");
     let mut wire = std::mem::take(&mut left.wire_out);
     *wire.last_mut().unwrap() ^= 1;
@@ -166,12 +166,12 @@ fn a_byte_that_is_changed_is_never_read() {
     assert!(!right.wire_out.is_empty(), "the other side is told");
 }
 
-/// Why a handshake of two nodes fails, as each side says it.
+/// Why a handshake of two nodes fails, as each side reports it.
 fn refusals(dials: &Certificates, answers: &Certificates) -> (String, String) {
     let (mut left, mut right) = peers(dials, answers);
     left.say(b"secret");
     right.say(b"secret");
-    carry(&mut left, &mut right, 1 << 20);
+    transfer(&mut left, &mut right, 1 << 20);
     assert!(!(left.is_open() && right.is_open()) || left.error.is_some());
     assert!(right.plain.is_empty() && left.plain.is_empty(), "nothing was read");
     (left.error.unwrap().to_string(), right.error.unwrap().to_string())
@@ -261,7 +261,7 @@ fn a_client_asks_first_and_encrypts_then() {
                 assert_eq!(std::mem::take(&mut listener.wire_out), b"S");
                 let mut side = Side::new(Filter::tls(client(&alice, shown, versions, &[])));
                 side.say(b"startup");
-                carry(&mut side, &mut listener, piece);
+                transfer(&mut side, &mut listener, piece);
                 assert_eq!((listener.plain.as_slice(), listener.other()), (&b"startup"[..], name));
             }
         }
@@ -283,7 +283,7 @@ fn a_client_may_encrypt_at_once_if_it_names_the_protocol() {
         let mut listener = Side::new(Filter::detector(&own));
         let mut side = Side::new(Filter::tls(client(&pem, None, V13, named)));
         side.say(b"startup");
-        carry(&mut side, &mut listener, 1);
+        transfer(&mut side, &mut listener, 1);
         assert_eq!((listener.is_open(), listener.error.is_none()), (opens, opens), "{named:?}");
         assert_eq!(listener.plain, if opens { &b"startup"[..] } else { b"" });
     }
@@ -304,7 +304,7 @@ fn a_client_with_a_bad_certificate_is_refused() {
             listener.wire_out.clear();
             let mut side = Side::new(Filter::tls(client(&good, Some(&bad), versions, &[])));
             side.say(b"startup");
-            carry(&mut side, &mut listener, 1 << 20);
+            transfer(&mut side, &mut listener, 1 << 20);
             assert!(listener.error.is_some() && listener.plain.is_empty());
         }
     }

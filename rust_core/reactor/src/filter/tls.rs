@@ -18,7 +18,7 @@ pub struct Tls {
     connection: Connection,
     /// Plaintext written before the handshake completed.
     held: Vec<u8>,
-    /// Who the other side is, once the handshake is done and if it has a certificate.
+    /// The other side's identity, once the handshake is done and if it has a certificate.
     other: Option<Identity>,
     /// The hash of this side's certificate, if it supports channel binding.
     end_point: Option<Vec<u8>>,
@@ -31,7 +31,7 @@ pub struct Tls {
 enum Phase {
     Handshaking,
     Open,
-    /// Nothing more is said.
+    /// Nothing more is sent.
     Finished,
 }
 

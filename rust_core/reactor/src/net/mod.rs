@@ -45,7 +45,7 @@ pub enum Ready {
 
 /// The kind of an `accept` error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hitch {
+pub enum AcceptError {
     /// One pending connection failed: the client left, a firewall refused it, or its network went
     /// down. Linux reports such errors on the listener.
     OneClient,
@@ -55,7 +55,7 @@ pub enum Hitch {
     Broken,
 }
 
-impl Hitch {
+impl AcceptError {
     const OF_ONE_CLIENT: [Errno; 11] = [
         Errno::CONNABORTED,
         Errno::PERM,

@@ -36,7 +36,7 @@ type Sent = Arc<Mutex<Vec<(ConnId, Vec<u8>)>>>;
 pub struct SenderThread {
     loads: Sender<Vec<Parcel>>,
     load: Vec<Parcel>,
-    /// Answers of this turn, whoever sends them.
+    /// The number of responses in this turn, sent by either thread.
     answers: usize,
     /// Whether the last turn had at least `MANY` responses.
     is_wanted: bool,
@@ -52,8 +52,8 @@ impl SenderThread {
     pub fn new(spawner: &dyn Spawner) -> std::io::Result<Self> {
         let (loads, taken) = channel();
         let (sent, waker) = (Sent::default(), Waker::with_eventfd()?);
-        let (told, rung) = (Arc::clone(&sent), waker.clone());
-        spawner.spawn("sender_thread", 0, Box::new(move || carry(&taken, &told, &rung)));
+        let (results, rung) = (Arc::clone(&sent), waker.clone());
+        spawner.spawn("sender_thread", 0, Box::new(move || send_loads(&taken, &results, &rung)));
         Ok(Self { loads, load: Vec::new(), answers: 0, is_wanted: false, sent, waker })
     }
 
@@ -100,10 +100,10 @@ impl SenderThread {
     }
 }
 
-fn carry(loads: &Receiver<Vec<Parcel>>, sent: &Sent, waker: &Waker) {
+fn send_loads(loads: &Receiver<Vec<Parcel>>, sent: &Sent, waker: &Waker) {
     while let Ok(load) = loads.recv() {
-        let told: Vec<_> = load.into_iter().map(Parcel::send).collect();
-        sent.lock().extend(told);
+        let results: Vec<_> = load.into_iter().map(Parcel::send).collect();
+        sent.lock().extend(results);
         waker.ring();
     }
 }

@@ -106,7 +106,7 @@ struct End {
 #[derive(Debug)]
 struct Listener {
     port: u16,
-    /// Connections that nobody has accepted.
+    /// Connections that are not accepted yet.
     waiting: VecDeque<usize>,
 }
 
@@ -160,12 +160,12 @@ impl Fabric {
         one_in > 0 && self.random.one_in(one_in)
     }
 
-    fn tell(&mut self, end: (usize, Option<ConnId>), word: [bool; 3]) {
+    fn notify(&mut self, end: (usize, Option<ConnId>), word: [bool; 3]) {
         let (host, Some(conn)) = end else { return };
         let Some(host) = self.hosts.get_mut(host) else { return };
-        let told = host.words.entry(conn).or_default();
-        for (told, new) in told.iter_mut().zip(word) {
-            *told |= new;
+        let flags = host.words.entry(conn).or_default();
+        for (flags, new) in flags.iter_mut().zip(word) {
+            *flags |= new;
         }
     }
 
@@ -243,15 +243,15 @@ impl Fabric {
         match packet {
             Packet::Bytes(bytes) => {
                 found.ways[side].arrived.extend(bytes);
-                self.tell(reader, [true, false, false]);
+                self.notify(reader, [true, false, false]);
             }
             Packet::Opened => {
                 found.is_open = true;
-                self.tell(reader, [false, true, false]);
+                self.notify(reader, [false, true, false]);
             }
             Packet::End => {
                 found.ways[side].has_ended = true;
-                self.tell(reader, [true, false, true]);
+                self.notify(reader, [true, false, true]);
             }
             Packet::Reset => self.reset_line(line),
             Packet::Open(_) => unreachable!("handled above"),
@@ -272,7 +272,7 @@ impl Fabric {
     }
 
     /// Refuses a connection in a listener's backlog.
-    fn turn_away(&mut self, line: usize) {
+    fn refuse(&mut self, line: usize) {
         self.lines.get_mut(&line).expect("it waits").entry = Entry::Over;
         self.send(line, 1, Packet::Reset);
     }
@@ -288,7 +288,7 @@ impl Fabric {
         }
         for side in [0, 1] {
             let end = self.end_of(line, side);
-            self.tell(end, [true, true, true]);
+            self.notify(end, [true, true, true]);
         }
     }
 }
@@ -371,7 +371,7 @@ impl SimNet {
         // Connections in the backlog belong to the kernel, not to the process.
         for line in gone.listeners.into_iter().flatten().flat_map(|listener| listener.waiting) {
             if has_power {
-                fabric.turn_away(line);
+                fabric.refuse(line);
             } else {
                 fabric.lines.get_mut(&line).expect("it waits").entry = Entry::Over;
             }
@@ -463,7 +463,7 @@ impl Fabric {
     fn asks_again(&mut self, host: usize, conn: ConnId, word: [bool; 3]) -> bool {
         let again = self.sometimes(self.trouble.again);
         if again {
-            self.tell((host, Some(conn)), word);
+            self.notify((host, Some(conn)), word);
         }
         again
     }
@@ -513,7 +513,7 @@ impl Net for SimSockets {
         found.ends[1] = Some(conn);
         let from = found.hosts[0];
         let word = [!found.ways[0].arrived.is_empty(), true, found.ways[0].has_ended];
-        fabric.tell((self.host, Some(conn)), word);
+        fabric.notify((self.host, Some(conn)), word);
         Ok((conn, from.to_string()))
     }
 
@@ -556,11 +556,11 @@ impl Net for SimSockets {
         let was_blocked = std::mem::take(&mut way.is_blocked);
         if taken < there && taken < into.len() {
             // As if the rest had come a moment later.
-            fabric.tell((self.host, Some(conn)), [true, false, false]);
+            fabric.notify((self.host, Some(conn)), [true, false, false]);
         }
         if was_blocked {
             let sender = fabric.end_of(line, 1 - side);
-            fabric.tell(sender, [false, true, false]);
+            fabric.notify(sender, [false, true, false]);
         }
         Ok(taken)
     }
@@ -614,7 +614,7 @@ impl Net for SimSockets {
         let open = fabric.hosts[self.host].listeners.get_mut(listener.0 as usize);
         let waiting = open.and_then(Option::take).map(|listener| listener.waiting);
         for line in waiting.into_iter().flatten() {
-            fabric.turn_away(line);
+            fabric.refuse(line);
         }
     }
 }

@@ -103,7 +103,7 @@ pub enum Event {
         /// The request.
         request: Request,
     },
-    /// A link is up; the core has been told.
+    /// A link is up; the core has been notified.
     LinkUp(NodeId, LinkName),
     /// A link went down, or failed before it was complete, with the reason.
     LinkDown(NodeId, LinkName, String),

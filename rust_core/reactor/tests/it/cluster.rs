@@ -52,17 +52,17 @@ pub struct Up {
     runtime: Arc<Runtime>,
     control: Control,
     commands: Vec<Command>,
-    /// When the next turn comes at the latest.
+    /// The deadline of the next turn.
     wakes_at: Nanos,
-    /// Ends of writes of system rows, by token.
+    /// The outcomes of writes of system rows, by token.
     pub written: Map<u64, Vec<u8>>,
 }
 
 /// The state of a node that outlives its process.
 pub struct Host {
-    /// No worker takes a statement before.
+    /// No worker takes a statement before this time.
     pub sql_waits_until: Nanos,
-    /// Its commit coordinator and deadlock detector give no command before.
+    /// Its commit coordinator and deadlock detector issue no command before this time.
     pub coordinator_waits_until: Nanos,
     /// The events that the control plane has received, for tests to inspect.
     pub events: Vec<Event>,
@@ -76,12 +76,12 @@ pub struct Cluster {
     pub limits: Limits,
     /// How many shard groups a node adds when it starts.
     pub shards: u32,
-    /// Plans are answered by who runs the test.
+    /// Whether the test answers requests for plans itself.
     pub keeps_plans: bool,
-    /// In this group nobody campaigns but who is told to by the test.
+    /// A group in which nodes campaign only on the test's command.
     pub keeps_elections: Option<GroupId>,
     pub packets: SimTrouble,
-    /// Streams of which nothing arrives, whatever link carries them.
+    /// Streams whose packets are held back, also after a reconnect.
     kept: Set<(usize, usize, u8)>,
     plan: Plan,
     pub primaries: Primaries,
@@ -130,10 +130,10 @@ impl Cluster {
     fn with(plan: Plan, disks: Vec<(NodeId, SimFs)>) -> Self {
         let mut machines = Machines::new(plan.seed, disks);
         let random = &mut machines.random;
-        // One host more than nodes: clients are there.
+        // One extra host for the clients.
         let net = SimNet::new(random.next_u64(), plan.nodes + 1);
         let delay_max = MS / 10 + random.below(20 * MS);
-        // Half of all answers are sent by somebody else.
+        // Half of all responses go through the sender thread.
         let (nodes, carried) = (plan.nodes, 2);
         let packets = SimTrouble { nodes, delay_max, carried, ..SimTrouble::default() };
         net.set_trouble(packets);
@@ -158,7 +158,7 @@ impl Cluster {
         }
     }
 
-    /// Nodes that run.
+    /// A cluster whose nodes have started.
     pub fn running(plan: Plan) -> Self {
         let mut made = Self::formed(plan);
         made.set_packets_delay(1);
@@ -166,7 +166,7 @@ impl Cluster {
         made
     }
 
-    /// Nodes that run and by which every statement can be answered.
+    /// A cluster in which every node knows the leaders of the first two groups.
     pub fn serving(plan: Plan) -> Self {
         let mut made = Self::running(plan);
         made.until("all groups have leaders", |made| {
@@ -176,18 +176,18 @@ impl Cluster {
         made
     }
 
-    /// How long a packet between nodes takes at most.
+    /// Sets the longest delay of a packet between nodes.
     pub fn set_packets_delay(&mut self, delay_max: Nanos) {
         self.packets.delay_max = delay_max;
         self.net.set_trouble(self.packets);
     }
 
-    /// Who leads a group, as a node knows it; 0 for nobody.
+    /// The leader of a group according to a node; 0 if it knows none.
     pub fn leader(&mut self, n: usize, group: GroupId) -> u32 {
         self.core(n).replication().leader(group).0
     }
 
-    /// The host where clients are.
+    /// The clients' host.
     pub fn clients(&self) -> SimSockets {
         self.net.host(self.plan.nodes)
     }
@@ -210,7 +210,7 @@ impl Cluster {
         up.connections.detach().expect("it has a core").close(std::time::Duration::ZERO)
     }
 
-    /// Ends a node as SIGTERM does, or as its disk does if that fails.
+    /// Stops a node as SIGTERM does, or crashes it if its last sync fails.
     pub fn stop_if_it_can(&mut self, n: usize) {
         if let Err(error) = self.stop(n) {
             self.fail(n, &error);
@@ -221,7 +221,7 @@ impl Cluster {
         match event {
             Event::Core(event) => self.note(event),
             Event::LinkUp(peer, _) => {
-                // Not before both ends know of it: greetings arrive.
+                // Hold a stream only once both ends have the link, so that greetings arrive.
                 let pair = [n, peer.0 as usize - 1];
                 let is_of_pair =
                     |it: &(usize, usize, u8)| pair == [it.0, it.1] || pair == [it.1, it.0];
@@ -251,7 +251,7 @@ impl Cluster {
         }
     }
 
-    /// The events of a node since the last time.
+    /// Takes the events of a node since the last call.
     pub fn take_events(&mut self, n: usize) -> Vec<Event> {
         std::mem::take(&mut self.hosts[n].events)
     }
@@ -261,7 +261,7 @@ impl Cluster {
         control::counter(&self.core(n).stats(), name)
     }
 
-    /// Nothing arrives any more of a stream from one node to another, or all of it again.
+    /// Holds back the packets of a stream from one node to another, or releases them.
     pub fn keep(&mut self, stream: (usize, usize, u8), is_kept: bool) {
         if is_kept {
             self.kept.insert(stream);
@@ -278,7 +278,7 @@ impl Cluster {
         }
     }
 
-    /// Whether both of a pair know of a link.
+    /// Whether both nodes of a pair have a link to each other.
     pub fn are_linked(&mut self, a: usize, b: usize) -> bool {
         [(a, b), (b, a)].into_iter().all(|(n, other)| {
             let peer = self.nodes[other].id;
@@ -286,7 +286,7 @@ impl Cluster {
         })
     }
 
-    /// Breaks all connections of a pair and lets none come until links are mended.
+    /// Breaks all connections of a pair and prevents new ones until links are mended.
     pub fn part(&mut self, a: usize, b: usize) {
         self.net.reset(a, b);
         self.net.cut(a, b);

@@ -2,18 +2,18 @@
 //! machine's sockets.
 //!
 //! ```text
-//! cluster      nodes with listeners, disks and clocks; control decides for each, schema what tables there are
-//! client       a client of PostgreSQL's protocol that says and hears bytes
-//! connections  what a client may count on, whatever it does to its connection
-//! encrypted    the same with certificates, and who is let in by them
+//! cluster      the adapter of whole nodes to `phantom_sim`; control and schema stand in for Python
+//! client       a client of PostgreSQL's protocol that sends and receives bytes
+//! connections  the guarantees for a client, whatever it does to its connection
+//! encrypted    the same with certificates, and the clients that they admit
 //! decided      how often the control plane is asked where a query runs
-//! links        what a pair of nodes may
-//! primaries    who answers `/primary`, and the admin listener
-//! chaos        drawn trouble on every socket
+//! links        the links between a pair of nodes
+//! primaries    which node answers `/primary`, and the admin listener
+//! chaos        random faults on every socket
 //! shards       the statements' workloads on distributed tables, and commits across shards
-//! slow         what is told of statements that take long
+//! slow         the slow statement log
 //! sockets      the thread, on the machine's sockets
-//! statements   what statements are told, at every step and under drawn trouble
+//! statements   the outcomes of statements, with a fault at every step and with random faults
 //! trace        a seed gives the same run in every process
 //! upgrade      the bytes of former releases
 //! ```

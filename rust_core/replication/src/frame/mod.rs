@@ -120,9 +120,9 @@ pub enum BadFrame {
     /// The frame's incarnation differs from that of the link's handshake.
     #[error("a frame of incarnation {got}, the link is of {expected}")]
     Incarnation {
-        /// What the frame says.
+        /// The value in the frame.
         got: u32,
-        /// What the handshake said.
+        /// The value from the handshake.
         expected: u32,
     },
     /// The frame is over the size limit.

@@ -62,7 +62,7 @@ impl Decoder {
     }
 }
 
-/// Checks all that a header says before its sections have come.
+/// Validates a header before its sections have arrived.
 fn check_header(header: &[u8], route: &Route) -> Result<(Timestamp, usize, u32), BadFrame> {
     let mut r = Reader::new(header);
     let magic = r.u16()?;

@@ -28,7 +28,7 @@ fn pair() -> (Link, Link) {
     (sender, receiver)
 }
 
-fn carry(sender: &mut Link, receiver: &mut Link, stream: u8, limit: usize) -> Vec<Inbound> {
+fn transfer(sender: &mut Link, receiver: &mut Link, stream: u8, limit: usize) -> Vec<Inbound> {
     let mut inbound = Vec::new();
     loop {
         let mut bytes = Vec::new();
@@ -64,7 +64,7 @@ fn parcels_arrive_in_order_whatever_the_limit() {
         for parcel in &parcels {
             sender.send_parcel(parcel);
         }
-        let came = carry(&mut sender, &mut receiver, STREAM_CONTROL, limit);
+        let came = transfer(&mut sender, &mut receiver, STREAM_CONTROL, limit);
         let expected: Vec<_> = parcels.into_iter().map(Inbound::Parcel).collect();
         assert_eq!(came, expected, "limit {limit}");
     }
@@ -76,7 +76,7 @@ fn a_large_entry_travels_in_pieces_on_the_bulk_stream() {
     let large = append(20 << 20);
     sender.send_parcel(&large);
     assert!(!sender.has_out(STREAM_CONTROL));
-    let came = carry(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
+    let came = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
     assert_eq!(came, [Inbound::Parcel(large)]);
 }
 
@@ -141,7 +141,7 @@ fn what_travels_beside_raft_leaves_without_a_stamp_and_raft_waits_in_its_order()
     let news = receiver.open_frame(STREAM_CONTROL, &frame).unwrap();
     let control = Inbound::Payload(Section::Control, b"news".to_vec());
     assert_eq!(news, [Inbound::Parcel(resignation), control]);
-    let rest = carry(&mut sender, &mut receiver, STREAM_CONTROL, 1 << 20);
+    let rest = transfer(&mut sender, &mut receiver, STREAM_CONTROL, 1 << 20);
     let parcels: Vec<_> = [append(1), append(2)].map(Inbound::Parcel).into();
     assert_eq!(rest, parcels);
 }

@@ -8,7 +8,7 @@ use phantom_raft::{Elections, Network, Token};
 
 use super::error::{Refused, Result};
 use super::formation::node_slot;
-use super::peers::refuse_unnamed;
+use super::peers::require_features;
 use super::{Barriers, Effects, Formation, Replication};
 use crate::entry::NewEntry;
 
@@ -21,7 +21,7 @@ impl Replication {
         token: Token,
     ) -> std::result::Result<LogIndex, Refused> {
         self.refuse_while_starting()?;
-        refuse_unnamed(entry.kind.needs(), self.named_by_all())?;
+        require_features(entry.kind.needs(), self.common_features())?;
         let now = self.clock.monotonic_ns();
         // A full leader with a transfer target must drain its proposals.
         if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
@@ -249,7 +249,7 @@ impl Replication {
 
     /// Syncs all state and stops the workers; the runtime may be closed afterwards.
     pub fn close(mut self) -> Result<()> {
-        self.log_last_words()?;
+        self.log_final_bounds()?;
         Ok(self.engine.sync()?)
     }
 }
@@ -270,8 +270,8 @@ mod tests {
 
     #[test]
     fn an_entry_that_needs_what_some_member_does_not_name_is_refused() {
-        assert_eq!(refuse_unnamed(0, 0), Ok(()));
-        assert_eq!(refuse_unnamed(0b10, 0b11), Ok(()));
-        assert_eq!(refuse_unnamed(0b110, 0b11), Err(Refused::NotNamed { missing: 0b100 }));
+        assert_eq!(require_features(0, 0), Ok(()));
+        assert_eq!(require_features(0b10, 0b11), Ok(()));
+        assert_eq!(require_features(0b110, 0b11), Err(Refused::NotNamed { missing: 0b100 }));
     }
 }

@@ -10,7 +10,7 @@ use phantom_raft::{
 };
 use phantom_runtime::Pool;
 
-use super::clock::{ClockNews, encode_support};
+use super::clock::{ClockEvent, encode_support};
 use super::error::Result;
 use super::formation::{encode_bound, encode_hard_state, group_slot, mark_membership, node_slot};
 use super::log_view::LogView;
@@ -83,13 +83,13 @@ impl Replication {
         let peers = self.stamps.peers();
         let waiting = |link: &Link| {
             let peer = link.peer();
-            let has_life = link.has_beats() || due.get(&peer).is_some_and(|at| *at <= now);
+            let has_liveness = link.has_beats() || due.get(&peer).is_some_and(|at| *at <= now);
             let is_acquainted = peers.is_acquainted(peer);
             let has_out = [STREAM_CONTROL, STREAM_BULK].map(|stream| {
-                let has_life = has_life && stream == STREAM_CONTROL;
+                let has_liveness = has_liveness && stream == STREAM_CONTROL;
                 let has_rest =
                     if is_covered { link.has_out(stream) } else { link.has_beside(stream) };
-                (has_life || (is_acquainted && has_rest)).then_some((peer, stream))
+                (has_liveness || (is_acquainted && has_rest)).then_some((peer, stream))
             });
             has_out.into_iter().flatten()
         };
@@ -105,10 +105,10 @@ impl Replication {
             let now = self.clock.monotonic_ns();
             moved |= self.take_reports(now)?;
             // Before the clock, whose bound depends on the sync latency.
-            self.mind_syncs(now);
+            self.check_sync_latencies(now);
             moved |= self.take_durable(now)?;
-            moved |= self.take_clock_news(now);
-            self.tell_time();
+            moved |= self.take_clock_events(now);
+            self.update_raft_time();
             moved |= self.watch_space(now);
             let took = self.stamps.is_settled() && self.take_ready(now)?;
             moved |= took;
@@ -166,11 +166,11 @@ impl Replication {
     }
 
     /// Forwards clock events. A node whose clock must wait steps down in all groups.
-    fn take_clock_news(&mut self, now: Nanos) -> bool {
-        let all = self.stamps.take_news();
+    fn take_clock_events(&mut self, now: Nanos) -> bool {
+        let all = self.stamps.take_events();
         let moved = !all.is_empty();
-        for news in all {
-            if matches!(news, ClockNews::Waits { .. }) {
+        for event in all {
+            if matches!(event, ClockEvent::Waits { .. }) {
                 let gids: Vec<GroupId> = self.machine.groups().collect();
                 for gid in gids {
                     // Refused where it does not lead.
@@ -179,7 +179,7 @@ impl Replication {
             }
             // Report at once whether this node accepts messages.
             self.reports_due.values_mut().for_each(|at| *at = 0);
-            self.pending.clock.push(news);
+            self.pending.clock.push(event);
         }
         moved
     }
@@ -268,7 +268,7 @@ impl Replication {
             // Reclaim for the previous check's releases: the new ones are not durable yet.
             self.reclaim_at = None;
             let engine = self.engine.clone();
-            // What fails here poisons the log, and the next look at it says so.
+            // A failure here poisons the log, and the next use of the log reports it.
             self.runtime.submit(Pool::Background, Box::new(move || drop(reclaim(&engine))));
         }
         // Without the entries behind it, a large snapshot would be outdated when it ends.

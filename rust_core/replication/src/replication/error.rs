@@ -24,9 +24,9 @@ pub enum Error {
     /// The directory belongs to another cluster.
     #[error("the data directory belongs to cluster {found:016x}, not {expected:016x}")]
     ForeignDirectory {
-        /// What the settings say.
+        /// The value in the settings.
         expected: u64,
-        /// What the directory says.
+        /// The value in the data directory.
         found: u64,
     },
     /// An invalid formation.
@@ -99,7 +99,7 @@ pub enum Refused {
 
 impl Refused {
     /// The error to send to a client whose statement was refused.
-    pub fn told(&self) -> phantom_base::Error {
+    pub fn to_client_error(&self) -> phantom_base::Error {
         let Self::NotNamed { .. } = self else {
             return phantom_base::Error::new(self.sqlstate(), self.to_string());
         };

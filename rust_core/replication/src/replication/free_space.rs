@@ -205,7 +205,7 @@ impl Replication {
     /// cannot distinguish them.
     pub(super) fn report_space(&mut self) {
         self.machine.set_space(match self.disk().free_space {
-            FreeSpace::Short if self.named_by_all() & REMOVALS == 0 => FreeSpace::Scarce,
+            FreeSpace::Short if self.common_features() & REMOVALS == 0 => FreeSpace::Scarce,
             free_space => free_space,
         });
     }

@@ -62,12 +62,12 @@ use phantom_raft::{
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_vfs::Vfs;
 
-pub use clock::ClockNews;
+pub use clock::ClockEvent;
 pub use error::{Error, Refused, Result};
 pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
 pub use groups::stored::records_span;
-pub use peers::{Peer, Peers, Received, refuse_unnamed};
+pub use peers::{Peer, Peers, Received, require_features};
 pub use restore::{RestoredRow, Restorer};
 pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
@@ -155,7 +155,7 @@ pub struct Effects {
     /// The disk's state, if its free space level changed.
     pub disk: Option<DiskReport>,
     /// Clock events.
-    pub clock: Vec<ClockNews>,
+    pub clock: Vec<ClockEvent>,
     /// Whether anything was done.
     pub moved: bool,
     /// Call `poll` again after so long at the latest; 0 while there is more to do.
@@ -165,9 +165,9 @@ pub struct Effects {
 impl Effects {
     fn has_any(&self) -> bool {
         let Self { done, barriers, received, snapshots, events, disk, clock, .. } = self;
-        let told =
+        let has_reports =
             disk.is_some() || !(events.is_empty() && clock.is_empty() && snapshots.is_empty());
-        told || !(done.is_empty() && barriers.is_empty() && received.is_empty())
+        has_reports || !(done.is_empty() && barriers.is_empty() && received.is_empty())
     }
 }
 

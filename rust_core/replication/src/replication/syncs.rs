@@ -44,7 +44,7 @@ fn median(mut times: Vec<Nanos>) -> Nanos {
 
 impl Replication {
     /// Checks the members' sync latencies if due, and acts on them.
-    pub(super) fn mind_syncs(&mut self, now: Nanos) {
+    pub(super) fn check_sync_latencies(&mut self, now: Nanos) {
         if now < self.syncs.next_look {
             return;
         }
@@ -53,7 +53,7 @@ impl Replication {
         // Include recent syncs: members do not all notice at once that their disks have become
         // slow.
         self.stamps.set_sync(pace.usual.max(pace.recent));
-        self.mind_silence(pace.pending);
+        self.update_silence(pace.pending);
         let usual = median(self.stamps.syncs(now));
         self.machine.set_sync(usual.min(PACE_MAX_NS));
         let own = if pace.pending >= STALL_NS { pace.pending } else { pace.usual };

@@ -127,11 +127,11 @@ impl Run {
             replication.engine().set_gc(Keyspace::DATA, span, below.0, Arc::default()).unwrap();
         }
         self.counts[2] += u64::from(is_dropped);
-        self.carry(n, gid);
+        self.transfer(n, gid);
     }
 
     /// Takes the next step of a snapshot for the replica on `n`.
-    fn carry(&mut self, n: usize, gid: GroupId) {
+    fn transfer(&mut self, n: usize, gid: GroupId) {
         let now = self.world.now();
         let before = self.transfers.remove(&(n, gid)).filter(|it| now < it.since + PATIENCE);
         let reply = before.and_then(|it| self.world.common.snapshots.remove(&it.token));

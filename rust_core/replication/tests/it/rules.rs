@@ -93,16 +93,16 @@ fn a_directory_of_the_release_before_opens_and_is_its_own_no_more() {
 fn what_not_all_members_have_named_is_named_by_none() {
     let mut world = started(3);
     let up = &mut world.nodes[0].up.as_mut().unwrap().replication;
-    assert_eq!(up.named_by_all(), FEATURES);
+    assert_eq!(up.common_features(), FEATURES);
     up.disconnected(NodeId(2));
-    assert_eq!(up.named_by_all(), FEATURES, "who is away has named them");
+    assert_eq!(up.common_features(), FEATURES, "who is away has named them");
     up.connected(NodeId(2), 2, FEATURES | 1 << 63).unwrap();
-    assert_eq!(up.named_by_all(), FEATURES);
+    assert_eq!(up.common_features(), FEATURES);
     up.connected(NodeId(2), 3, 0).unwrap();
-    assert_eq!(up.named_by_all(), 0);
+    assert_eq!(up.common_features(), 0);
     let mut alone = World::new(1, 3);
     alone.start(0);
-    assert_eq!(alone.nodes[0].up.as_ref().unwrap().replication.named_by_all(), 0);
+    assert_eq!(alone.nodes[0].up.as_ref().unwrap().replication.common_features(), 0);
 }
 
 #[test]

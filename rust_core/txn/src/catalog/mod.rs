@@ -50,9 +50,9 @@ pub struct Catalog {
     shown: Arc<RwLock<Shown>>,
     /// The database from which names are seen, if that is not the first.
     database: Option<u32>,
-    /// Of each table its descriptor version, as its group's schema key says.
+    /// The descriptor version in each table's schema key, by OID.
     schema: Arc<Mutex<Map<u32, u32>>>,
-    /// The same by set and OID, as the schema keys in shards say.
+    /// The versions in the schema keys of shards, by set and OID.
     shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
     former: Arc<Mutex<FormerTables>>,
     holds: Holds,
@@ -74,7 +74,7 @@ struct Shown {
 }
 
 impl Shown {
-    /// Takes changes in.
+    /// Applies changes of objects and statistics.
     fn change(&mut self, version: u64, changes: &OwnObjects, known: &KnownTables) {
         for (database, seen) in &mut self.of {
             let next = seen.with(version, seen_from(*database, changes));
@@ -384,7 +384,7 @@ impl Catalog {
         self.shown.write().change(version, &vec![(oid, table.map(Object::from))], &Vec::new());
     }
 
-    /// Shows what a table's schema key says.
+    /// Sets the version in a table's schema key.
     #[cfg(test)]
     pub(crate) fn show_schema(&self, oid: u32, version: u32) {
         self.schema.lock().insert(oid, version);

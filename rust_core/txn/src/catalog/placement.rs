@@ -33,7 +33,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Of a node that has these groups.
+    /// The placement of a node that has these groups.
     pub fn of(groups: impl Iterator<Item = GroupId>, members: &[NodeId]) -> Self {
         Self { sets: groups.map(set_of_group).collect(), members: members.to_vec() }
     }

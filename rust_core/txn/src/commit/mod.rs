@@ -25,7 +25,7 @@ use phantom_types::Share;
 use self::ledger::{Ledger, OUTCOME_KEPT_MS};
 use crate::cbor::{Read, WRITES, expect_fields, list};
 use crate::commit_records::Records;
-use crate::gateway::{Context, Gateway, Input, News, Owner, Start};
+use crate::gateway::{Context, FlowEvent, Gateway, Input, Owner, Start};
 use crate::leader::work::{PartState, Resolution, ShardReply, ShardWork, Work};
 
 /// A commit stays open for this long. Then its client gets what is known, and recovery takes over.
@@ -98,7 +98,7 @@ pub struct Commits {
     /// Resolved commits that are not reported yet, and when that is due.
     resolved: (Vec<u64>, Nanos),
     next_search: Nanos,
-    answers: VecDeque<(Owner, News)>,
+    answers: VecDeque<(Owner, FlowEvent)>,
     events: Vec<Vec<u8>>,
     counts: Counts,
 }
@@ -131,7 +131,7 @@ impl Commits {
 
     /// The next answer for a client.
     #[inline]
-    pub fn next_answer(&mut self) -> Option<(Owner, News)> {
+    pub fn next_answer(&mut self) -> Option<(Owner, FlowEvent)> {
         self.answers.pop_front()
     }
 
@@ -178,12 +178,12 @@ impl Commits {
     }
 
     /// Takes a participant's reply. Replies that decide nothing are reported together, with the last.
-    pub fn reply(&mut self, number: u64, group: GroupId, news: News, now: Nanos) {
+    pub fn reply(&mut self, number: u64, group: GroupId, result: FlowEvent, now: Nanos) {
         let Some(open) = self.open.get_mut(&number) else { return };
         let was_prepare = open.in_flight.remove(&group) == Some(true);
         let was_decided = open.is_decided();
-        let reply = match news {
-            News::Shard(ShardReply::Part(state)) => {
+        let reply = match result {
+            FlowEvent::Shard(ShardReply::Part(state)) => {
                 open.ledger.note(group, state);
                 match state {
                     PartState::Prepared(_) => "prepared",
@@ -191,7 +191,7 @@ impl Commits {
                     PartState::Never(_) => "never",
                 }
             }
-            News::Failed(error)
+            FlowEvent::Failed(error)
                 if was_prepare && error.sqlstate != sqlstate::STATEMENT_COMPLETION_UNKNOWN =>
             {
                 open.ledger.note_refusal(group);
@@ -271,21 +271,21 @@ impl Commits {
         Ok(())
     }
 
-    /// Tells the client what the ledger proves, whatever the coordinator believes.
+    /// Answers the client with the outcome that the ledger proves, regardless of the coordinator's.
     fn answer(&mut self, number: u64) {
         let Some(open) = self.open.get_mut(&number) else { return };
         let Some(client) = open.client.take() else { return };
-        let news = match open.ledger.commit_timestamp() {
+        let result = match open.ledger.commit_timestamp() {
             Some(commit) => {
                 self.counts.commits += 1;
-                News::Finished(0, commit)
+                FlowEvent::Finished(0, commit)
             }
             None if open.ledger.is_aborted() => {
-                News::Failed(open.refusal.take().unwrap_or_else(never_prepared))
+                FlowEvent::Failed(open.refusal.take().unwrap_or_else(never_prepared))
             }
-            None => News::Failed(in_doubt()),
+            None => FlowEvent::Failed(in_doubt()),
         };
-        self.answers.push_back((client, news));
+        self.answers.push_back((client, result));
     }
 
     fn close(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {

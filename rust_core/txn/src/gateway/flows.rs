@@ -8,7 +8,8 @@ use phantom_types::{Batch, Share, TypeId};
 
 use super::parts::MESSAGE_BYTES_MAX;
 use super::{
-    Context, Effect, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, News, Owner, no_leader, wire,
+    Context, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, Owner, no_leader,
+    wire,
 };
 use crate::columns;
 use crate::leader::PLAN_BYTES_MAX;
@@ -45,7 +46,7 @@ pub struct Flow {
     pub sent: Option<Sent>,
     /// The term of a lost leader that may have committed the request. The next leader is asked before
     /// any retry.
-    pub doubt: Option<Term>,
+    pub in_doubt_term: Option<Term>,
     /// The column types of the result, looked up when the first rows arrive from a peer.
     types: Option<Vec<TypeId>>,
     refusals: u32,
@@ -65,7 +66,7 @@ pub struct Flow {
 pub struct Sent {
     pub to: NodeId,
     /// The deadline for a reply, set while the group has no known leader.
-    pub doubt_ends: Option<Nanos>,
+    pub gives_up_at: Option<Nanos>,
     /// The only term in which the leader may run the flow. Set for writes, if all members support the
     /// feature.
     pub term: Option<Term>,
@@ -89,7 +90,7 @@ impl Flow {
             fragment,
             is_write,
             sent: None,
-            doubt: None,
+            in_doubt_term: None,
             types: None,
             refusals: 0,
             losses: 0,
@@ -107,13 +108,14 @@ impl Flow {
 
     /// Whether the next leader can determine if the flow has committed.
     pub fn can_be_asked_for(&self) -> bool {
-        let is_bound = self.sent.is_some_and(|sent| sent.term.is_some()) || self.doubt.is_some();
+        let is_bound =
+            self.sent.is_some_and(|sent| sent.term.is_some()) || self.in_doubt_term.is_some();
         self.is_write && is_bound && !self.has_rows
     }
 
     /// Marks the flow's outcome as unknown until the next leader reports it.
     pub fn mark_in_doubt(&mut self, now: Nanos) {
-        self.doubt = self.doubt.or(self.sent.and_then(|sent| sent.term));
+        self.in_doubt_term = self.in_doubt_term.or(self.sent.and_then(|sent| sent.term));
         self.give_up = now + LEADER_WAIT_NS;
     }
 
@@ -144,22 +146,22 @@ impl Flow {
 
 impl Gateway {
     /// Handles the reply to a query for the outcome of a write that was sent to a former leader.
-    fn told(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
+    fn on_outcome(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
         let flow = self.live.get_mut(&id).expect("the caller looked it up");
         match (reply, &flow.fragment.work) {
             (Reply::Finished { commit: Timestamp::MIN, .. }, _) => {
                 phantom_base::mark!("a_write_was_not_committed_by_the_leader_that_was_lost");
-                flow.doubt = None;
+                flow.in_doubt_term = None;
                 self.send(context, id);
             }
             (Reply::Finished { .. }, Work::Query(_)) => {
-                self.finish(id, News::Failed(unseen_result()));
+                self.finish(id, FlowEvent::Failed(unseen_result()));
             }
             (Reply::Finished { commit, .. }, _) => {
                 phantom_base::mark!("a_write_was_committed_by_the_leader_that_was_lost");
-                self.finish(id, News::Finished(0, commit));
+                self.finish(id, FlowEvent::Finished(0, commit));
             }
-            (Reply::Failed(error), _) => self.finish(id, News::Failed(error)),
+            (Reply::Failed(error), _) => self.finish(id, FlowEvent::Failed(error)),
             // The node has not applied its predecessors' entries yet, or no longer leads.
             _ => self.wait(id, context.now + LOOK_AGAIN_NS / 2),
         }
@@ -181,11 +183,12 @@ impl Gateway {
         let flow = self.live.get_mut(&id).expect("it has just got its name");
         // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
         let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
-        let is_bound = flow.is_write && !is_prepare && context.leaders.named_by_all() & TERMS != 0;
+        let is_bound =
+            flow.is_write && !is_prepare && context.leaders.common_features() & TERMS != 0;
         let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
-        flow.sent = Some(Sent { to: leader, doubt_ends: None, term });
+        flow.sent = Some(Sent { to: leader, gives_up_at: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
-        if let Some(lost) = flow.doubt {
+        if let Some(lost) = flow.in_doubt_term {
             let Fragment { group, txn, catalog_version, .. } = flow.fragment;
             let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost));
             let ask = ToLeader::Run(Fragment { flow: id, ..ask });
@@ -228,7 +231,7 @@ impl Gateway {
         let message = wire::encode_work(&flow.fragment, id, along);
         if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
             let error = too_large("statement", message.len());
-            self.finish(id, News::Failed(error));
+            self.finish(id, FlowEvent::Failed(error));
             return;
         }
         self.effects.push_back(Effect::Send(leader, Section::Requests, message));
@@ -256,7 +259,7 @@ impl Gateway {
     }
 
     /// Sends a message to the leader that has a flow, if any.
-    pub(super) fn say(&mut self, id: FlowId, message: ToLeader) {
+    pub(super) fn send_to_leader(&mut self, id: FlowId, message: ToLeader) {
         let Some(flow) = self.live.get(&id) else { return };
         let Some(Sent { to, .. }) = flow.sent else { return };
         self.effects.push_back(if to == self.node {
@@ -273,25 +276,29 @@ impl Gateway {
         if !flow.is_at(from) {
             return;
         }
-        if flow.doubt.is_some() {
-            return self.told(context, id, reply);
+        if flow.in_doubt_term.is_some() {
+            return self.on_outcome(context, id, reply);
         }
         match reply {
             Reply::Rows(rows) => match flow.deliver(rows, self.memory.share()) {
-                Ok(rows) => self.effects.push_back(Effect::Tell(flow.owner, News::Rows(rows))),
+                Ok(rows) => {
+                    self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Rows(rows)));
+                }
                 Err(error) => {
                     // Its leader would wait for credit that never comes.
-                    self.say(id, ToLeader::Cancel(id));
-                    self.finish(id, News::Failed(error));
+                    self.send_to_leader(id, ToLeader::Cancel(id));
+                    self.finish(id, FlowEvent::Failed(error));
                 }
             },
-            Reply::Sequences(news) => {
-                self.effects.push_back(Effect::Tell(flow.owner, News::Sequences(news)));
+            Reply::Sequences(sequences) => {
+                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
-            Reply::Finished { count, commit } => self.finish(id, News::Finished(count, commit)),
-            Reply::Kept(kept) => self.finish(id, News::Kept(kept)),
-            Reply::SystemRows(rows) => self.finish(id, News::SystemRows(rows)),
-            Reply::Shard(reply) => self.finish(id, News::Shard(reply)),
+            Reply::Finished { count, commit } => {
+                self.finish(id, FlowEvent::Finished(count, commit));
+            }
+            Reply::Kept(kept) => self.finish(id, FlowEvent::Kept(kept)),
+            Reply::SystemRows(rows) => self.finish(id, FlowEvent::SystemRows(rows)),
+            Reply::Shard(reply) => self.finish(id, FlowEvent::Shard(reply)),
             Reply::Registered(receipt) => {
                 if let Some(holder) =
                     self.transactions.get_mut(&(flow.fragment.txn, flow.fragment.group))
@@ -306,7 +313,7 @@ impl Gateway {
                 flow.mark_in_doubt(context.now);
                 self.wait(id, context.now);
             }
-            Reply::Failed(error) => self.finish(id, News::Failed(error)),
+            Reply::Failed(error) => self.finish(id, FlowEvent::Failed(error)),
             Reply::NeedPlan => {
                 self.sent_plans.entry(from).or_default().clear();
                 self.send(context, id);
@@ -324,7 +331,7 @@ impl Gateway {
                 }
                 if flow.refusals > NOT_LEADER_MAX && leader != NodeId::NONE {
                     let error = no_leader(flow.fragment.group, flow.is_write);
-                    self.finish(id, News::Failed(error));
+                    self.finish(id, FlowEvent::Failed(error));
                 } else {
                     // The local replica will soon learn the leader, and the hint may be out of date.
                     self.wait(id, context.now + LOOK_AGAIN_NS / 2);

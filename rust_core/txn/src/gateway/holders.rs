@@ -44,22 +44,22 @@ impl Gateway {
         for (group, holder) in self.holders(txn).filter(|(of, _)| is_over(*of)).collect::<Vec<_>>()
         {
             self.transactions.remove(&(txn, group));
-            self.tell_leader(holder.leader, group, ToLeader::End(group, txn));
+            self.notify_leader(holder.leader, group, ToLeader::End(group, txn));
         }
     }
 
     /// Rolls a transaction back to a savepoint at its leaders. If a member's release lacks
     /// savepoints, nothing is sent and the locks stay until the transaction ends.
     pub(super) fn undo(&mut self, context: Context<'_>, txn: TxnId, from: FlowId) {
-        if context.leaders.named_by_all() & phantom_replication::features::SAVEPOINTS != 0 {
+        if context.leaders.common_features() & phantom_replication::features::SAVEPOINTS != 0 {
             for (group, holder) in self.holders(txn).collect::<Vec<_>>() {
-                self.tell_leader(holder.leader, group, ToLeader::Undo(group, txn, from));
+                self.notify_leader(holder.leader, group, ToLeader::Undo(group, txn, from));
             }
         }
     }
 
     /// Sends a message that needs no reply, unless `leader` is `NONE`.
-    pub(super) fn tell_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
+    pub(super) fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
         if leader == self.node {
             self.effects.push_back(Effect::Here(group, message));
         } else if leader != NodeId::NONE {

@@ -172,7 +172,7 @@ pub enum Input {
     Time,
 }
 
-/// An action for the driver. Effects are carried out in order.
+/// An action for the driver. Effects are performed in order.
 #[derive(Debug)]
 pub enum Effect {
     /// A message for a group's leader on this node.
@@ -180,12 +180,12 @@ pub enum Effect {
     /// A message for a peer.
     Send(NodeId, Section, Vec<u8>),
     /// A result for an owner.
-    Tell(Owner, News),
+    Notify(Owner, FlowEvent),
 }
 
 /// A result of a flow, delivered to its owner. All but `Rows` and `Sequences` end the flow.
 #[derive(Debug)]
-pub enum News {
+pub enum FlowEvent {
     /// A part of the result rows.
     Rows(Delivery),
     /// The statement's effects on sequences.
@@ -228,7 +228,7 @@ pub trait Leaders {
     /// The newest timestamp that this node has issued or seen.
     fn hlc(&self) -> Timestamp;
     /// The feature bits that all members support (`FEATURES`).
-    fn named_by_all(&self) -> u64;
+    fn common_features(&self) -> u64;
     /// The total bytes of the entries applied here, and the newest commit timestamp among them.
     fn position(&self) -> (u64, Timestamp);
     /// The voters of a group, if they are known.

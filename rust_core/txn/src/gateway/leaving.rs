@@ -3,7 +3,7 @@
 use phantom_base::{Error, Nanos, NodeId, Set, sqlstate};
 use phantom_replication::frame::Section;
 
-use super::{Context, Effect, Gateway, LEADER_WAIT_NS, News, wire};
+use super::{Context, Effect, FlowEvent, Gateway, LEADER_WAIT_NS, wire};
 use crate::leader::work::{FlowId, ToLeader};
 
 /// The limit on retries of a read after lost leaders.
@@ -46,14 +46,14 @@ impl Gateway {
             };
             let leader = context.leaders.leader(flow.fragment.group);
             if leader == sent.to {
-                sent.doubt_ends = None;
+                sent.gives_up_at = None;
             } else if leader != NodeId::NONE {
                 if !context.leaders.hears(sent.to, SILENCE_NS) {
                     lost.push((*id, sent.to));
                 }
             } else {
-                let doubt_ends = sent.doubt_ends.get_or_insert(context.now + LEADER_WAIT_NS);
-                if context.now >= *doubt_ends {
+                let gives_up_at = sent.gives_up_at.get_or_insert(context.now + LEADER_WAIT_NS);
+                if context.now >= *gives_up_at {
                     lost.push((*id, sent.to));
                 }
             }
@@ -93,6 +93,6 @@ impl Gateway {
             self.wait(id, context.now);
             return;
         };
-        self.finish(id, News::Failed(error));
+        self.finish(id, FlowEvent::Failed(error));
     }
 }

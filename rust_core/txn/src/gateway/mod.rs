@@ -42,7 +42,7 @@ pub use self::flows::Delivery;
 use self::flows::Flow;
 use self::holders::Holder;
 pub use self::inputs::{
-    Context, Effect, Input, Leaders, News, Owner, Part, Spanned, Start, TaskId, Transaction,
+    Context, Effect, FlowEvent, Input, Leaders, Owner, Part, Spanned, Start, TaskId, Transaction,
     Written,
 };
 pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
@@ -64,7 +64,7 @@ pub struct Gateway {
     by_owner: Map<Owner, FlowId>,
     next_flow: FlowId,
     /// The number of transaction ids issued, which makes each unique.
-    given: u64,
+    txn_count: u64,
     /// Flows that wait for a leader.
     waiting: Set<FlowId>,
     /// The leader that may hold a transaction's locks, for each group.
@@ -88,7 +88,7 @@ impl Gateway {
             live: NumberIndex::default(),
             by_owner: Map::new(),
             next_flow: 1,
-            given: 0,
+            txn_count: 0,
             commits: 0,
             waiting: Set::new(),
             transactions: Map::new(),
@@ -135,7 +135,7 @@ impl Gateway {
         !self.effects.is_empty()
     }
 
-    /// Removes and returns the next effect to carry out.
+    /// Removes and returns the next effect to perform.
     #[inline]
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.effects.pop_front()
@@ -147,7 +147,7 @@ impl Gateway {
         let flow = self.by_owner.get(&owner).and_then(|flow| self.live.get(flow));
         flow.is_some_and(|flow| {
             let locks = matches!(flow.fragment.work, Work::Advisory(_));
-            flow.doubt.is_some() || (flow.is_write || locks) && flow.sent.is_some()
+            flow.in_doubt_term.is_some() || (flow.is_write || locks) && flow.sent.is_some()
         })
     }
 
@@ -170,12 +170,12 @@ impl Gateway {
             Input::Forget(group, txn) => {
                 let leader = context.leaders.leader(group);
                 if leader == self.node || context.leaders.is_connected(leader) {
-                    self.tell_leader(leader, group, ToLeader::Forget(group, txn));
+                    self.notify_leader(leader, group, ToLeader::Forget(group, txn));
                 }
             }
             Input::Leave(group, txn, locks) => {
                 if let Some(holder) = self.transactions.get(&(txn, group)) {
-                    self.tell_leader(holder.leader, group, ToLeader::Leave(group, txn, locks));
+                    self.notify_leader(holder.leader, group, ToLeader::Leave(group, txn, locks));
                 }
             }
             Input::Undo(txn, from) => self.undo(context, txn, from),
@@ -195,7 +195,7 @@ impl Gateway {
         let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };
         if let Some(Part { txn: _, level, read_ts, intents, finish, overlay, grant }) = part {
             let visit = match self.receipt(txn, group) {
-                _ if context.leaders.named_by_all() & phantom_replication::features::SHARDS
+                _ if context.leaders.common_features() & phantom_replication::features::SHARDS
                     == 0 =>
                 {
                     Visit::Untracked
@@ -214,14 +214,14 @@ impl Gateway {
         assert!(before.is_none(), "{owner:?} has one flow at a time");
         match refused {
             None => self.send(context, id),
-            Some(error) => self.finish(id, News::Failed(error)),
+            Some(error) => self.finish(id, FlowEvent::Failed(error)),
         }
     }
 
     /// Issues a unique transaction id.
     pub fn next_txn(&mut self, leaders: &dyn Leaders) -> TxnId {
-        self.given += 1;
-        txn_id(self.node, leaders.hlc(), self.given)
+        self.txn_count += 1;
+        txn_id(self.node, leaders.hlc(), self.txn_count)
     }
 
     /// The id of the next flow. Ids only increase.
@@ -245,48 +245,48 @@ impl Gateway {
             if now < flow.give_up {
                 self.send(context, id);
             } else {
-                let error = match flow.doubt {
+                let error = match flow.in_doubt_term {
                     Some(_) => unknown_outcome(),
                     None => no_leader(flow.fragment.group, flow.is_write),
                 };
-                self.finish(id, News::Failed(error));
+                self.finish(id, FlowEvent::Failed(error));
             }
         }
     }
 
     fn taken(&mut self, owner: Owner, bytes: usize) {
         let Some(id) = self.by_owner.get(&owner).copied() else { return };
-        self.say(id, ToLeader::Credit(id, bytes as u64));
+        self.send_to_leader(id, ToLeader::Credit(id, bytes as u64));
     }
 
     fn cancel(&mut self, owner: Owner) {
         if let Some(id) = self.by_owner.remove(&owner) {
-            self.say(id, ToLeader::Cancel(id));
+            self.send_to_leader(id, ToLeader::Cancel(id));
             self.waiting.remove(&id);
             let flow = self.live.remove(&id).expect("owners have live flows");
             if flow.fragment.work.ends_transaction() {
                 self.end(flow.fragment.txn, |group| group == flow.fragment.group);
             }
         }
-        self.effects.retain(|effect| !matches!(effect, Effect::Tell(to, _) if *to == owner));
+        self.effects.retain(|effect| !matches!(effect, Effect::Notify(to, _) if *to == owner));
     }
 
     fn ask_to_cancel(&mut self, owner: Owner) {
         let Some(id) = self.by_owner.get(&owner).copied() else { return };
-        self.say(id, ToLeader::Cancel(id));
+        self.send_to_leader(id, ToLeader::Cancel(id));
     }
 
-    fn finish(&mut self, id: FlowId, news: News) {
+    fn finish(&mut self, id: FlowId, event: FlowEvent) {
         self.waiting.remove(&id);
         if let Some(flow) = self.live.remove(&id) {
             let (txn, group) = (flow.fragment.txn, flow.fragment.group);
-            let has_committed = matches!(news, News::Finished(_, commit) if flow.is_write && commit > Timestamp::MIN);
+            let has_committed = matches!(event, FlowEvent::Finished(_, commit) if flow.is_write && commit > Timestamp::MIN);
             self.commits += u64::from(has_committed && matches!(flow.owner, Owner::Session(..)));
-            match (flow.fragment.work.ends_transaction(), &news) {
+            match (flow.fragment.work.ends_transaction(), &event) {
                 // The commit may not have reached the leader that holds the locks.
-                (true, News::Failed(_)) => self.end(txn, |of| of == group),
+                (true, FlowEvent::Failed(_)) => self.end(txn, |of| of == group),
                 (true, _) => drop(self.transactions.remove(&(txn, group))),
-                (_, News::Kept(kept)) => {
+                (_, FlowEvent::Kept(kept)) => {
                     // The leader has applied the same writes to its copy of the overlay.
                     let revision = flow.fragment.overlay.revision() + kept.writes.len() as u64;
                     if let Some(holder) = self.transactions.get_mut(&(txn, group)) {
@@ -296,7 +296,7 @@ impl Gateway {
                 _ => {}
             }
             self.by_owner.remove(&flow.owner);
-            self.effects.push_back(Effect::Tell(flow.owner, news));
+            self.effects.push_back(Effect::Notify(flow.owner, event));
         }
     }
 }

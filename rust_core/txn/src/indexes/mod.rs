@@ -63,9 +63,9 @@ struct Open {
     failures: u32,
 }
 
-/// What indexes need of their node.
+/// The resources of the node that indexes use.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct IndexResources {
     /// The disk.
     pub fs: Arc<dyn Vfs>,
     /// Keeps the versions that jobs read.
@@ -82,7 +82,7 @@ pub struct Surroundings {
 
 /// All indexes of a node.
 pub struct Indexes {
-    node: Surroundings,
+    node: IndexResources,
     dir: PathBuf,
     open: Map<RelationId, Open>,
     /// The tables with a valid mapping by OID, as of a version of the catalog.
@@ -101,7 +101,7 @@ fn format_of(table: &Table) -> Option<Result<Documents>> {
 
 impl Indexes {
     /// No index is open yet. `dir` is the data directory.
-    pub fn new(node: Surroundings, dir: &Path) -> Self {
+    pub fn new(node: IndexResources, dir: &Path) -> Self {
         let needs_sweep =
             node.fs.list(dir).is_ok_and(|names| names.iter().any(|name| name == FOLDER));
         Self {

@@ -20,7 +20,7 @@ use phantom_query::catalog::{self, Table, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 
-use super::{LOOK_EVERY_NS, RETRY_NS, Surroundings};
+use super::{IndexResources, LOOK_EVERY_NS, RETRY_NS};
 
 /// The folder of the segment files, in the data directory.
 const FOLDER: &str = "vectors";
@@ -85,7 +85,7 @@ struct Open {
 
 /// All vector indexes of a node.
 pub struct VectorIndexes {
-    node: Surroundings,
+    node: IndexResources,
     dir: PathBuf,
     open: Map<Id, Open>,
     /// The tables with such indexes, as of a version of the catalog.
@@ -121,7 +121,7 @@ fn help(runtime: &Runtime, build: &Arc<Build>) {
 
 impl VectorIndexes {
     /// No index is open yet. `dir` is the data directory.
-    pub fn new(node: Surroundings, dir: &Path) -> Self {
+    pub fn new(node: IndexResources, dir: &Path) -> Self {
         let needs_sweep =
             node.fs.list(dir).is_ok_and(|names| names.iter().any(|name| name == FOLDER));
         let (done, dir) = (node.runtime.mailbox(), dir.join(FOLDER));
@@ -157,7 +157,7 @@ impl VectorIndexes {
 
     /// Opens and closes indexes to match the catalog and the local replicas.
     fn follow_catalog(&mut self, replication: &Replication) {
-        let Surroundings { catalog, watcher, runtime, .. } = &self.node;
+        let IndexResources { catalog, watcher, runtime, .. } = &self.node;
         if self.tables.0 != catalog.version() {
             let catalog = catalog.snapshot();
             self.tables =

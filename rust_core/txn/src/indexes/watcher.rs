@@ -1,5 +1,5 @@
 //! Notes the keys that applied batches write in indexed relations. It may run on the node's thread, so it only copies
-//! keys. It must come before the observer that tells the horizon of a batch.
+//! keys. It must come before the observer that reports a batch to the horizon.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Timestamp};
@@ -21,7 +21,7 @@ struct State {
     vectors: Map<(RelationId, u32), Watched>,
 }
 
-/// A vector index. Its generation lies here so that it is withdrawn at the moment when keys are no longer noted.
+/// A vector index. Its generation is kept here so that it is withdrawn as soon as keys are no longer noted.
 struct Watched {
     notes: Arc<Notes>,
     published: Option<Arc<Published>>,

@@ -43,7 +43,7 @@ impl GroupLeader {
             }
             // The snapshot may come from another node's clock.
             _ if snapshot.is_some_and(|at| !context.replica.observe(at)) => {
-                return self.send_away(context, request);
+                return self.return_to_gateway(context, request);
             }
             _ => {}
         }
@@ -90,7 +90,12 @@ impl GroupLeader {
     }
 
     /// Gives a request's task to a worker.
-    pub(super) fn give(&mut self, context: &mut Context<'_>, request: RequestId, task: Task) {
+    pub(super) fn give_to_worker(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        task: Task,
+    ) {
         self.get(request).stage = Stage::Working;
         context.effects.push_back(Effect::Work(self.group, request, task));
     }
@@ -104,7 +109,7 @@ impl GroupLeader {
     ) {
         self.note_logged(request, false);
         match refusal {
-            Refusal::NotLeader => self.send_away(context, request),
+            Refusal::NotLeader => self.return_to_gateway(context, request),
             Refusal::NoSpace(free_space) => self.no_space(context, request, &free_space),
             Refusal::Failed(error) => self.fail(context, request, error),
         }
@@ -124,7 +129,7 @@ impl GroupLeader {
                 context.shared.awaits_stamps = true;
             }
             Blocker::Schema(key) => {
-                self.accompany(request);
+                self.attach_session_locks(request);
                 let owner = self.get(request).scope.owner;
                 match self.admissions.lock(request, owner, vec![(key, WRITER)]) {
                     Asked::Held => self.freed.push_back(request),
@@ -196,7 +201,7 @@ impl GroupLeader {
                 if self.take_snapshot(context, request, stamp) {
                     self.begin(context, request);
                 } else {
-                    self.send_away(context, request);
+                    self.return_to_gateway(context, request);
                 }
             }
             Stage::Barrier => {
@@ -262,7 +267,7 @@ impl GroupLeader {
     ) {
         let of_replica = self.get(request).scope.staleness.is_some();
         if !of_replica && self.term != Some(term) {
-            self.send_away(context, request);
+            self.return_to_gateway(context, request);
             return;
         }
         let held = self.get(request).scope.held;
@@ -289,7 +294,7 @@ impl GroupLeader {
         };
         let Some(reading) = reading else {
             phantom_base::mark!("a_read_is_too_late_for_its_stamp");
-            self.send_away(context, request);
+            self.return_to_gateway(context, request);
             return;
         };
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
@@ -307,7 +312,7 @@ impl GroupLeader {
             Job::Steps(_) => self.start_steps(context, request, (view, check), stamp),
             Job::ReadRows(spans) => {
                 let task = Task::Scan(reader, spans.clone());
-                self.give(context, request, task);
+                self.give_to_worker(context, request, task);
             }
             Job::WriteRows(_) | Job::Commit(_) => unreachable!("writes of rows take latches first"),
             Job::OfNewer(_)
@@ -331,7 +336,7 @@ impl GroupLeader {
         } else if self.awaits_prepared(request) {
             self.get(request).stage = Stage::Prepared;
             self.shards.parked.push(request);
-        } else if self.accompany(request) {
+        } else if self.attach_session_locks(request) {
             self.advise(context, request);
         } else if self.apply_of(request).is_some() {
             self.lock_apply(context, request);
@@ -455,7 +460,7 @@ impl GroupLeader {
             Ok(None) => {
                 let memory = context.shared.memory.share();
                 let fetch = Fetch { view: view.clone(), keys, open, check, wanted, memory };
-                self.give(context, request, Task::Fetch(fetch));
+                self.give_to_worker(context, request, Task::Fetch(fetch));
             }
             Err(error) => self.fetched(context, request, Err(error)),
         }

@@ -316,7 +316,7 @@ impl GroupLeader {
             }
             // Another entry took its index, so the write certainly did not commit and can be
             // retried.
-            Outcome::Superseded => self.send_away(context, request),
+            Outcome::Superseded => self.return_to_gateway(context, request),
             Outcome::Unknown => {
                 self.answer(context, request, Err(unknown_outcome()), Timestamp::MIN);
             }

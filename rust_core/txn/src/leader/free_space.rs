@@ -39,7 +39,7 @@ impl GroupLeader {
     ) {
         if free_space.is_leaving {
             phantom_base::mark!("a_write_waits_for_a_leader_with_space");
-            self.send_away(context, request);
+            self.return_to_gateway(context, request);
         } else {
             let error = disk_full(self.group, &self.target(request), free_space);
             self.fail(context, request, error);

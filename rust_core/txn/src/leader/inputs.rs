@@ -75,7 +75,7 @@ pub enum Refusal {
     Failed(Error),
 }
 
-/// An action for the driver. Effects are carried out in order.
+/// An action for the driver. Effects are performed in order.
 #[derive(Debug)]
 pub enum Effect {
     /// Request a read barrier. Answered by `Open` or `Refused`.

@@ -212,7 +212,7 @@ impl GroupLeader {
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
         self.go_on(context);
-        self.keep_house(context);
+        self.schedule_housekeeping(context);
     }
 
     /// Starts a request from a gateway.
@@ -315,18 +315,18 @@ impl GroupLeader {
             _ if is_given_up && !mutant!("writes_of_a_former_term") => {
                 self.not_leader(context, origin);
             }
-            Work::Ask(term) => self.tell_outcome(context, origin, fragment.txn, term),
+            Work::Ask(term) => self.report_outcome(context, origin, fragment.txn, term),
             Work::Locks => context.reply(origin, Reply::SystemRows(vec![self.shown_locks()])),
             _ => return false,
         }
         true
     }
 
-    /// Reports whether a transaction sent to the leader of term `given_in` has committed. Refuses until
+    /// Reports whether a transaction sent to the leader of term `sent_in` has committed. Refuses until
     /// the entries of former leaders are applied, and while the transaction has a request here.
-    fn tell_outcome(&self, context: &mut Context<'_>, origin: Origin, txn: TxnId, given_in: Term) {
+    fn report_outcome(&self, context: &mut Context<'_>, origin: Origin, txn: TxnId, sent_in: Term) {
         let is_open = self.active.values().any(|active| active.scope.txn == txn);
-        if !self.is_ready || self.term < Some(given_in) || is_open {
+        if !self.is_ready || self.term < Some(sent_in) || is_open {
             return self.not_leader(context, origin);
         }
         let commit = match context.shared.commits.ended(self.group, txn) {
@@ -351,9 +351,9 @@ impl GroupLeader {
     }
 
     /// Returns a request unexecuted to its gateway, which then looks for the leader.
-    fn send_away(&mut self, context: &mut Context<'_>, request: RequestId) {
+    fn return_to_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
         for waiting in self.awaiting(request) {
-            self.send_away(context, waiting);
+            self.return_to_gateway(context, waiting);
         }
         let active = self.end(request);
         self.not_leader(context, active.origin);
@@ -421,7 +421,7 @@ impl GroupLeader {
             if let Job::Commit(_) = active.job {
                 self.commit_ended(txn);
             }
-            self.let_go(owner);
+            self.release_locks(owner);
         }
         active
     }

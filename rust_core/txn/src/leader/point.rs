@@ -383,7 +383,7 @@ impl GroupLeader {
     /// Has a worker compute the keys of a request that has not started.
     pub(super) fn find_keys(&mut self, context: &mut Context<'_>, request: RequestId) {
         let task = Task::Keys(self.point_for_worker(context, request));
-        self.give(context, request, task);
+        self.give_to_worker(context, request, task);
     }
 
     /// Starts a request whose keys a worker has computed, unless it needs a leader and leadership was lost.
@@ -396,7 +396,7 @@ impl GroupLeader {
         match touched {
             Err(error) => self.fail(context, request, error),
             Ok(_) if !self.leads() && self.get(request).scope.staleness.is_none() => {
-                self.send_away(context, request);
+                self.return_to_gateway(context, request);
             }
             Ok(touched) => {
                 let job = self.point_job(request);
@@ -447,7 +447,7 @@ impl GroupLeader {
             return;
         }
         let task = Task::Evaluate(self.point_for_worker(context, request), found.to_vec());
-        self.give(context, request, task);
+        self.give_to_worker(context, request, task);
     }
 
     /// Remembers the rows that may make an INSERT with a snapshot violate a constraint.

@@ -19,7 +19,7 @@ use super::{ENTRY_BYTES_MAX, RequestId};
 use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit_records::Records;
-use crate::indexes::{Surroundings, Watcher};
+use crate::indexes::{IndexResources, Watcher};
 
 /// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as
 /// much, and statements with many rows are seldom sent twice.
@@ -101,13 +101,13 @@ impl Shared {
     }
 
     /// The resources of this node's indexes, which use the leaders' catalog and horizon.
-    pub fn surroundings(
+    pub fn index_resources(
         &self,
         fs: Arc<dyn Vfs>,
         runtime: &Arc<Runtime>,
         clock: &Arc<dyn Clock>,
-    ) -> Surroundings {
-        Surroundings {
+    ) -> IndexResources {
+        IndexResources {
             fs,
             horizon: Arc::clone(&self.horizon),
             catalog: self.catalog.clone(),

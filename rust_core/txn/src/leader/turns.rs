@@ -27,7 +27,7 @@ impl GroupLeader {
     /// while it ran. The write had no effect.
     pub(super) fn outlived(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_write_outlived_its_leadership");
-        self.send_away(context, request);
+        self.return_to_gateway(context, request);
     }
 
     pub(super) fn led(&mut self, context: &mut Context<'_>, term: Term) {
@@ -67,7 +67,7 @@ impl GroupLeader {
             if !self.active.contains_key(&request) {
                 continue; // It went with what it waited for.
             }
-            self.send_away(context, request);
+            self.return_to_gateway(context, request);
         }
     }
 

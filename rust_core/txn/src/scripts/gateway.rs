@@ -16,7 +16,9 @@ use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Term, Timestamp, sql
 use phantom_types::{Batch, Column, Datum, QueryMemory, TypeId};
 
 use super::{Scene, bound, eval, named, number};
-use crate::gateway::{Context, Effect, Gateway, Input, Leaders, News, Owner, Part, Start, wire};
+use crate::gateway::{
+    Context, Effect, FlowEvent, Gateway, Input, Leaders, Owner, Part, Start, wire,
+};
 use crate::leader::unknown_outcome;
 use crate::leader::work::{
     Call, Finish, Fragment, Kept, Level, Query, Reply, Rows, ToLeader, Work,
@@ -58,7 +60,7 @@ impl Leaders for Known {
         (0, Timestamp::MIN)
     }
 
-    fn named_by_all(&self) -> u64 {
+    fn common_features(&self) -> u64 {
         phantom_replication::features::FEATURES
     }
 }
@@ -159,7 +161,7 @@ impl GatewayScene {
     }
 }
 
-/// What a leader says: by value here, in bytes from a peer.
+/// A leader's reply: by value on this node, encoded from a peer.
 fn reply(words: &[&str], is_local: bool) -> Reply {
     match words[3] {
         "rows" if is_local => {
@@ -195,20 +197,22 @@ fn reply(words: &[&str], is_local: bool) -> Reply {
 
 fn shown(effect: Effect) -> String {
     match effect {
-        Effect::Here(_, message) => format!("here: {}", said(&message)),
+        Effect::Here(_, message) => format!("here: {}", show_message(&message)),
         Effect::Send(peer, _, bytes) => {
             let message = wire::decode_to_leader(&bytes).expect("a message");
-            format!("to {peer}: {}", said(&message))
+            format!("to {peer}: {}", show_message(&message))
         }
-        Effect::Tell(Owner::Session(session, _), news) => format!("tell {session}: {}", told(news)),
-        Effect::Tell(Owner::Control(token), news) => {
-            format!("tell control {token}: {}", told(news))
+        Effect::Notify(Owner::Session(session, _), event) => {
+            format!("tell {session}: {}", show_event(event))
         }
-        Effect::Tell(owner, news) => format!("tell {owner:?}: {}", told(news)),
+        Effect::Notify(Owner::Control(token), event) => {
+            format!("tell control {token}: {}", show_event(event))
+        }
+        Effect::Notify(owner, event) => format!("tell {owner:?}: {}", show_event(event)),
     }
 }
 
-fn said(message: &ToLeader) -> String {
+fn show_message(message: &ToLeader) -> String {
     match message {
         ToLeader::Run(Fragment { work: Work::Ask(term), flow, txn, .. }) => {
             format!("has transaction {} committed, since term {}? as {flow}", txn[0], term.0)
@@ -242,15 +246,17 @@ fn over(fragment: &Fragment) -> &'static str {
     if fragment.known.is_some() { ", over what it has" } else { "" }
 }
 
-fn told(news: News) -> String {
-    match news {
-        News::Rows(rows) => format!("rows {:?}", rows.batch.row(0)),
-        News::SystemRows(rows) => format!("{} spans", rows.len()),
-        News::Sequences(news) => format!("{} sequences", news.drawn.len()),
-        News::Finished(count, commit) => format!("finished {count} at {}", commit.0),
-        News::Shard(reply) => format!("{reply:?}"),
-        News::Spanned(_) | News::Snapshot(_) => unreachable!("only spanning jobs report these"),
-        News::Kept(kept) => format!("kept {}", kept.count),
-        News::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
+fn show_event(event: FlowEvent) -> String {
+    match event {
+        FlowEvent::Rows(rows) => format!("rows {:?}", rows.batch.row(0)),
+        FlowEvent::SystemRows(rows) => format!("{} spans", rows.len()),
+        FlowEvent::Sequences(sequences) => format!("{} sequences", sequences.drawn.len()),
+        FlowEvent::Finished(count, commit) => format!("finished {count} at {}", commit.0),
+        FlowEvent::Shard(reply) => format!("{reply:?}"),
+        FlowEvent::Spanned(_) | FlowEvent::Snapshot(_) => {
+            unreachable!("only spanning jobs report these")
+        }
+        FlowEvent::Kept(kept) => format!("kept {}", kept.count),
+        FlowEvent::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
     }
 }

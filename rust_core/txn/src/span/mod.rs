@@ -1,6 +1,6 @@
 //! Work of this node's sessions that spans several groups.
 //!
-//! A session hands a job over as it would hand a flow to the gateway, and gets the same `News`
+//! A session hands a job over as it would hand a flow to the gateway, and gets the same `FlowEvent`
 //! back. The job sends its own flows through the gateway, one at a time to each group.
 //!
 //! ```text
@@ -42,7 +42,7 @@ use self::statement::Statement;
 use self::storage::ShardedStorage;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
-use crate::gateway::{self, Gateway, Input, LEADER_WAIT_NS, News, Owner, Spanned, Start};
+use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Spanned, Start};
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
 use crate::leader::{Running, Shared, Stepped};
 
@@ -67,7 +67,7 @@ pub struct Query {
     pub planned: Arc<Planned>,
     /// The values of its parameters.
     pub parameters: Arc<[Datum]>,
-    /// What its expressions may know.
+    /// The context in which its expressions are evaluated.
     pub eval: EvalContext,
     /// Whether foreign keys may be left to the commit.
     pub defers: bool,
@@ -109,7 +109,7 @@ pub enum Request {
     Each(Caller, Vec<(GroupId, Work)>),
 }
 
-/// What jobs need of their node.
+/// The resources of the node that jobs use.
 pub struct Resources {
     /// The rows.
     pub engine: Arc<Engine>,
@@ -175,7 +175,7 @@ struct Link {
     in_flight: Set<GroupId>,
     /// `Routes::voter_changes` when its last clock round began; `None` if that round was partial.
     covered_voters: Option<u64>,
-    end: Option<News>,
+    end: Option<FlowEvent>,
 }
 
 /// What jobs wait for, and what they have for their owners.
@@ -183,7 +183,7 @@ struct Queues {
     rounds: ClockRounds,
     waiting: Map<u64, Wait>,
     stepped: Mailbox<(u64, Stepped)>,
-    news: VecDeque<(Owner, News)>,
+    results: VecDeque<(Owner, FlowEvent)>,
     fragments: Fragments,
 }
 
@@ -262,19 +262,19 @@ impl Flows<'_, '_> {
         );
     }
 
-    fn tell(&mut self, news: News) {
-        self.queues.news.push_back((self.job.owner, news));
+    fn notify(&mut self, result: FlowEvent) {
+        self.queues.results.push_back((self.job.owner, result));
     }
 
     /// Reports values of sequences at once: `currval` has them even if the statement fails.
-    fn tell_drawn(&mut self, drawn: phantom_types::SequenceNews) {
+    fn report_sequences(&mut self, drawn: phantom_types::SequenceNews) {
         if !drawn.is_empty() {
-            self.tell(News::Sequences(drawn));
+            self.notify(FlowEvent::Sequences(drawn));
         }
     }
 
-    fn end(&mut self, news: News) {
-        self.job.end = Some(news);
+    fn end(&mut self, result: FlowEvent) {
+        self.job.end = Some(result);
     }
 }
 
@@ -282,14 +282,14 @@ enum Kind {
     Statement(Box<Statement>),
     Snapshot,
     /// With the requests that have not been sent, and the joined answers.
-    Each(Vec<(GroupId, Work)>, Option<News>),
+    Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
 }
 
 /// An event for one job.
 enum Event {
     Start,
     Resume,
-    Answer(GroupId, News),
+    Answer(GroupId, FlowEvent),
     Stepped(Stepped),
     Credit(usize),
     Task(TaskEvent),
@@ -302,7 +302,9 @@ impl Kind {
             (_, Event::Failed(error)) => return Err(error),
             (Self::Statement(it), Event::Start) => return it.start(flows),
             (Self::Statement(it), Event::Resume) => return it.resume(flows),
-            (Self::Statement(it), Event::Answer(of, news)) => return it.answered(of, news, flows),
+            (Self::Statement(it), Event::Answer(of, result)) => {
+                return it.answered(of, result, flows);
+            }
             (Self::Statement(it), Event::Stepped(stepped)) => return it.stepped(stepped, flows),
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
             (Self::Statement(it), Event::Task(event)) => it.on_task(event, flows),
@@ -310,16 +312,16 @@ impl Kind {
             (Self::Snapshot, Event::Resume) => {
                 let at = flows.context.replication.clock_now();
                 let reading = flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
-                flows.end(News::Snapshot(reading.expect("the horizon is behind the clock")));
+                flows.end(FlowEvent::Snapshot(reading.expect("the horizon is behind the clock")));
             }
             (Self::Each(requests, _), Event::Start) => {
                 for (group, work) in std::mem::take(requests) {
                     flows.send_part(group, work);
                 }
             }
-            (Self::Each(_, joined), Event::Answer(group, news)) => {
-                let news = join(joined.take(), group, news)?;
-                if flows.is_waiting() { *joined = Some(news) } else { flows.end(news) }
+            (Self::Each(_, joined), Event::Answer(group, result)) => {
+                let result = join(joined.take(), group, result)?;
+                if flows.is_waiting() { *joined = Some(result) } else { flows.end(result) }
             }
             (Self::Snapshot | Self::Each(..), _) => {}
         }
@@ -328,23 +330,24 @@ impl Kind {
 }
 
 /// Adds a group's answer to those of the other groups.
-fn join(joined: Option<News>, group: GroupId, news: News) -> Result<News> {
-    Ok(match (joined, news) {
-        (_, News::Failed(error)) => return Err(error),
-        (None, News::Kept(kept)) => {
-            News::Spanned(Box::new(Spanned { count: 0, kept: vec![(group, *kept)] }))
+fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<FlowEvent> {
+    Ok(match (joined, result) {
+        (_, FlowEvent::Failed(error)) => return Err(error),
+        (None, FlowEvent::Kept(kept)) => {
+            FlowEvent::Spanned(Box::new(Spanned { count: 0, kept: vec![(group, *kept)] }))
         }
-        (Some(News::Spanned(mut all)), News::Kept(kept)) => {
+        (Some(FlowEvent::Spanned(mut all)), FlowEvent::Kept(kept)) => {
             all.kept.push((group, *kept));
-            News::Spanned(all)
+            FlowEvent::Spanned(all)
         }
-        (Some(News::SystemRows(all)), News::SystemRows(rows)) => {
-            News::SystemRows([all, rows].concat())
+        (Some(FlowEvent::SystemRows(all)), FlowEvent::SystemRows(rows)) => {
+            FlowEvent::SystemRows([all, rows].concat())
         }
-        (Some(News::Shard(ShardReply::Waits(all))), News::Shard(ShardReply::Waits(waits))) => {
-            News::Shard(ShardReply::Waits([all, waits].concat()))
-        }
-        (None, news) => news,
+        (
+            Some(FlowEvent::Shard(ShardReply::Waits(all))),
+            FlowEvent::Shard(ShardReply::Waits(waits)),
+        ) => FlowEvent::Shard(ShardReply::Waits([all, waits].concat())),
+        (None, result) => result,
         _ => return Err(Error::internal("groups have answered one request in different ways")),
     })
 }
@@ -366,7 +369,7 @@ impl Spans {
             rounds: ClockRounds::default(),
             waiting: Map::new(),
             stepped: runtime.mailbox(),
-            news: VecDeque::new(),
+            results: VecDeque::new(),
             fragments: Fragments::new(runtime),
         };
         let (jobs, by_owner, events) = (Map::new(), Map::new(), VecDeque::new());
@@ -409,9 +412,9 @@ impl Spans {
         }
     }
 
-    /// Ends an owner's job, if it has one. The owner hears nothing more of it.
+    /// Ends an owner's job, if it has one. The owner receives no further results.
     pub fn cancel(&mut self, owner: Owner, gateway: &mut Gateway, context: gateway::Context<'_>) {
-        self.queues.news.retain(|(to, _)| *to != owner);
+        self.queues.results.retain(|(to, _)| *to != owner);
         if let Some(id) = self.by_owner.get(&owner).copied() {
             self.remove(id, gateway, context);
         }
@@ -428,8 +431,8 @@ impl Spans {
     }
 
     /// Takes the end of a job's flow.
-    pub fn answered(&mut self, id: u64, group: GroupId, news: News) {
-        self.events.push_back((id, Event::Answer(group, news)));
+    pub fn answered(&mut self, id: u64, group: GroupId, result: FlowEvent) {
+        self.events.push_back((id, Event::Answer(group, result)));
     }
 
     /// Takes a peer's answer to a clock round.
@@ -484,16 +487,16 @@ impl Spans {
         deadlines.chain(self.queues.fragments.next_deadline()).min()
     }
 
-    /// Whether `step` or `next_news` has something to do.
+    /// Whether `step` or `next_result` has something to do.
     #[inline]
     pub fn has_work(&self) -> bool {
-        !self.events.is_empty() || !self.queues.news.is_empty()
+        !self.events.is_empty() || !self.queues.results.is_empty()
     }
 
-    /// The next news for an owner.
+    /// The next result for an owner.
     #[inline]
-    pub fn next_news(&mut self) -> Option<(Owner, News)> {
-        self.queues.news.pop_front()
+    pub fn next_result(&mut self) -> Option<(Owner, FlowEvent)> {
+        self.queues.results.pop_front()
     }
 
     /// Handles one queued event; false if there is none.
@@ -511,7 +514,8 @@ impl Spans {
         }
         let context = &mut Context { node, gateway, replication, now };
         let result = kind.step(event, &mut Flows { context, id, job, queues: &mut self.queues });
-        let Some(end) = result.as_ref().err().cloned().map(News::Failed).or(job.end.take()) else {
+        let Some(end) = result.as_ref().err().cloned().map(FlowEvent::Failed).or(job.end.take())
+        else {
             return true;
         };
         let (owner, txn) = (job.owner, job.caller.transaction.as_ref().map(|it| it.txn));
@@ -523,7 +527,7 @@ impl Spans {
             // The session may bind the statement again, and must not meet these intents.
             gateway.step(Input::Undo(txn, from), context);
         }
-        self.queues.news.push_back((owner, end));
+        self.queues.results.push_back((owner, end));
         true
     }
 }

@@ -230,7 +230,7 @@ pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
 
 /// Whether a group may be read from its leader. Every node reads the catalog's group itself.
 fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
-    group > GroupId::ROWS && context.replication.named_by_all() & MEMBERS != 0
+    group > GroupId::ROWS && context.replication.common_features() & MEMBERS != 0
 }
 
 /// The tables of which this group is the first shard read, except those that the transaction has changed.

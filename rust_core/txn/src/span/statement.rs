@@ -22,7 +22,7 @@ use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{Applying, empty, locked_keys, split};
 use super::{Flows, Query, Wait};
-use crate::gateway::{Delivery, News, Spanned};
+use crate::gateway::{Delivery, FlowEvent, Spanned};
 use crate::leader::work::{
     Apply, FlowId, Kept, Level, Rows, ShardReply, ShardWork, Then, Verdict, Work,
 };
@@ -259,26 +259,26 @@ impl Statement {
     pub fn answered(
         &mut self,
         group: GroupId,
-        news: News,
+        result: FlowEvent,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
-        match (news, &mut self.stage) {
-            (News::Failed(error), _) => Err(error),
-            (News::Shard(ShardReply::Values(values)), Stage::Values) => {
+        match (result, &mut self.stage) {
+            (FlowEvent::Failed(error), _) => Err(error),
+            (FlowEvent::Shard(ShardReply::Values(values)), Stage::Values) => {
                 self.values.extend(values);
                 self.begin_run(flows)
             }
-            (News::Shard(ShardReply::Fenced(index, taken)), Stage::Fences(fences)) => {
+            (FlowEvent::Shard(ShardReply::Fenced(index, taken)), Stage::Fences(fences)) => {
                 fences.note(group, index, taken, flows.context.now);
                 self.resume(flows)
             }
-            (News::Kept(kept), Stage::Applying(applying, ..)) => {
+            (FlowEvent::Kept(kept), Stage::Applying(applying, ..)) => {
                 match applying.answered(group, *kept, flows) {
                     Some((verdict, kept)) => self.applied(verdict, kept, flows),
                     None => Ok(()),
                 }
             }
-            (News::Shard(ShardReply::Values(_)), Stage::Returning(_)) => {
+            (FlowEvent::Shard(ShardReply::Values(_)), Stage::Returning(_)) => {
                 let stage = std::mem::replace(&mut self.stage, Stage::Working);
                 let Stage::Returning(finished) = stage else { unreachable!("matched above") };
                 self.end(finished, flows);
@@ -305,7 +305,7 @@ impl Statement {
                 Ok(())
             }
             Ok(Progress::Done(finished)) => {
-                flows.tell_drawn(stepped.running.drawn());
+                flows.report_sequences(stepped.running.drawn());
                 drop(stepped.running);
                 self.computed(finished, flows)
             }
@@ -318,7 +318,7 @@ impl Statement {
             Err(_) if self.may_gather_again() => self.run_again(flows),
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => {
-                flows.tell_drawn(stepped.running.drawn());
+                flows.report_sequences(stepped.running.drawn());
                 Err(self.conflict_or(error))
             }
         }
@@ -365,7 +365,7 @@ impl Statement {
             } else {
                 self.credit = self.credit.saturating_sub_unsigned(bytes as u64);
                 self.has_sent_rows = true;
-                flows.tell(News::Rows(delivery));
+                flows.notify(FlowEvent::Rows(delivery));
             }
         }
         self.stage = Stage::Credit;
@@ -560,16 +560,16 @@ impl Statement {
             gather.finish(flows.job.owner);
         }
         for rows in run.held {
-            flows.tell(News::Rows(rows));
+            flows.notify(FlowEvent::Rows(rows));
         }
         if !finished.news.is_empty() {
-            flows.tell(News::Sequences(finished.news));
+            flows.notify(FlowEvent::Sequences(finished.news));
         }
         let mut kept = std::mem::take(&mut self.grants);
         kept.extend(run.kept);
         flows.end(match self.query.caller.transaction {
-            Some(_) => News::Spanned(Box::new(Spanned { count: finished.count, kept })),
-            None => News::Finished(finished.count, Timestamp::MIN),
+            Some(_) => FlowEvent::Spanned(Box::new(Spanned { count: finished.count, kept })),
+            None => FlowEvent::Finished(finished.count, Timestamp::MIN),
         });
     }
 }

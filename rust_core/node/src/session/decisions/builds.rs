@@ -5,7 +5,7 @@
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_txn::catalog::OwnObjects;
 
-use super::super::{Below, SessionId, Sessions};
+use super::super::{SessionId, Sessions, TxnServices};
 
 /// A committed change that waits for indexes.
 pub struct BuildWait {
@@ -29,14 +29,14 @@ pub(super) fn new_indexes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Ve
 
 impl Sessions {
     /// Completes a committed schema change that this node has applied, or has it wait for its indexes.
-    pub(in crate::session) fn end_commit(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn end_commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let indexes = std::mem::take(&mut session.new_indexes);
         match session.running.as_ref().filter(|_| !indexes.is_empty()) {
             Some(running) => {
                 self.build_waits.push(BuildWait { session: id, number: running.number, indexes });
             }
-            None => self.end_build(below, id),
+            None => self.end_build(services, id),
         }
     }
 
@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     /// Answers a session whose schema change has committed.
-    pub fn end_build(&mut self, below: &mut Below<'_>, id: SessionId) {
-        self.on_commit_applied(below, id);
+    pub fn end_build(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.on_commit_applied(services, id);
     }
 }

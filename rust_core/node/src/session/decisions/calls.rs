@@ -10,7 +10,7 @@ use phantom_wire::pg::Outcome;
 use super::WRITES;
 use crate::session::roles::rights::role_of;
 use crate::session::slow::Wait;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The result of a call: each value as text, or NULL.
 pub type TextRows = Vec<Vec<Option<String>>>;
@@ -20,7 +20,7 @@ impl Sessions {
     /// now waits or has failed.
     pub(in crate::session) fn begin_cluster_call(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Planned,
     ) -> bool {
@@ -31,10 +31,10 @@ impl Sessions {
         match self.encode_call(id, &call, planned) {
             Ok(request) => {
                 let session = self.live.get_mut(&id).expect("its statement runs");
-                session.timing.wait(below.now, Some(Wait::Decision));
+                session.timing.wait(services.now, Some(Wait::Decision));
                 self.ask(id, "call", request);
             }
-            Err(error) => self.fail_running(below, id, error),
+            Err(error) => self.fail_running(services, id, error),
         }
         true
     }
@@ -76,7 +76,7 @@ impl Sessions {
     /// Resumes a statement with the control plane's answer to its call.
     pub(in crate::session) fn on_call_answered(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         rows: &TextRows,
         notices: &[Error],
@@ -87,15 +87,15 @@ impl Sessions {
         let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };
         session.pg.notices(notices);
         if call.is_alter_system() {
-            return self.end_running(below, id, Outcome::Done { rows: 0, notices: Vec::new() });
+            return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
         }
         match call.result(rows, &session.pg.eval()) {
             Ok(result) => {
                 running.call_result = Some(result);
                 let parameters = running.parameters.clone();
-                self.begin_query(below, id, &planned, &parameters);
+                self.begin_query(services, id, &planned, &parameters);
             }
-            Err(error) => self.fail_running(below, id, error),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 }

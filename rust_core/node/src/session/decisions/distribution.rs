@@ -3,10 +3,10 @@
 use phantom_base::Result;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::SHARDS;
-use phantom_replication::refuse_unnamed;
+use phantom_replication::require_features;
 use phantom_sql::schema::{CallContext, SchemaChange};
 
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// Resolves a session's change if it is such a call, and gives the session the call's steps.
@@ -15,14 +15,15 @@ impl Sessions {
     /// For bad arguments, and while some member's release does not support shards.
     pub(super) fn resolve_call(
         &mut self,
-        below: &Below<'_>,
+        services: &TxnServices<'_>,
         id: SessionId,
         change: &SchemaChange,
         catalog: &CatalogSnapshot,
     ) -> Result<Option<SchemaChange>> {
         let SchemaChange::Distribution(call) = change else { return Ok(None) };
         // The control plane allocates shard groups before any descriptor is written.
-        refuse_unnamed(SHARDS, below.leaders.named_by_all()).map_err(|refused| refused.told())?;
+        require_features(SHARDS, services.leaders.common_features())
+            .map_err(|refused| refused.to_client_error())?;
         let cluster = self.catalog_of_cluster(id);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_ref().expect("the caller looked it up");

@@ -18,7 +18,7 @@ pub fn puts(
     mut objects: OwnObjects,
     role: u32,
 ) -> Result<Vec<RowPut>> {
-    own_new(catalog, &mut objects, role);
+    set_owners(catalog, &mut objects, role);
     let mut puts = held(catalog, &objects)?;
     for (oid, object) in objects {
         let old = catalog.object_by_oid(oid);
@@ -89,7 +89,7 @@ pub fn emptied<'o>(catalog: &CatalogSnapshot, oids: impl Iterator<Item = &'o u32
 }
 
 /// Sets the owner of new objects: the creating role or, for a column's sequence, the table's owner.
-fn own_new(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
+fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
     for (oid, object) in objects {
         let Some(object) = object.as_mut().filter(|_| catalog.object_by_oid(*oid).is_none()) else {
             continue;

@@ -22,7 +22,7 @@ use phantom_query::catalog::{
 use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS,
 };
-use phantom_replication::refuse_unnamed;
+use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::schema::foreign_keys::ResolvedKey;
 use phantom_sql::statement::{Body, Planned};
@@ -36,7 +36,7 @@ use super::super::plans::Awaited;
 use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
 use super::super::state::{Again, Procedure, Session, Stage};
-use super::super::{Below, SessionId, Sessions};
+use super::super::{SessionId, Sessions, TxnServices};
 use super::WRITES;
 use super::rows::{emptied, puts, schema_put, shard_puts};
 
@@ -48,7 +48,7 @@ pub struct Change {
     database: u32,
     /// Notices to send to the client on success.
     notices: Vec<Error>,
-    /// Whether the change has committed, and the client has yet to be told.
+    /// Whether the change has committed, and the client has no reply yet.
     is_committed: bool,
     /// New indexes and foreign keys to enforce on existing rows, as OIDs by table OID.
     rules: Vec<(u32, Vec<u32>)>,
@@ -74,30 +74,34 @@ impl Change {
 
 impl Sessions {
     /// Starts a session's schema change by waiting for the newest catalog.
-    pub(in crate::session) fn begin_change(&mut self, below: &Below<'_>, id: SessionId) {
+    pub(in crate::session) fn begin_change(&mut self, services: &TxnServices<'_>, id: SessionId) {
         let session = self.live.get_mut(&id).expect("it has just asked");
-        session.timing.wait(below.now, Some(Wait::Decision));
+        session.timing.wait(services.now, Some(Wait::Decision));
         self.wait_for_catalog(id, Awaited::Decision);
     }
 
     /// Checks privileges, then asks the control plane to decide a session's schema change.
-    pub(in crate::session) fn decide_change(&mut self, below: &mut Below<'_>, id: SessionId) {
-        if self.take_schemas(below, id) {
+    pub(in crate::session) fn decide_change(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
+        if self.take_schemas(services, id) {
             return;
         }
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(statement) = running.and_then(|running| running.statement.clone()) else { return };
         let Body::Schema(change) = &statement.body else { return };
         let (catalog, database) = self.catalog_for(id, change);
-        let resolved = match self.resolve_call(below, id, change, &catalog) {
+        let resolved = match self.resolve_call(services, id, change, &catalog) {
             Ok(resolved) => resolved,
-            Err(error) => return self.fail_running(below, id, error),
+            Err(error) => return self.fail_running(services, id, error),
         };
         let change = resolved.as_ref().unwrap_or(change);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return };
         if !change.is_current(&catalog) {
-            // Somebody else has changed the table since it was bound.
+            // Another session has changed the table since it was bound.
             let (parameters, is_part) = (running.parameters.clone(), running.is_part);
             let rebound = running.rebound;
             let values = Vec::new();
@@ -113,7 +117,7 @@ impl Sessions {
         let encoded = may.and_then(|()| encode(change, &catalog));
         let body = match encoded {
             Ok(body) => body,
-            Err(error) => return self.fail_running(below, id, error),
+            Err(error) => return self.fail_running(services, id, error),
         };
         if change.new_schema(&catalog).is_some() {
             session.pg.use_temporary();
@@ -142,7 +146,7 @@ impl Sessions {
 
     /// Locks the schemas and types whose dependents a change moves or drops. Returns whether the session must
     /// wait for the locks.
-    fn take_schemas(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
+    fn take_schemas(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
         let catalog = self.catalog_of(id);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return false };
@@ -157,7 +161,7 @@ impl Sessions {
         running.procedure =
             Procedure::SchemaChange(Box::new(Change { takes_schemas: true, ..Change::default() }));
         let group = self.catalog.group();
-        self.give(below, id, group, Work::WriteRows(puts));
+        self.send_work(services, id, group, Work::WriteRows(puts));
         true
     }
 
@@ -176,7 +180,7 @@ impl Sessions {
     /// Writes the descriptors that the control plane has returned.
     pub(in crate::session) fn write_change(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         objects: OwnObjects,
         notices: Vec<Error>,
@@ -186,8 +190,9 @@ impl Sessions {
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
         let Some(change) = running.procedure.change_mut() else { return };
-        if let Err(refused) = refuse_unnamed(needs(&objects), below.leaders.named_by_all()) {
-            return self.fail_running(below, id, refused.told());
+        if let Err(refused) = require_features(needs(&objects), services.leaders.common_features())
+        {
+            return self.fail_running(services, id, refused.to_client_error());
         }
         change.notices = notices;
         session.has_changed_prefixes |= has_prefixes(&change.catalog, &objects);
@@ -201,7 +206,7 @@ impl Sessions {
         if let Err(error) = tables.try_for_each(|it| {
             it.check_hnsw().and_then(|()| change.catalog.check_prefixes(it, role, database))
         }) {
-            return self.fail_running(below, id, error);
+            return self.fail_running(services, id, error);
         }
         let known = if empties {
             emptied(&change.catalog, objects.iter().map(|(oid, _)| oid))
@@ -211,16 +216,16 @@ impl Sessions {
         match puts((&change.catalog, change.database), objects, role) {
             Ok(puts) if puts.is_empty() => {
                 let end = change.end();
-                self.end_running(below, id, end);
+                self.end_running(services, id, end);
             }
             Ok(puts) => {
                 if has_shards {
-                    self.begin_implicit_transaction(below, id);
+                    self.begin_implicit_transaction(services, id);
                 }
                 let group = self.catalog.group();
-                self.give(below, id, group, Work::WriteRows([puts, known].concat()));
+                self.send_work(services, id, group, Work::WriteRows([puts, known].concat()));
             }
-            Err(error) => self.fail_running(below, id, error),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 
@@ -228,7 +233,7 @@ impl Sessions {
     /// existing rows. Returns the statement's outcome if no phase is left.
     pub(in crate::session) fn enforce(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         end: Outcome,
     ) -> Option<Outcome> {
@@ -245,8 +250,8 @@ impl Sessions {
                 puts.map(|(set, puts)| (group_of_set(set), Work::WriteRows(puts))).collect();
             change.notices.clone_from(notices);
             change.enforces = true;
-            let caller = self.caller(below, id);
-            self.submit_job(below, id, Request::Each(caller, requests), Stage::Submitted);
+            let caller = self.caller(services, id);
+            self.submit_job(services, id, Request::Each(caller, requests), Stage::Submitted);
             return None;
         }
         let Some((oid, rules)) = change.rules.pop() else { return Some(end) };
@@ -273,7 +278,7 @@ impl Sessions {
         let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
         let call = Call::Local { planned, parameters: Arc::from([]) };
         let query = Query { is_point: false, call, eval, defers: false };
-        self.give(below, id, group, Work::Query(Box::new(query)));
+        self.send_work(services, id, group, Work::Query(Box::new(query)));
         None
     }
 
@@ -286,12 +291,16 @@ impl Sessions {
     }
 
     /// Reports a commit that this node has applied, unless the other nodes must apply it first.
-    pub(in crate::session) fn on_commit_applied(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn on_commit_applied(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let Some(session) = self.live.get_mut(&id) else { return };
         if std::mem::take(&mut session.has_changed_prefixes) {
             self.ask(id, "prefixes", Vec::new());
         } else {
-            self.tell_of_commit(below, id);
+            self.report_commit(services, id);
         }
     }
 
@@ -299,7 +308,7 @@ impl Sessions {
     /// waits for no such answer.
     pub(in crate::session) fn on_prefixes_applied(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         warnings: &[Error],
     ) -> bool {
@@ -307,13 +316,13 @@ impl Sessions {
         let change = running.and_then(|running| running.procedure.change_mut());
         let Some(change) = change.filter(|change| change.is_committed) else { return false };
         change.notices.extend_from_slice(warnings);
-        self.tell_of_commit(below, id)
+        self.report_commit(services, id)
     }
 
     /// Completes a session's schema change if it has committed. Returns whether it had.
-    pub(in crate::session) fn tell_of_commit(
+    pub(in crate::session) fn report_commit(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
@@ -323,7 +332,7 @@ impl Sessions {
         let end = change.end();
         self.live.get_mut(&id).expect("looked up above").asked = None;
         self.keeps_tables(id);
-        self.end_running(below, id, end);
+        self.end_running(services, id, end);
         true
     }
 }

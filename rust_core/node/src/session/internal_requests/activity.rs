@@ -19,7 +19,7 @@ use phantom_types::{Draws, EvalContext, Reach};
 use crate::health::time_of;
 use crate::session::roles::rights::role_of;
 use crate::session::state::{Running, Session};
-use crate::session::{Below, SLOT_BITS, SessionId, Sessions};
+use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices};
 
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
 const NUMBER_BITS: u32 = 16;
@@ -130,14 +130,19 @@ impl Sessions {
     }
 
     /// The value of a fact about the session or node that a statement requests.
-    pub(in crate::session) fn fact(&self, below: &Below<'_>, id: SessionId, fact: Fact) -> i64 {
+    pub(in crate::session) fn fact(
+        &self,
+        services: &TxnServices<'_>,
+        id: SessionId,
+        fact: Fact,
+    ) -> i64 {
         match fact {
             Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
-            Fact::Start => self.started.unwrap_or(below.wall_us),
+            Fact::Start => self.started.unwrap_or(services.wall_us),
             Fact::Token => self.live.get(&id).map_or(0, |it| it.seen().0.cast_signed()),
             Fact::IsStandby => self.is_standby.into(),
-            Fact::Position => below.leaders.position().0.cast_signed(),
-            Fact::LastCommit => time_of(below.leaders.position().1).unwrap_or(0),
+            Fact::Position => services.leaders.position().0.cast_signed(),
+            Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
             Fact::Transaction => unreachable!("it has a number for the whole of it"),
         }
     }
@@ -145,14 +150,14 @@ impl Sessions {
     /// A unique number for the statement's transaction, or for the statement itself in autocommit.
     pub(in crate::session) fn transaction_number(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         is_part: bool,
     ) -> i64 {
         let txn = if is_part {
-            self.transaction(below, id).id()
+            self.transaction(services, id).id()
         } else {
-            below.gateway.next_txn(below.leaders)
+            services.gateway.next_txn(services.leaders)
         };
         let word = |bytes: &[u8]| bytes.iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
         let (begin, rest) = txn.split_at(8);
@@ -178,16 +183,16 @@ impl Sessions {
     }
 
     /// Delivers the pending signals. Returns whether there were any.
-    pub(in crate::session) fn on_signals(&mut self, below: &mut Below<'_>) -> bool {
+    pub(in crate::session) fn on_signals(&mut self, services: &mut TxnServices<'_>) -> bool {
         let signals = std::mem::take(&mut self.signals);
         for (pid, ends) in &signals {
-            self.signal(below, *pid, *ends);
+            self.signal(services, *pid, *ends);
         }
         !signals.is_empty()
     }
 
     /// Cancels the statement of the session with that pid, or terminates the session if `ends`.
-    pub fn signal(&mut self, below: &mut Below<'_>, pid: u32, ends: bool) {
+    pub fn signal(&mut self, services: &mut TxnServices<'_>, pid: u32, ends: bool) {
         let Some(id) = self.by_pid.get(&pid).copied() else { return };
         let error = if ends {
             let message = "terminating connection due to administrator command";
@@ -195,7 +200,7 @@ impl Sessions {
         } else {
             Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
         };
-        self.cancel(below, id, error.with_routine("ProcessInterrupts"));
+        self.cancel(services, id, error.with_routine("ProcessInterrupts"));
     }
 
     /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.

@@ -12,14 +12,14 @@ use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::OUTCOMES;
-use phantom_replication::refuse_unnamed;
+use phantom_replication::require_features;
 use phantom_sql::statement::Body;
 use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
 
 use crate::session::state::{Again, Procedure, Running, Session, Stage};
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The encoded key columns of an idempotency key's row.
 fn columns_of(key: &str) -> Vec<u8> {
@@ -54,12 +54,12 @@ impl Sessions {
     /// Writes the transaction's idempotency key at the leader, and holds a statement back until that is done.
     pub(in crate::session) fn take_key(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         begun: Again,
     ) {
         let session = self.live.get_mut(&id).expect("it has just asked");
-        session.timing.begin(below.now, &begun.statement.text);
+        session.timing.begin(services.now, &begun.statement.text);
         let key = session.pg.settings().idempotency_key().expect("the caller has seen it");
         let RelationId { set, number } = RelationId::OUTCOMES;
         let put = RowPut {
@@ -70,20 +70,20 @@ impl Sessions {
         };
         let running = Running::new(None, Arc::from([]), true);
         let procedure = Procedure::IdempotencyKey(Box::new(begun));
-        self.run_next(below, id, Running { procedure, ..running });
-        match refuse_unnamed(OUTCOMES, below.leaders.named_by_all()) {
+        self.run_next(services, id, Running { procedure, ..running });
+        match require_features(OUTCOMES, services.leaders.common_features()) {
             Ok(()) => {
                 let group = self.catalog.group();
-                self.give(below, id, group, Work::WriteRows(vec![put]));
+                self.send_work(services, id, group, Work::WriteRows(vec![put]));
             }
-            Err(refused) => self.fail_running(below, id, refused.told()),
+            Err(refused) => self.fail_running(services, id, refused.to_client_error()),
         }
     }
 
     /// Starts the statement that waited for its transaction's idempotency key.
     pub(in crate::session) fn key_taken(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         kept: Kept,
     ) {
@@ -94,8 +94,8 @@ impl Sessions {
             unreachable!("the caller has checked it")
         };
         match self.keep_writes(id, kept) {
-            Outcome::Failed(error) => self.fail_running(below, id, error),
-            _ => self.begin(below, id, *begun),
+            Outcome::Failed(error) => self.fail_running(services, id, error),
+            _ => self.begin(services, id, *begun),
         }
     }
 }

@@ -16,7 +16,7 @@ use phantom_types::Datum;
 
 use crate::session::slow::Wait;
 use crate::session::state::{Session, Stage};
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The session-level advisory locks of a session.
 pub struct Locks {
@@ -55,7 +55,7 @@ enum Unlock {
     Missing,
     /// The lock is still held in the same mode.
     Kept,
-    /// The lock is released or downgraded, which the leader must be told.
+    /// The lock is released or downgraded, so the leader must be notified.
     Left(Option<Mode>),
 }
 
@@ -131,7 +131,7 @@ impl Sessions {
     /// Starts an internal request. Returns its result if no leader is needed.
     pub(super) fn run_internal_request(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         internal_request: InternalRequest,
     ) -> Option<Datum> {
@@ -161,29 +161,29 @@ impl Sessions {
         };
         let is_transactions =
             matches!(internal_request, InternalRequest::Lock { is_transactions: true, .. });
-        self.give_advisory(below, id, ask, is_transactions);
+        self.send_advisory(services, id, ask, is_transactions);
         None
     }
 
     /// Asks the leader whether a session still holds its locks.
-    pub(super) fn ask_for_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
-        self.give_advisory(below, id, AdvisoryAsk::Leave(Vec::new()), false);
+    pub(super) fn ask_for_locks(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.send_advisory(services, id, AdvisoryAsk::Leave(Vec::new()), false);
     }
 
     /// Requests a listing of locks from all leaders.
-    pub(super) fn ask_who_has_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
-        let requests = below.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
+    pub(super) fn request_lock_listing(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        let requests = services.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
         self.submit_job(
-            below,
+            services,
             id,
             Request::Each(Caller::default(), requests.collect()),
             Stage::InternalRequest,
         );
     }
 
-    fn give_advisory(
+    fn send_advisory(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         ask: AdvisoryAsk,
         is_transactions: bool,
@@ -191,9 +191,9 @@ impl Sessions {
         let group = self.group_of_locks();
         let catalog_version = self.snapshot().version();
         let part = if is_transactions {
-            self.whole_part(below, id, group)
+            self.whole_part(services, id, group)
         } else {
-            self.part_of_locks(below, id)
+            self.part_of_locks(services, id)
         };
         let session = self.live.get_mut(&id).expect("its statement runs");
         let other = if is_transactions {
@@ -203,17 +203,17 @@ impl Sessions {
         };
         let running = session.running.as_mut().expect("its statement runs");
         running.stage = Stage::InternalRequest;
-        session.timing.wait(below.now, Some(Wait::Leader));
+        session.timing.wait(services.now, Some(Wait::Leader));
         let work = Work::Advisory(Advisory { beside: other, ask });
         let start = Start { catalog_version, part: Some(part), ..session.request(id, group, work) };
-        below.tell(Input::Start(start));
+        services.send(Input::Start(start));
     }
 
     /// The state of the transaction that owns the session-level locks, which is created if necessary.
-    fn part_of_locks(&mut self, below: &mut Below<'_>, id: SessionId) -> Part {
+    fn part_of_locks(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> Part {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let locks = session.locks.get_or_insert_with(|| {
-            let txn = below.gateway.next_txn(below.leaders);
+            let txn = services.gateway.next_txn(services.leaders);
             Box::new(Locks { txn, grant: None, taken: Map::new() })
         });
         Part {
@@ -233,7 +233,7 @@ impl Sessions {
     /// `54000` and similar errors, if the transaction cannot continue.
     pub(super) fn note_locks(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         internal_request: Option<InternalRequest>,
         kept: Kept,
@@ -256,33 +256,45 @@ impl Sessions {
         {
             *locks.taken.entry(key).or_default().count(is_shared) += 1;
         }
-        self.forget_no_locks(below, id);
+        self.forget_no_locks(services, id);
         Ok(())
     }
 
     /// Ends the transaction that owns the session-level locks, if it holds none.
-    pub(in crate::session) fn forget_no_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn forget_no_locks(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let session = self.live.get_mut(&id);
         if session.is_some_and(|it| it.locks.as_ref().is_some_and(|it| it.taken.is_empty())) {
-            self.leave_locks(below, id);
+            self.leave_locks(services, id);
         }
     }
 
     /// Releases all session-level locks.
-    pub(in crate::session) fn leave_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn leave_locks(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let locks = self.live.get_mut(&id).and_then(|session| session.locks.take());
         if let Some(locks) = locks {
-            below.tell(Input::End(locks.txn));
+            services.send(Input::End(locks.txn));
         }
     }
 
     /// Releases the session-level locks at the leader, because the outcome of a lock request will never be
     /// known. If the session held any, its next statement terminates it.
-    pub(in crate::session) fn doubt_locks(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn discard_unknown_locks(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let locks = self.live.get(&id).and_then(|session| session.locks.as_ref());
         if let Some(txn) = locks.map(|locks| locks.txn) {
-            below.tell(Input::End(txn));
+            services.send(Input::End(txn));
         }
-        self.forget_no_locks(below, id);
+        self.forget_no_locks(services, id);
     }
 }

@@ -27,7 +27,7 @@ use phantom_txn::leader::work::Kept;
 use phantom_types::Datum;
 
 use super::state::{Procedure, Running, Stage};
-use super::{Below, SessionId, Sessions};
+use super::{SessionId, Sessions, TxnServices};
 
 /// The internal requests of a running statement.
 pub struct InternalRequests {
@@ -83,7 +83,7 @@ impl Sessions {
     /// completed before a schema change made it bind again.
     pub(super) fn begin_internal_requests(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         values: Vec<Datum>,
     ) {
@@ -99,14 +99,14 @@ impl Sessions {
                     is_sure: false,
                     shown: None,
                 }));
-                self.go_on_internal_requests(below, id);
+                self.go_on_internal_requests(services, id);
             }
-            Err(error) => self.fail_running(below, id, error),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 
     /// Completes requests locally until one must wait. Runs the statement when none is left.
-    fn go_on_internal_requests(&mut self, below: &mut Below<'_>, id: SessionId) {
+    fn go_on_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         loop {
             let session = self.live.get_mut(&id).expect("its statement runs");
             let has_locks = session.held().is_some();
@@ -117,21 +117,21 @@ impl Sessions {
             else {
                 let statement = running.statement.as_ref().expect("it is one");
                 if has_locks && !internal_requests.is_sure {
-                    self.ask_for_locks(below, id);
+                    self.ask_for_locks(services, id);
                 } else if internal_requests.shown.is_none() && statement.asks_for_locks() {
-                    self.ask_who_has_locks(below, id);
+                    self.request_lock_listing(services, id);
                 } else {
-                    self.run_after_internal_requests(below, id);
+                    self.run_after_internal_requests(services, id);
                 }
                 return;
             };
             let value = match next {
                 None => Some(Datum::Null),
-                Some(InternalRequest::Sleep(us)) if us > 0 => return self.sleep(below, id, us),
+                Some(InternalRequest::Sleep(us)) if us > 0 => return self.sleep(services, id, us),
                 Some(internal_request @ InternalRequest::Sleep(_)) => {
                     Some(internal_request.value(true))
                 }
-                Some(internal_request) => self.run_internal_request(below, id, internal_request),
+                Some(internal_request) => self.run_internal_request(services, id, internal_request),
             };
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             let internal_requests =
@@ -146,7 +146,7 @@ impl Sessions {
     /// Stores the leaders' listing of locks, and resumes the statement.
     pub(super) fn locks_shown(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         locks: Vec<(Vec<u8>, u64)>,
     ) {
@@ -156,12 +156,12 @@ impl Sessions {
         let internal_requests =
             running.procedure.internal_requests_mut().expect("the caller looked it up");
         internal_requests.shown = Some(locks);
-        self.go_on_internal_requests(below, id);
+        self.go_on_internal_requests(services, id);
     }
 
     /// Suspends a session for `us` microseconds, without blocking others.
-    fn sleep(&mut self, below: &Below<'_>, id: SessionId, us: u64) {
-        let at = below.now.saturating_add(us.saturating_mul(1_000));
+    fn sleep(&mut self, services: &TxnServices<'_>, id: SessionId, us: u64) {
+        let at = services.now.saturating_add(us.saturating_mul(1_000));
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         running.stage = Stage::Sleeping(at);
@@ -169,8 +169,9 @@ impl Sessions {
     }
 
     /// Resumes the sessions whose sleep has ended.
-    pub(super) fn wake(&mut self, below: &mut Below<'_>) {
-        while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= below.now) {
+    pub(super) fn wake(&mut self, services: &mut TxnServices<'_>) {
+        while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= services.now)
+        {
             self.wakes.remove(&(at, id));
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             // A cancelled session may be running its next statement by now.
@@ -181,7 +182,7 @@ impl Sessions {
                 let internal_requests =
                     running.procedure.internal_requests_mut().expect("a sleep is one");
                 internal_requests.values.push(InternalRequest::Sleep(0).value(true));
-                self.go_on_internal_requests(below, id);
+                self.go_on_internal_requests(services, id);
             }
         }
     }
@@ -189,7 +190,7 @@ impl Sessions {
     /// Handles a leader's reply to an internal request.
     pub(super) fn internal_request_done(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         kept: Kept,
     ) {
@@ -207,21 +208,21 @@ impl Sessions {
         }
         if let Some(why) = running.cancelled.take() {
             if internal_request.is_none() {
-                return self.fail_running(below, id, why);
+                return self.fail_running(services, id, why);
             }
             // The cancellation came too late, and the client must learn that it holds the lock.
             if let Some(deadline) = running.deadline.take() {
                 self.deadlines.remove(&(deadline, id));
             }
         }
-        match self.note_locks(below, id, internal_request, kept) {
-            Ok(()) => self.go_on_internal_requests(below, id),
-            Err(error) => self.fail_running(below, id, error),
+        match self.note_locks(services, id, internal_request, kept) {
+            Ok(()) => self.go_on_internal_requests(services, id),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 
     /// Runs the statement with the results of its internal requests.
-    fn run_after_internal_requests(&mut self, below: &mut Below<'_>, id: SessionId) {
+    fn run_after_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         let internal_requests =
@@ -233,7 +234,7 @@ impl Sessions {
         let Body::Query(planned) = &statement.body else {
             unreachable!("only queries have internal requests")
         };
-        self.begin_query(below, id, planned, &parameters);
+        self.begin_query(services, id, planned, &parameters);
     }
 
     /// Sends a warning to a session's client. The statement continues.

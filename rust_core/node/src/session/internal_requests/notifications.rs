@@ -1,5 +1,5 @@
 //! Passes the notifications of committed transactions to the sessions of this node that listen, and
-//! queues them for the other nodes (`core/carry/notifications.rs`).
+//! queues them for the other nodes (`core/effects/notifications.rs`).
 
 use phantom_base::Set;
 use phantom_base::sync::Arc;

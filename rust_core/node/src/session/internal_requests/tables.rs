@@ -12,7 +12,7 @@ use phantom_mvcc::Mode;
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::TABLE_LOCKS;
-use phantom_replication::refuse_unnamed;
+use phantom_replication::require_features;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
 use phantom_txn::leader::{WRITER, schema_key_in};
@@ -20,7 +20,7 @@ use phantom_wire::pg::Outcome;
 
 use crate::session::plans::{Awaited, is_current};
 use crate::session::state::{Again, Procedure, Stage};
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The locks that a LOCK TABLE does not hold yet, with their sets. The last one is requested next.
 pub type PendingLocks = Vec<(Arc<Table>, u32, AdvisoryAsk)>;
@@ -42,15 +42,15 @@ impl Sessions {
     /// Starts a session's LOCK TABLE.
     pub(in crate::session) fn begin_locking(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         lock: &LockTables,
     ) {
         let (first, second) = key_modes(lock.mode);
         if first == Mode::NoKeyUpdate
-            && let Err(refused) = refuse_unnamed(TABLE_LOCKS, below.leaders.named_by_all())
+            && let Err(refused) = require_features(TABLE_LOCKS, services.leaders.common_features())
         {
-            return self.fail_running(below, id, refused.told());
+            return self.fail_running(services, id, refused.to_client_error());
         }
         let mut pending = PendingLocks::new();
         for table in lock.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
@@ -65,23 +65,33 @@ impl Sessions {
             pending.extend(shards.map(|set| take(set, &[], first)));
         }
         pending.reverse();
-        self.request_table_lock(below, id, pending);
+        self.request_table_lock(services, id, pending);
     }
 
-    fn request_table_lock(&mut self, below: &mut Below<'_>, id: SessionId, pending: PendingLocks) {
+    fn request_table_lock(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        pending: PendingLocks,
+    ) {
         let Some((_, set, ask)) = pending.last().cloned() else {
             // The previous holder may have renamed or dropped a table.
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         running.expect("its statement runs").procedure = Procedure::LockTables(pending);
-        self.give(below, id, group_of_set(set), Work::Advisory(Advisory { beside: None, ask }));
+        self.send_work(
+            services,
+            id,
+            group_of_set(set),
+            Work::Advisory(Advisory { beside: None, ask }),
+        );
     }
 
     /// Handles the leader's answer to a lock request.
     pub(in crate::session) fn on_table_lock(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         kept: Kept,
     ) {
@@ -93,24 +103,28 @@ impl Sessions {
         };
         let (table, ..) = pending.pop().expect("a lock was requested");
         match self.keep_writes(id, kept) {
-            Outcome::Failed(error) => self.fail_running(below, id, error),
+            Outcome::Failed(error) => self.fail_running(services, id, error),
             Outcome::Done { rows: 0, .. } => {
                 let message = format!("could not obtain lock on relation \"{}\"", table.name);
-                self.fail_running(below, id, Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
+                self.fail_running(services, id, Error::new(sqlstate::LOCK_NOT_AVAILABLE, message));
             }
-            _ => self.request_table_lock(below, id, pending),
+            _ => self.request_table_lock(services, id, pending),
         }
     }
 
     /// Ends a LOCK TABLE that holds its locks, or binds it again if its tables have changed meanwhile.
-    pub(in crate::session) fn end_locking(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn end_locking(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let catalog = self.catalog_of(id);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = &session.running else { return };
         let statement = running.statement.clone().filter(|it| matches!(it.body, Body::Lock(_)));
         let Some(statement) = statement else { return };
         if is_current(&statement, &catalog) {
-            return self.end_running(below, id, Outcome::Done { rows: 0, notices: Vec::new() });
+            return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
         }
         let (parameters, rebound, values) = (Arc::from([]), running.rebound, Vec::new());
         session.again = Some(Again { statement, parameters, is_part: true, rebound, values });

@@ -16,9 +16,9 @@ use phantom_txn::cbor::{Out, Read, Written, counted, expect_fields, write_list};
 use phantom_types::TypeId;
 use phantom_wire::caller::{Called, Parameter, Rows};
 
-use super::super::{Below, Sessions};
+use super::super::{Sessions, TxnServices};
 use super::{Recipient, has_ended};
-use crate::control::{encode_failed, encode_ok, encode_told};
+use crate::control::{encode_bool, encode_failed, encode_ok};
 
 type Statement<'a> = (&'a str, Vec<Parameter<'a>>);
 
@@ -32,7 +32,7 @@ impl Sessions {
     /// Executes a command of the control plane. Returns its result if that is known at once.
     pub fn command_own(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         token: u64,
         command: &[u8],
     ) -> Option<Vec<u8>> {
@@ -44,12 +44,12 @@ impl Sessions {
                 if !database.is_empty() {
                     self.enter_own(id, database)?;
                 }
-                Ok(Some(encode_told(true)))
+                Ok(Some(encode_bool(true)))
             }
             Command::Call(statements) => {
                 statements.iter().try_for_each(check)?;
                 let id = *self.own.by_handle.get(&handle).ok_or_else(has_ended)?;
-                self.call(below, id, Recipient::Control(token), |caller| {
+                self.call(services, id, Recipient::Control(token), |caller| {
                     for (text, parameters) in &statements {
                         caller.add(text, parameters, true);
                     }
@@ -59,7 +59,7 @@ impl Sessions {
             }
             Command::Close => {
                 if let Some(id) = self.own.by_handle.remove(&handle) {
-                    self.close_own(below, id);
+                    self.close_own(services, id);
                 }
                 Ok(None)
             }
@@ -106,7 +106,7 @@ fn statement<'a>(input: &mut Decoder<'a>) -> Read<Statement<'a>> {
 
 /// Encodes only whether a call has succeeded.
 pub fn encode_outcome(called: &Called) -> Vec<u8> {
-    called.results.as_ref().map_or_else(encode_failed, |_| encode_told(true))
+    called.results.as_ref().map_or_else(encode_failed, |_| encode_bool(true))
 }
 
 /// Encodes the result of a call.

@@ -18,7 +18,7 @@ use phantom_wire::caller::{Called, Caller};
 use phantom_wire::pg::Identity;
 
 use super::state::Session;
-use super::{Below, Protocol, SessionEvent, SessionId, Sessions};
+use super::{Protocol, SessionEvent, SessionId, Sessions, TxnServices};
 
 /// The default statement timeout. An endless wait would hold the statement's locks and block its caller.
 const TIMEOUT_MS: u64 = 10_000;
@@ -61,7 +61,7 @@ impl OwnSessions {
 
 /// The output of internal sessions.
 #[derive(Debug, Default)]
-pub struct OwnNews {
+pub struct OwnOutput {
     /// Events that need a decision.
     pub asked: Vec<(SessionId, SessionEvent)>,
     /// The outcomes of `run_own`: the token and CBOR.
@@ -108,9 +108,9 @@ impl Sessions {
     }
 
     /// Closes an internal session. A call in progress gets no result.
-    pub fn close_own(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub fn close_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if self.own.open.remove(&id).is_some() {
-            self.close(below, id);
+            self.close(services, id);
         }
     }
 
@@ -120,7 +120,7 @@ impl Sessions {
     /// `08006` if the session has ended or is busy. Nothing was done.
     pub fn call(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         recipient: Recipient,
         write: impl FnOnce(&mut Caller),
@@ -130,7 +130,7 @@ impl Sessions {
         let own = own.ok_or_else(has_ended)?;
         write(&mut own.caller);
         own.recipient = Some(recipient);
-        self.feed_own(below, id);
+        self.feed_own(services, id);
         Ok(())
     }
 
@@ -140,14 +140,14 @@ impl Sessions {
     }
 
     /// Starts a statement as the bootstrap superuser, in a session that ends with it.
-    pub fn run_own(&mut self, below: &mut Below<'_>, token: u64, text: &str) {
+    pub fn run_own(&mut self, services: &mut TxnServices<'_>, token: u64, text: &str) {
         let id = self.open_own("", None);
-        let started = self.call(below, id, Recipient::Statement(token), |it| it.query(text));
+        let started = self.call(services, id, Recipient::Statement(token), |it| it.query(text));
         started.expect("the session is new");
     }
 
     /// Gives a session as much of its call as it accepts; returns whether that was anything.
-    fn feed_own(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
+    fn feed_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
         let (Some(own), Some(session)) = (self.own.open.get_mut(&id), self.live.get_mut(&id))
         else {
             return false;
@@ -157,14 +157,14 @@ impl Sessions {
         }
         let taken = session.pg.feed(own.caller.unsent());
         own.caller.mark_sent(taken);
-        session.hold_arriving(below.gateway.memory());
-        self.advance(below, id);
+        session.hold_arriving(services.gateway.memory());
+        self.advance(services, id);
         taken > 0
     }
 
     /// Collects the events and results of the internal sessions that have advanced.
-    pub fn take_own_news(&mut self, below: &mut Below<'_>) -> OwnNews {
-        let mut news = OwnNews::default();
+    pub fn take_own_output(&mut self, services: &mut TxnServices<'_>) -> OwnOutput {
+        let mut output = OwnOutput::default();
         while self.own.len() > 0 {
             let is_own = |id: &SessionId| self.own.open.contains_key(id);
             let ids: Vec<SessionId> = self.notify.iter().copied().filter(is_own).collect();
@@ -172,44 +172,46 @@ impl Sessions {
                 break;
             }
             for id in ids {
-                self.serve_own(below, id, &mut news);
+                self.serve_own(services, id, &mut output);
                 self.notify.remove(&id);
             }
         }
-        news
+        output
     }
 
-    fn serve_own(&mut self, below: &mut Below<'_>, id: SessionId, news: &mut OwnNews) {
+    fn serve_own(&mut self, services: &mut TxnServices<'_>, id: SessionId, output: &mut OwnOutput) {
         let mut called = None;
         loop {
             while let Some(out) = self.take_out(id, TAKE_BYTES) {
                 let own = self.own.open.get_mut(&id).expect("it is open");
                 called = own.caller.receive(out.bytes).or(called);
                 if out.goes_on {
-                    self.go_on(below, id);
-                    news.has_moved = true;
+                    self.go_on(services, id);
+                    output.has_moved = true;
                 }
             }
-            if !self.feed_own(below, id) {
+            if !self.feed_own(services, id) {
                 break;
             }
-            news.has_moved = true;
+            output.has_moved = true;
         }
-        news.asked.extend(self.next_event(id).map(|event| (id, event)));
+        output.asked.extend(self.next_event(id).map(|event| (id, event)));
         let is_closing = self.is_closing(id);
         let own = self.own.open.get_mut(&id).expect("it is open");
         let called = called.or_else(|| is_closing.then(|| own.caller.abandon()));
         let Some(called) = called else { return };
         match own.recipient.take() {
             Some(Recipient::Statement(token)) => {
-                news.ended.push((token, control::encode_outcome(&called)));
-                self.close_own(below, id);
-                news.has_moved = true;
+                output.ended.push((token, control::encode_outcome(&called)));
+                self.close_own(services, id);
+                output.has_moved = true;
             }
-            Some(Recipient::Control(token)) => news.results.push((token, control::encode(&called))),
+            Some(Recipient::Control(token)) => {
+                output.results.push((token, control::encode(&called)));
+            }
             Some(Recipient::Connection) => {
                 own.called = Some(called);
-                news.called.push(id);
+                output.called.push(id);
             }
             None => {}
         }

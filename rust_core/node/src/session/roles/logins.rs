@@ -16,7 +16,7 @@ use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
 use super::super::plans::Awaited;
-use super::super::{Below, Protocol, SessionId, Sessions};
+use super::super::{Protocol, SessionId, Sessions, TxnServices};
 use crate::control;
 
 /// The number of wrong passwords before throttling starts, and how long they are remembered.
@@ -53,7 +53,7 @@ struct Wrong {
 
 /// A login in progress.
 #[derive(Clone, Debug)]
-pub struct Entering {
+pub struct PendingLogin {
     role: String,
     /// The name of the requested database.
     database: String,
@@ -61,7 +61,7 @@ pub struct Entering {
     until: Option<Nanos>,
 }
 
-impl Entering {
+impl PendingLogin {
     /// The end of the throttling delay, if there is one.
     pub fn waits_until(&self) -> Option<Nanos> {
         self.until
@@ -74,7 +74,7 @@ impl Logins {
         Self { source: Source::new(secret), cluster, wrong: Map::new() }
     }
 
-    fn was_wrong(&mut self, place: String, role: String, now: Nanos) {
+    fn record_wrong_password(&mut self, place: String, role: String, now: Nanos) {
         if self.wrong.len() >= PLACES_MAX {
             self.wrong.retain(|_, wrong| now < wrong.last + REMEMBERED_NS);
         }
@@ -110,7 +110,7 @@ impl Sessions {
     /// Starts a client's login as a role.
     pub(in crate::session) fn log_in(
         &mut self,
-        below: &Below<'_>,
+        services: &TxnServices<'_>,
         id: SessionId,
         (role, database): (String, String),
         by_password: bool,
@@ -126,32 +126,37 @@ impl Sessions {
         let place = place_of(&session.from);
         let mut until = None;
         if by_password {
-            let at = self.logins.may_ask_at(place, role.clone(), below.now);
-            until = Some(at).filter(|at| *at > below.now);
+            let at = self.logins.may_ask_at(place, role.clone(), services.now);
+            until = Some(at).filter(|at| *at > services.now);
         }
-        session.entering = Some(Entering { role, database, until });
+        session.pending_login = Some(PendingLogin { role, database, until });
         if let Some(until) = until {
             self.deadlines.insert((until, id));
         } else if by_password || !is_let_in {
             self.wait_for_catalog(id, Awaited::Login);
         } else {
-            self.answer_login(below, id);
+            self.answer_login(services, id);
         }
     }
 
     /// Resumes a throttled login if `deadline` is the end of its delay. Returns whether it was.
-    pub(in crate::session) fn goes_on_entering(&mut self, id: SessionId, deadline: Nanos) -> bool {
-        let entering = self.live.get_mut(&id).and_then(|session| session.entering.as_mut());
-        let Some(entering) = entering.filter(|it| it.until == Some(deadline)) else { return false };
-        entering.until = None;
+    pub(in crate::session) fn resume_login(&mut self, id: SessionId, deadline: Nanos) -> bool {
+        let pending_login =
+            self.live.get_mut(&id).and_then(|session| session.pending_login.as_mut());
+        let Some(pending_login) = pending_login.filter(|it| it.until == Some(deadline)) else {
+            return false;
+        };
+        pending_login.until = None;
         self.wait_for_catalog(id, Awaited::Login);
         true
     }
 
     /// Gives a session the verifier and settings of its role, and any reason to refuse the login.
-    pub(in crate::session) fn answer_login(&mut self, below: &Below<'_>, id: SessionId) {
+    pub(in crate::session) fn answer_login(&mut self, services: &TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
-        let Some(Entering { role: name, database, .. }) = session.entering.take() else { return };
+        let Some(PendingLogin { role: name, database, .. }) = session.pending_login.take() else {
+            return;
+        };
         let from = session.from.clone();
         let catalog = self.catalog.snapshot();
         let database = catalog.database_named(&database).map(|it| it.oid);
@@ -175,7 +180,7 @@ impl Sessions {
             }),
         };
         let login = Login {
-            verifier: self.verifier(below, &name, role),
+            verifier: self.verifier(services, &name, role),
             nonce: self.logins.source.draw(),
             refusal,
             settings,
@@ -185,8 +190,14 @@ impl Sessions {
     }
 
     /// The password verifier for a role name. A name without a valid password gets one that nothing matches.
-    fn verifier(&self, below: &Below<'_>, name: &str, role: Option<&Arc<Role>>) -> Verifier {
-        let is_valid = |role: &&Arc<Role>| role.valid_until.is_none_or(|end| below.wall_us < end);
+    fn verifier(
+        &self,
+        services: &TxnServices<'_>,
+        name: &str,
+        role: Option<&Arc<Role>>,
+    ) -> Verifier {
+        let is_valid =
+            |role: &&Arc<Role>| role.valid_until.is_none_or(|end| services.wall_us < end);
         let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
         password
             .and_then(Verifier::read)
@@ -197,7 +208,7 @@ impl Sessions {
     ///
     /// The form is [true, [OID, verifier, whether it is a superuser, [roles whose rights it inherits..]]].
     /// The OID is 0 unless the role exists and may log in from the address `from`.
-    pub fn role(&self, below: &Below<'_>, name: &str, from: &str) -> Vec<u8> {
+    pub fn role(&self, services: &TxnServices<'_>, name: &str, from: &str) -> Vec<u8> {
         let catalog = self.snapshot();
         let role =
             catalog.role(name).filter(|it| it.has(Attribute::Login) && may_come_from(it, from));
@@ -205,7 +216,7 @@ impl Sessions {
         let inherited = catalog.memberships(oid, |it| it.has(Attribute::Inherit)).into_iter();
         let names: Vec<&str> =
             inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
-        let verifier = self.verifier(below, name, role).to_string();
+        let verifier = self.verifier(services, name, role).to_string();
         control::encode_ok(|out| {
             out.encode((oid, verifier, catalog.is_superuser(oid), names)).map(drop)
         })
@@ -228,9 +239,14 @@ impl Sessions {
     }
 
     /// Records a wrong password for throttling.
-    pub(in crate::session) fn was_wrong(&mut self, below: &Below<'_>, id: SessionId, role: String) {
+    pub(in crate::session) fn record_wrong_password(
+        &mut self,
+        services: &TxnServices<'_>,
+        id: SessionId,
+        role: String,
+    ) {
         let session = self.live.get(&id).expect("it has just told");
-        self.logins.was_wrong(place_of(&session.from), role, below.now);
+        self.logins.record_wrong_password(place_of(&session.from), role, services.now);
     }
 }
 
@@ -282,7 +298,7 @@ mod tests {
         let mut now = S;
         for _ in 0..FREE {
             assert_eq!(logins.may_ask_at(key("here").0, key("here").1, now), now);
-            logins.was_wrong(key("here").0, key("here").1, now);
+            logins.record_wrong_password(key("here").0, key("here").1, now);
             now += S;
         }
         let mut at = |place, now| logins.may_ask_at(key(place).0, key(place).1, now);
@@ -299,7 +315,7 @@ mod tests {
     fn no_flood_of_names_is_remembered() {
         let mut logins = Logins::new(Vec::new(), [0; 32]);
         for number in 0..2 * PLACES_MAX {
-            logins.was_wrong("here".to_owned(), number.to_string(), 0);
+            logins.record_wrong_password("here".to_owned(), number.to_string(), 0);
         }
         assert_eq!(logins.wrong.len(), PLACES_MAX);
     }

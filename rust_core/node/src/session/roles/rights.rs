@@ -13,7 +13,7 @@ use phantom_sql::system::dictionary;
 use super::super::{SessionId, Sessions};
 
 /// Caches that a session's role is a superuser: the catalog version and the session's identity at the check.
-pub type Almighty = Option<(u64, Arc<str>)>;
+pub type SuperuserCache = Option<(u64, Arc<str>)>;
 
 impl Sessions {
     /// Checks that a session's role has the privileges that a statement needs.
@@ -27,16 +27,16 @@ impl Sessions {
         let catalog = self.catalog_of(id);
         let session = self.live.get_mut(&id).expect("it has just asked");
         let who = session.pg.settings().names_rest_on();
-        if let Some((version, almighty)) = &session.almighty
+        if let Some((version, superuser_cache)) = &session.superuser_cache
             && *version == catalog.version()
-            && Arc::ptr_eq(almighty, who)
+            && Arc::ptr_eq(superuser_cache, who)
             && needs.iter().all(|need| need.by.is_none())
         {
             return Ok(());
         }
         let role = role_of(&catalog, session.pg.settings().role());
         if catalog.is_superuser(role) {
-            session.almighty = Some((catalog.version(), Arc::clone(who)));
+            session.superuser_cache = Some((catalog.version(), Arc::clone(who)));
         }
         let path = Arc::clone(session.pg.settings().path());
         needs::check(needs, &dictionary(catalog).along(Some(path)).asked_by(Some(role)))

@@ -12,7 +12,7 @@ use phantom_wire::pg::Outcome;
 
 use crate::session::slow::Wait;
 use crate::session::state::{Running, Stage};
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// A worker's result for a query that reads no stored row.
 pub(in crate::session) struct LocalRun {
@@ -24,17 +24,17 @@ pub(in crate::session) struct LocalRun {
 
 impl Sessions {
     /// Runs a query that reads no stored row on a worker of this node.
-    pub(super) fn run_here(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(super) fn run_here(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
         let eval = match self.eval_here(id, &planned) {
             Ok(eval) => eval,
-            Err(error) => return self.fail_running(below, id, error),
+            Err(error) => return self.fail_running(services, id, error),
         };
-        let views = self.shard_views(below, id, &planned);
-        let memory = below.gateway.memory();
+        let views = self.shard_views(services, id, &planned);
+        let memory = services.gateway.memory();
         let session = self.live.get_mut(&id).expect("it has just been answered");
-        session.timing.wait(below.now, Some(Wait::Worker));
+        session.timing.wait(services.now, Some(Wait::Worker));
         let Some(running) = &mut session.running else { return };
         let worker = Arc::new(AtomicBool::new(false));
         running.stage = Stage::AtWorker(worker.clone());
@@ -61,7 +61,11 @@ impl Sessions {
         self.runtime.submit(Pool::Sql, Box::new(job));
     }
 
-    pub(in crate::session) fn was_run_here(&mut self, below: &mut Below<'_>, local: LocalRun) {
+    pub(in crate::session) fn on_local_run(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        local: LocalRun,
+    ) {
         let id = local.session;
         let Some(session) = self.live.get_mut(&id) else { return };
         let running = session.running.as_mut();
@@ -80,7 +84,7 @@ impl Sessions {
             }
             Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
         }
-        self.hand_over(below, id);
+        self.hand_over(services, id);
     }
 }
 

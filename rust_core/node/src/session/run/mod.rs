@@ -2,15 +2,15 @@
 //! others.
 //!
 //! ```text
-//! here     queries that read no stored row     news         delivery of rows and outcomes to sessions
+//! here     queries that read no stored row     results      delivery of rows and outcomes to sessions
 //! placing  one group or several for a query    shard_views  the live relations of Citus
 //! planning distributed plans
 //! ```
 
 mod here;
-mod news;
 mod placing;
 mod planning;
+mod results;
 mod shard_views;
 
 use phantom_base::sync::Arc;
@@ -19,7 +19,7 @@ use phantom_exec::point::{PointPlan, Touched};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL};
-use phantom_replication::refuse_unnamed;
+use phantom_replication::require_features;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
 use phantom_txn::gateway::{Delivery, Input, Start};
@@ -34,7 +34,7 @@ use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Procedure, Running, Stage};
-use super::{Below, SessionId, Sessions, plans};
+use super::{SessionId, Sessions, TxnServices, plans};
 pub(super) use here::LocalRun;
 
 /// The limit on how often a statement is bound again after schema changes.
@@ -42,15 +42,15 @@ const REBOUND_MAX: u32 = 8;
 
 impl Sessions {
     /// Starts a statement, for the first time or after it was bound again.
-    pub(super) fn begin(&mut self, below: &mut Below<'_>, id: SessionId, begun: Again) {
+    pub(super) fn begin(&mut self, services: &mut TxnServices<'_>, id: SessionId, begun: Again) {
         let is_current = plans::is_current(&begun.statement, &self.catalog_of(id));
         let session = self.live.get_mut(&id).expect("it has just asked");
         if session.lacks_key(&begun) {
-            return self.take_key(below, id, begun);
+            return self.take_key(services, id, begun);
         }
         let Again { statement, parameters, is_part, rebound, values } = begun;
-        session.timing.begin(below.now, &statement.text);
-        session.timing.wait(below.now, None);
+        session.timing.begin(services.now, &statement.text);
+        session.timing.wait(services.now, None);
         let mut runs = statement.clone();
         let mut failed = None;
         if statement.asks_settings() {
@@ -58,11 +58,11 @@ impl Sessions {
             let mut transaction = None;
             let mut grant = |request: SessionRequest<'_>| match request {
                 SessionRequest::Know(Fact::Transaction) => Ok(transaction
-                    .get_or_insert_with(|| self.transaction_number(below, id, is_part))
+                    .get_or_insert_with(|| self.transaction_number(services, id, is_part))
                     .to_string()),
-                SessionRequest::Know(fact) => Ok(self.fact(below, id, fact).to_string()),
-                SessionRequest::ExportSnapshot => self.export_snapshot(below, id),
-                SessionRequest::ImportSnapshot(name) => self.import_snapshot(below, id, name),
+                SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
+                SessionRequest::ExportSnapshot => self.export_snapshot(services, id),
+                SessionRequest::ImportSnapshot(name) => self.import_snapshot(services, id, name),
                 request => self.live.get_mut(&id).expect("it has just asked").pg.grant(request),
             };
             match statement.with_settings(&parameters, &eval, &mut grant) {
@@ -75,42 +75,42 @@ impl Sessions {
             runs = Arc::new(switched);
         }
         let running = Running::new(Some(runs.clone()), parameters.clone(), is_part);
-        self.run_next(below, id, Running { rebound, ..running });
+        self.run_next(services, id, Running { rebound, ..running });
         if let Some(error) = failed {
-            self.fail_running(below, id, error);
+            self.fail_running(services, id, error);
             return;
         }
         if let Err(error) = self.check_needs(id, &statement.needs) {
             if rebound > 0 {
-                self.fail_running(below, id, error);
+                self.fail_running(services, id, error);
                 return;
             }
             // A privilege granted through another node may not be applied here yet.
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound: 1, values });
-            session.timing.wait(below.now, Some(Wait::Text));
+            session.timing.wait(services.now, Some(Wait::Text));
             self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
             return;
         }
         if !is_current {
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
-            session.timing.wait(below.now, Some(Wait::Text));
+            session.timing.wait(services.now, Some(Wait::Text));
             self.prepare_again(id);
             return;
         }
         match &runs.body {
             Body::Query(_) if self.has_internal_requests(id, &runs) => {
-                self.begin_internal_requests(below, id, values);
+                self.begin_internal_requests(services, id, values);
             }
 
-            Body::Query(planned) => self.begin_query(below, id, planned, &parameters),
-            Body::Schema(_) => self.begin_change(below, id),
-            Body::Lock(lock) => self.begin_locking(below, id, lock),
+            Body::Query(planned) => self.begin_query(services, id, planned, &parameters),
+            Body::Schema(_) => self.begin_change(services, id),
+            Body::Lock(lock) => self.begin_locking(services, id, lock),
             // The statement's object has disappeared since the session requested the run.
             Body::Empty => {
                 let end = Outcome::Done { rows: 0, notices: Vec::new() };
-                self.end_running(below, id, end);
+                self.end_running(services, id, end);
             }
             Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
                 unreachable!("a session runs these itself")
@@ -119,7 +119,12 @@ impl Sessions {
     }
 
     /// Makes `running` the session's current statement and sets its timeout. Returns its number.
-    pub(super) fn run_next(&mut self, below: &Below<'_>, id: SessionId, running: Running) -> u64 {
+    pub(super) fn run_next(
+        &mut self,
+        services: &TxnServices<'_>,
+        id: SessionId,
+        running: Running,
+    ) -> u64 {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let timeout = session.pg.settings().statement_timeout_ms();
         debug_assert!(
@@ -127,7 +132,7 @@ impl Sessions {
             "what ran before was stopped, or its flow would never end"
         );
         let kept = session.running.as_ref().and_then(|running| running.deadline);
-        let deadline = kept.or_else(|| (timeout > 0).then(|| below.now + timeout * 1_000_000));
+        let deadline = kept.or_else(|| (timeout > 0).then(|| services.now + timeout * 1_000_000));
         self.next_statement += 1;
         session.running = Some(Running { number: self.next_statement, deadline, ..running });
         if let Some(deadline) = deadline {
@@ -138,26 +143,29 @@ impl Sessions {
 
     pub(super) fn begin_query(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
         if planned.has_application_sql
-            && let Err(refused) = refuse_unnamed(APPLICATION_SQL, below.leaders.named_by_all())
+            && let Err(refused) =
+                require_features(APPLICATION_SQL, services.leaders.common_features())
         {
-            return self.fail_running(below, id, refused.told());
+            return self.fail_running(services, id, refused.to_client_error());
         }
-        if self.begin_cluster_call(below, id, planned) || self.begin_planned(below, id, planned) {
+        if self.begin_cluster_call(services, id, planned)
+            || self.begin_planned(services, id, planned)
+        {
             return;
         }
-        self.begin_unplanned(below, id, planned, parameters);
+        self.begin_unplanned(services, id, planned, parameters);
     }
 
     /// Starts a query that has no distributed plan.
     fn begin_unplanned(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Arc<Planned>,
         parameters: &[Datum],
@@ -167,38 +175,42 @@ impl Sessions {
         match &planned.point {
             // Even a query without tables must take the snapshot that it exports.
             _ if reads_nothing && self.lacks_exported_snapshot(id) => {
-                self.start_at_table(below, id, planned, false);
+                self.start_at_table(services, id, planned, false);
             }
             _ if planned.asks.catalog && reads_nothing => {
-                self.follow(below, id, Route { catalog_version: 0, group: None });
+                self.follow(services, id, Route { catalog_version: 0, group: None });
             }
-            Some(point) if reads_nothing => self.run_inline(below, id, planned, point, parameters),
-            Some(_) => self.start_at_table(below, id, planned, true),
+            Some(point) if reads_nothing => {
+                self.run_inline(services, id, planned, point, parameters);
+            }
+            Some(_) => self.start_at_table(services, id, planned, true),
             None if placing::is_distributed(planned) && !is_analysis => {
                 let group = Some(self.catalog.group());
-                self.follow(below, id, Route { catalog_version: 0, group });
+                self.follow(services, id, Route { catalog_version: 0, group });
             }
             // An INSERT that touches one table needs no routing, however many rows it has.
             None if matches!(planned.query.command, Command::Insert(_))
                 && planned.tables.len() == 1 =>
             {
-                self.start_at_table(below, id, planned, false);
+                self.start_at_table(services, id, planned, false);
             }
-            None if is_analysis => match refuse_unnamed(ANALYSES, below.leaders.named_by_all()) {
-                Ok(()) => self.start_at_table(below, id, planned, false),
-                Err(refused) => self.fail_running(below, id, refused.told()),
-            },
+            None if is_analysis => {
+                match require_features(ANALYSES, services.leaders.common_features()) {
+                    Ok(()) => self.start_at_table(services, id, planned, false),
+                    Err(refused) => self.fail_running(services, id, refused.to_client_error()),
+                }
+            }
             // Sequence values are handed out by the leader of the catalog's group.
             None if planned.tables.is_empty() && !planned.sequences.is_empty() => {
-                self.start_at_table(below, id, planned, false);
+                self.start_at_table(services, id, planned, false);
             }
             None => {
                 let catalog_version = self.catalog_of(id).version();
                 if let Some(route) = self.routes.get(planned.hash, catalog_version) {
-                    self.follow(below, id, route);
+                    self.follow(services, id, route);
                 } else {
                     let session = self.live.get_mut(&id).expect("it has just asked");
-                    session.timing.wait(below.now, Some(Wait::Decision));
+                    session.timing.wait(services.now, Some(Wait::Decision));
                     self.ask(id, "plan", encode_query(planned, catalog_version, None));
                 }
             }
@@ -208,7 +220,7 @@ impl Sessions {
     /// Evaluates a query that reads no table on this thread, or on a worker if that takes long.
     fn run_inline(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Arc<Planned>,
         point: &PointPlan,
@@ -216,7 +228,7 @@ impl Sessions {
     ) {
         let eval = match self.eval_here(id, planned) {
             Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
-            Err(error) => return self.fail_running(below, id, error),
+            Err(error) => return self.fail_running(services, id, error),
         };
         let effect = point.run(parameters, &eval).effect(&Touched::default(), &[]);
         let news = eval.draws.news();
@@ -226,11 +238,11 @@ impl Sessions {
         let session = self.live.get_mut(&id).expect("it has just asked");
         session.pg.note_sequences(&news);
         if eval.meter.ran_out() {
-            self.run_here(below, id);
+            self.run_here(services, id);
             return;
         }
         let running = session.running.as_mut().expect("it has just begun");
-        let mut memory = below.gateway.memory().share();
+        let mut memory = services.gateway.memory().share();
         let effect =
             effect.and_then(|effect| memory.resize(effect.rows.size_bytes()).map(|()| effect));
         match effect {
@@ -244,13 +256,13 @@ impl Sessions {
             }
             Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
         }
-        self.hand_over(below, id);
+        self.hand_over(services, id);
     }
 
     /// Sends a query to the leader of its table's group, or of the catalog's group if it has no table.
     fn start_at_table(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Planned,
         is_point: bool,
@@ -260,13 +272,13 @@ impl Sessions {
             None => Ok(self.catalog.group()),
         };
         match group {
-            Ok(group) => self.start_flow(below, id, group, is_point),
-            Err(error) => self.fail_running(below, id, error),
+            Ok(group) => self.start_flow(services, id, group, is_point),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 
     /// Runs a query along its route. A query that reads the catalog first waits for the newest one.
-    fn follow(&mut self, below: &mut Below<'_>, id: SessionId, route: Route) {
+    fn follow(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let Some(running) = &session.running else { return };
         let reads_catalog = running.query().is_some_and(|planned| {
@@ -275,17 +287,17 @@ impl Sessions {
         });
         if reads_catalog {
             let awaited = plans::Awaited::Query(running.number, route);
-            session.timing.wait(below.now, Some(Wait::Leader));
+            session.timing.wait(services.now, Some(Wait::Leader));
             self.wait_for_catalog(id, awaited);
         } else {
-            self.run_at(below, id, route);
+            self.run_at(services, id, route);
         }
     }
 
     /// Resumes or fails a query that waited for the newest catalog, unless it was abandoned meanwhile.
     pub(super) fn may_read_catalog(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         (statement, route): (u64, Route),
         result: Result<(), Error>,
@@ -295,25 +307,31 @@ impl Sessions {
             return;
         }
         match result {
-            Ok(()) => self.run_at(below, id, route),
-            Err(error) => self.fail_running(below, id, error),
+            Ok(()) => self.run_at(services, id, route),
+            Err(error) => self.fail_running(services, id, error),
         }
     }
 
     /// Runs a session's query at the leader of a group, or here.
-    fn run_at(&mut self, below: &mut Below<'_>, id: SessionId, route: Route) {
+    fn run_at(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
         // Only the leader of the catalog's group knows the positions of sequences.
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let has_sequences =
             running.and_then(Running::query).is_some_and(|it| !it.sequences.is_empty());
         match route.group.or(has_sequences.then(|| self.catalog.group())) {
-            Some(group) => self.start_flow(below, id, group, false),
-            None => self.run_here(below, id),
+            Some(group) => self.start_flow(services, id, group, false),
+            None => self.run_here(services, id),
         }
     }
 
     /// Sends a session's query to the leader of a group.
-    fn start_flow(&mut self, below: &mut Below<'_>, id: SessionId, group: GroupId, is_point: bool) {
+    fn start_flow(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        group: GroupId,
+        is_point: bool,
+    ) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         let planned = running.query().expect("it is a query");
@@ -321,47 +339,47 @@ impl Sessions {
         let planned = explained.unwrap_or(planned);
         if let Some(table) = planned.tables.iter().find(|table| is_live(table)) {
             let error = Error::unsupported(format!("{} beside other tables", table.name));
-            return self.fail_running(below, id, error);
+            return self.fail_running(services, id, error);
         }
         let call = Call::Local { planned: planned.clone(), parameters: running.parameters.clone() };
         let query = Query { is_point, call, eval: session.pg.eval(), defers: false };
-        self.give(below, id, group, Work::Query(Box::new(query)));
+        self.send_work(services, id, group, Work::Query(Box::new(query)));
     }
 
     /// Sends a statement's work to the leader of a group. Takes a snapshot of all groups first if it needs
     /// one, and runs a query as a spanning job if one group cannot serve it.
-    pub(super) fn give(
+    pub(super) fn send_work(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         group: GroupId,
         work: Work,
     ) {
         let catalog = self.snapshot();
-        if self.lacks_snapshot(below, id, &work) {
+        if self.lacks_snapshot(services, id, &work) {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             let running = running.expect("its statement runs");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
-            return self.submit_job(below, id, Request::Snapshot, stage);
+            return self.submit_job(services, id, Request::Snapshot, stage);
         }
         let (group, work) = match work {
-            Work::Query(query) => match self.place(below, id, group, &query) {
+            Work::Query(query) => match self.place(services, id, group, &query) {
                 Some(group) => (group, Work::Query(query)),
-                None => return self.span(below, id, *query),
+                None => return self.span(services, id, *query),
             },
             work => (group, work),
         };
         let catalog_version = catalog.version();
         let part =
-            self.needs_transaction(id, Some(group)).then(|| self.whole_part(below, id, group));
+            self.needs_transaction(id, Some(group)).then(|| self.whole_part(services, id, group));
         let session = self.live.get_mut(&id).expect("its statement runs");
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
         let running = session.running.as_mut().expect("its statement runs");
         (running.stage, running.group) = (Stage::Submitted, group);
-        session.timing.wait(below.now, Some(Wait::Leader));
+        session.timing.wait(services.now, Some(Wait::Leader));
         let start = Start { catalog_version, part, staleness, ..session.request(id, group, work) };
-        below.tell(Input::Start(start));
+        services.send(Input::Start(start));
     }
 
     /// Handles the control plane's answer to an event.
@@ -370,7 +388,7 @@ impl Sessions {
     /// `XX000` for an answer that does not decode.
     pub fn answer(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         event: u64,
         outcome: &[u8],
@@ -383,20 +401,20 @@ impl Sessions {
         let answer = decode_answer(outcome)
             .map_err(|error| Error::internal(format!("an answer of the control plane: {error}")))?;
         match answer {
-            Answer::Plan(route, Some(plan)) => self.on_plan(below, id, route, &plan),
+            Answer::Plan(route, Some(plan)) => self.on_plan(services, id, route, &plan),
             Answer::Plan(route, None) => {
                 if let Some(planned) = session.running.as_ref().and_then(Running::query) {
                     self.routes.keep(planned.hash, route);
                 }
-                self.follow(below, id, route);
+                self.follow(services, id, route);
             }
-            Answer::Change(tables, notices) => self.write_change(below, id, tables, notices),
+            Answer::Change(tables, notices) => self.write_change(services, id, tables, notices),
             Answer::Called(rows, notices) => {
-                if !self.on_prefixes_applied(below, id, &notices) {
-                    self.on_call_answered(below, id, &rows, &notices);
+                if !self.on_prefixes_applied(services, id, &notices) {
+                    self.on_call_answered(services, id, &rows, &notices);
                 }
             }
-            Answer::Failed(error) => self.fail_running(below, id, error),
+            Answer::Failed(error) => self.fail_running(services, id, error),
         }
         Ok(())
     }
@@ -405,7 +423,7 @@ impl Sessions {
     /// handled.
     pub(super) fn bind_again_for(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         error: &Error,
     ) -> bool {
@@ -421,11 +439,11 @@ impl Sessions {
         }
         if let Some(why) = running.cancelled.take() {
             running.stage = Stage::Ended(Outcome::Failed(why));
-            self.hand_over(below, id);
+            self.hand_over(services, id);
             return true;
         }
         running.stage = Stage::Local;
-        session.timing.wait(below.now, Some(Wait::Text));
+        session.timing.wait(services.now, Some(Wait::Text));
         let values = match running.procedure.take() {
             Procedure::InternalRequests(requests) => requests.values,
             _ => Vec::new(),
@@ -445,7 +463,7 @@ impl Sessions {
     /// yet.
     pub(super) fn run_again(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         statement: Arc<Prepared>,
     ) {
@@ -454,13 +472,13 @@ impl Sessions {
         if !statement.has_result_of(&again.statement)
             && !session.pg.describe_again(&again.statement, &statement)
         {
-            self.fail_running(below, id, plans::other_result());
+            self.fail_running(services, id, plans::other_result());
             return;
         }
         if let Some(error) = statement.plan_error.clone() {
-            self.fail_running(below, id, error);
+            self.fail_running(services, id, error);
             return;
         }
-        self.begin(below, id, Again { statement, ..again });
+        self.begin(services, id, Again { statement, ..again });
     }
 }

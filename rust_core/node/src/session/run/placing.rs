@@ -19,7 +19,7 @@ use phantom_types::{Datum, EvalContext, Meter};
 use crate::session::slow::Wait;
 use crate::session::state::Stage;
 use crate::session::transaction::Snapshot;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
 const SNAPSHOT_YOUNG_MS: u64 = 20_000;
@@ -30,7 +30,7 @@ impl Sessions {
     /// The group whose leader runs a query that would go to `group` without shards; `None` if it spans.
     pub(super) fn place(
         &self,
-        below: &Below<'_>,
+        services: &TxnServices<'_>,
         id: SessionId,
         group: GroupId,
         query: &Query,
@@ -43,13 +43,13 @@ impl Sessions {
         let transaction = session.transaction.as_deref();
         let snapshot = transaction.and_then(|transaction| transaction.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
-            below.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
+            services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
         if !is_distributed(planned) {
             return (!is_old).then_some(group);
         }
         let is_simple = transaction.is_none_or(|it| {
-            let is_small = it.state().size_bytes() <= below.spans.intents_from_bytes() / 2;
+            let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
             !it.changes_catalog
                 && is_small
                 && changed_tables(planned, it.state(), snapshot).is_empty()
@@ -60,7 +60,7 @@ impl Sessions {
     }
 
     /// Runs a session's query on this node, over all groups of its tables.
-    pub(super) fn span(&mut self, below: &mut Below<'_>, id: SessionId, query: Query) {
+    pub(super) fn span(&mut self, services: &mut TxnServices<'_>, id: SessionId, query: Query) {
         let Call::Local { planned, parameters } = query.call else {
             unreachable!("a session runs what was bound here")
         };
@@ -68,9 +68,9 @@ impl Sessions {
         let running = session.running.as_ref().expect("its statement runs");
         let (defers, plan) = (running.is_part, running.plan.clone());
         if planned.takes_locks() {
-            self.begin_implicit_transaction(below, id);
+            self.begin_implicit_transaction(services, id);
         }
-        let caller = self.caller(below, id);
+        let caller = self.caller(services, id);
         let own = self.live.get(&id).and_then(|session| session.transaction.as_deref());
         let snapshot = own.and_then(|transaction| transaction.snapshot.as_ref());
         let changed = caller.transaction.as_ref().map(|it| changed_tables(&planned, it, snapshot));
@@ -90,14 +90,18 @@ impl Sessions {
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
         let query =
             span::Query { caller, planned, parameters, eval, defers, changed_tables, pushdown };
-        self.submit_job(below, id, Request::Query(Box::new(query)), Stage::Submitted);
+        self.submit_job(services, id, Request::Query(Box::new(query)), Stage::Submitted);
     }
 
     /// The session's state that a spanning job needs.
-    pub(in crate::session) fn caller(&mut self, below: &mut Below<'_>, id: SessionId) -> Caller {
+    pub(in crate::session) fn caller(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) -> Caller {
         let transaction = self.needs_transaction(id, None).then(|| {
-            let (level, read_ts) = self.isolation(below, id);
-            Transaction { level, read_ts, ..self.transaction(below, id).state().clone() }
+            let (level, read_ts) = self.isolation(services, id);
+            Transaction { level, read_ts, ..self.transaction(services, id).state().clone() }
         });
         let session = self.live.get(&id).expect("its statement runs");
         let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
@@ -112,7 +116,7 @@ impl Sessions {
     /// Submits a spanning job for a session's statement, which waits for it in `stage`.
     pub(in crate::session) fn submit_job(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         job: Request,
         stage: Stage,
@@ -121,28 +125,28 @@ impl Sessions {
         let running = session.running.as_mut().expect("its statement runs");
         debug_assert!(stage.has_request(), "the result of the job would be dropped");
         running.stage = stage;
-        session.timing.wait(below.now, Some(Wait::Leader));
-        below.spans.submit(Owner::Session(id, running.number), job, below.gateway);
+        session.timing.wait(services.now, Some(Wait::Leader));
+        services.spans.submit(Owner::Session(id, running.number), job, services.gateway);
     }
 
     /// Whether work must wait for a snapshot of all groups, which a leader's clock alone cannot give.
     pub(super) fn lacks_snapshot(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         work: &Work,
     ) -> bool {
         let has_shards = match work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
-                    below.leaders.has_shards() || is_distributed(planned)
+                    services.leaders.has_shards() || is_distributed(planned)
                 }
                 Call::Remote { .. } => false,
             },
-            Work::WriteRows(_) => below.leaders.has_shards(),
+            Work::WriteRows(_) => services.leaders.has_shards(),
             _ => false,
         };
-        has_shards && self.wants_snapshot(below, id)
+        has_shards && self.wants_snapshot(services, id)
     }
 }
 

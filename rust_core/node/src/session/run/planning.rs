@@ -15,7 +15,7 @@ use crate::session::decisions::encode_query;
 use crate::session::decisions::routes::Route;
 use crate::session::slow::Wait;
 use crate::session::state::Running;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// Local tables with fewer rows are not worth several workers.
 const PARALLEL_ROWS_MIN: u64 = 50_000;
@@ -42,7 +42,7 @@ impl Sessions {
     /// Runs a query by its distributed plan, or requests that. False if it runs without one.
     pub(super) fn begin_planned(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         planned: &Arc<Planned>,
     ) -> bool {
@@ -50,7 +50,7 @@ impl Sessions {
         let session = self.live.get(&id).expect("its statement runs");
         let (is_distributed, is_too_large) =
             (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
-        if !is_distributed && (is_too_large || !self.may_use_workers(below, id)) {
+        if !is_distributed && (is_too_large || !self.may_use_workers(services, id)) {
             return false;
         }
         let reason = if session.pg.settings().has_pushdown() {
@@ -59,26 +59,26 @@ impl Sessions {
             Some("phantom.pushdown is off")
         };
         if let Some(reason) = reason {
-            return self.run_plan(below, id, query, Arc::new(Plan::spanning(reason)));
+            return self.run_plan(services, id, query, Arc::new(Plan::spanning(reason)));
         }
         let version = self.catalog_of(id).version();
         let rows = || self.catalog.estimated_rows(&query.tables);
         let cached = self
             .plans_are_shared(id)
-            .then(|| self.routes.plan(query.hash, (version, below.now), rows));
+            .then(|| self.routes.plan(query.hash, (version, services.now), rows));
         if let Some(plan) = cached.flatten() {
-            return self.run_plan(below, id, query, plan);
+            return self.run_plan(services, id, query, plan);
         }
         let rows = rows();
         if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
             if self.plans_are_shared(id) {
                 let plan = Arc::new(Plan::spanning(""));
-                self.routes.keep_plan(query.hash, (version, below.now), rows, (plan, 0));
+                self.routes.keep_plan(query.hash, (version, services.now), rows, (plan, 0));
             }
             return false;
         }
         let session = self.live.get_mut(&id).expect("its statement runs");
-        session.timing.wait(below.now, Some(Wait::Decision));
+        session.timing.wait(services.now, Some(Wait::Decision));
         self.routes.count_request();
         self.ask(id, "plan", encode_query(query, version, Some(&encode_facts(query, &rows))));
         true
@@ -87,7 +87,7 @@ impl Sessions {
     /// Takes the planner's answer, and runs the query.
     pub(super) fn on_plan(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         route: Route,
         encoded: &[u8],
@@ -100,20 +100,20 @@ impl Sessions {
         }));
         if self.plans_are_shared(id) {
             let (rows, as_of) =
-                (self.catalog.estimated_rows(&query.tables), (route.catalog_version, below.now));
+                (self.catalog.estimated_rows(&query.tables), (route.catalog_version, services.now));
             self.routes.keep_plan(query.hash, as_of, rows, (Arc::clone(&plan), encoded.len()));
             self.routes.keep(query.hash, route);
         }
-        if !self.run_plan(below, id, query, plan) {
+        if !self.run_plan(services, id, query, plan) {
             let group = route.group.filter(|_| planned.explained.is_none());
-            self.follow(below, id, Route { group, ..route });
+            self.follow(services, id, Route { group, ..route });
         }
     }
 
     /// Runs a query by a plan; false for a query of local tables that gains nothing by it.
     fn run_plan(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         query: &Planned,
         plan: Arc<Plan>,
@@ -123,7 +123,7 @@ impl Sessions {
         }
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         running.expect("its statement runs").plan = Some(plan);
-        self.start_flow(below, id, self.catalog.group(), false);
+        self.start_flow(services, id, self.catalog.group(), false);
         true
     }
 
@@ -134,15 +134,16 @@ impl Sessions {
     }
 
     /// Whether a session's query of local tables may run on this node's workers instead of at the leader.
-    fn may_use_workers(&self, below: &Below<'_>, id: SessionId) -> bool {
+    fn may_use_workers(&self, services: &TxnServices<'_>, id: SessionId) -> bool {
         let settings = self.live.get(&id).expect("its statement runs").pg.settings();
         // Without shards, a transaction gets its snapshot from the leader that runs its first query.
-        let has_timestamp = settings.isolation().is_read_committed() || below.leaders.has_shards();
+        let has_timestamp =
+            settings.isolation().is_read_committed() || services.leaders.has_shards();
         self.runtime.sql_workers() > 1
             && has_timestamp
             && settings.freshness() == Freshness::Newest
             && settings.has_pushdown()
             && settings.has_parallel_scans()
-            && below.leaders.named_by_all() & FRAGMENTS != 0
+            && services.leaders.common_features() & FRAGMENTS != 0
     }
 }

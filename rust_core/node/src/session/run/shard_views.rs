@@ -10,7 +10,7 @@ use phantom_txn::catalog::Catalog;
 use phantom_types::EncodedRows;
 
 use crate::health::Profile;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The cluster's state for one query. A worker builds the rows, since sizes may need the disk.
 pub(super) struct ShardViews {
@@ -25,13 +25,13 @@ impl Sessions {
     /// Captures the cluster's state, or returns `None` if the query reads no such relation.
     pub(super) fn shard_views(
         &mut self,
-        below: &Below<'_>,
+        services: &TxnServices<'_>,
         id: SessionId,
         planned: &Planned,
     ) -> Option<ShardViews> {
         planned.tables.iter().find(|table| LIVE.contains(&table.oid))?;
         let tables = self.catalog_of(id);
-        let leader = |set| Some((set, below.leaders.leader(self.catalog.group_of(set).ok()?).0));
+        let leader = |set| Some((set, services.leaders.leader(self.catalog.group_of(set).ok()?).0));
         let sets: Set<u32> = tables.tables().flat_map(|table| table.sets()).collect();
         let leaders = sets.into_iter().filter_map(leader).collect();
         let call_result = self.live.get(&id)?.running.as_ref()?.call_result.clone();

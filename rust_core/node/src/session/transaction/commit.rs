@@ -11,7 +11,7 @@ use phantom_wire::pg::Outcome;
 
 use super::Transaction;
 use crate::session::state::{Procedure, Running, Stage};
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Transaction {
     /// The groups where it has written or locked. If there are any, also those that must check its
@@ -36,14 +36,14 @@ impl Transaction {
 
 impl Sessions {
     /// Commits a session's transaction. One that has written and locked nothing just ends.
-    pub(in crate::session) fn commit(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };
         transaction.leave_unused_keys();
         let session = self.live.get(&id).expect("it commits");
         let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
-        let participants = transaction.participants(below.gateway, held.is_some());
-        below.tell(Input::EndExcept(txn, participants.clone()));
+        let participants = transaction.participants(services.gateway, held.is_some());
+        services.send(Input::EndExcept(txn, participants.clone()));
         if participants.is_empty() {
             return self.resume(id, done);
         }
@@ -57,7 +57,7 @@ impl Sessions {
             procedure,
             ..Running::new(None, Arc::from([]), true)
         };
-        let owner = Owner::Session(id, self.run_next(below, id, running));
+        let owner = Owner::Session(id, self.run_next(services, id, running));
         let memory = std::mem::take(&mut transaction.memory);
         let start = |group, work| {
             let part = Some(Part { finish: Finish::Commit, ..transaction.state.part(group) });
@@ -67,23 +67,23 @@ impl Sessions {
         if let [group] = participants[..] {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             running.expect("it has just begun").output.memory = memory;
-            return below
-                .tell(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
+            return services
+                .send(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
         }
         let prepare = |group: &GroupId| {
             let (tables, participants) = (transaction.tables_in(*group), participants.clone());
             let prepare =
-                Prepare { tables, participants, receipt: below.gateway.receipt(txn, *group)? };
+                Prepare { tables, participants, receipt: services.gateway.receipt(txn, *group)? };
             Some(start(*group, Work::Shard(ShardWork::Prepare(Box::new(prepare)))))
         };
         let Some(prepares) = participants.iter().map(prepare).collect() else {
-            below.tell(Input::End(txn));
-            return self.fail_running(below, id, lost_registration());
+            services.send(Input::End(txn));
+            return self.fail_running(services, id, lost_registration());
         };
         // The session's next transaction must not find its own advisory locks in a prepared part.
         let is_strict = transaction.changes_catalog || held.is_some();
-        let context = gateway::Context { leaders: below.leaders, now: below.now };
+        let context = gateway::Context { leaders: services.leaders, now: services.now };
         let commit = Commit { client: owner, txn, prepares, is_strict, memory };
-        below.commits.begin(commit, below.gateway, context);
+        services.commits.begin(commit, services.gateway, context);
     }
 }

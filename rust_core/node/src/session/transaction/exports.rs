@@ -6,7 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::settings::Isolation;
 
 use super::Snapshot;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// Returns the identifier of a session's snapshot. The calling statement takes the snapshot, if none has.
@@ -15,7 +15,7 @@ impl Sessions {
     /// `0A000` unless the transaction keeps one snapshot.
     pub(in crate::session) fn export_snapshot(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> Result<String> {
         let session = &self.live.get(&id).expect("it has just asked").pg;
@@ -25,8 +25,8 @@ impl Sessions {
             )
             .with_hint("Use BEGIN ISOLATION LEVEL REPEATABLE READ."));
         }
-        let name = format!("{:016X}-1", self.transaction_number(below, id, true));
-        self.transaction(below, id).exported = Some(name.clone());
+        let name = format!("{:016X}-1", self.transaction_number(services, id, true));
+        self.transaction(services, id).exported = Some(name.clone());
         Ok(name)
     }
 
@@ -42,7 +42,7 @@ impl Sessions {
     /// `0A000` at other levels than REPEATABLE READ, `25001` after a query, `22023` for an unknown identifier.
     pub(in crate::session) fn import_snapshot(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         name: &str,
     ) -> Result<String> {
@@ -57,7 +57,7 @@ impl Sessions {
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         }
-        if self.transaction(below, id).state.read_ts.is_some() {
+        if self.transaction(services, id).state.read_ts.is_some() {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
@@ -75,7 +75,7 @@ impl Sessions {
             .snapshot
             .as_ref()
             .map(|it| Snapshot { reading: it.reading.again(), catalog: Arc::clone(&it.catalog) });
-        let transaction = self.transaction(below, id);
+        let transaction = self.transaction(services, id);
         (transaction.state.read_ts, transaction.snapshot) = (read_ts, snapshot);
         Ok(name.to_owned())
     }

@@ -29,26 +29,34 @@ use phantom_wire::pg::Outcome;
 pub use self::writes::{Snapshot, Transaction};
 use super::decisions::schema::Change;
 use super::state::Session;
-use super::{Below, SessionId, Sessions};
+use super::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// The transaction of a session, which begins if there is none.
-    pub(super) fn transaction(&mut self, below: &mut Below<'_>, id: SessionId) -> &mut Transaction {
+    pub(super) fn transaction(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) -> &mut Transaction {
         let session = self.live.get_mut(&id).expect("it has just asked");
         session.transaction.get_or_insert_with(|| {
-            let txn = below.gateway.next_txn(below.leaders);
-            Box::new(Transaction::new(txn, below.gateway.memory().share()))
+            let txn = services.gateway.next_txn(services.leaders);
+            Box::new(Transaction::new(txn, services.gateway.memory().share()))
         })
     }
 
     /// Wraps an autocommit statement that writes to several groups in a transaction, which commits after it.
-    pub(super) fn begin_implicit_transaction(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(super) fn begin_implicit_transaction(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+    ) {
         let session = self.live.get_mut(&id).expect("its statement runs");
         let running = session.running.as_mut().expect("its statement runs");
         if !std::mem::replace(&mut running.is_part, true) {
             session.pg.begin_implicit_transaction();
             // Such a statement runs at READ COMMITTED, as it does in one group.
-            self.transaction(below, id).has_begun = true;
+            self.transaction(services, id).has_begun = true;
         }
     }
 
@@ -73,26 +81,26 @@ impl Sessions {
     }
 
     /// Whether a session's statement reads at a snapshot that its transaction does not have yet.
-    pub(super) fn wants_snapshot(&mut self, below: &mut Below<'_>, id: SessionId) -> bool {
+    pub(super) fn wants_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
         self.needs_transaction(id, None)
-            && matches!(self.isolation(below, id), (level, None) if level > Level::ReadCommitted)
+            && matches!(self.isolation(services, id), (level, None) if level > Level::ReadCommitted)
     }
 
     /// The transaction's state for a request to a group. Begins the transaction if there is none.
     pub(super) fn whole_part(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         group: GroupId,
     ) -> Part {
-        let (level, read_ts) = self.isolation(below, id);
-        Part { level, read_ts, ..self.transaction(below, id).state.part(group) }
+        let (level, read_ts) = self.isolation(services, id);
+        Part { level, read_ts, ..self.transaction(services, id).state.part(group) }
     }
 
     /// The isolation level and the snapshot of a session's statement, whose transaction begins if there is none.
     pub(super) fn isolation(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> (Level, Option<Timestamp>) {
         let session = self.live.get(&id).expect("its statement runs");
@@ -103,7 +111,7 @@ impl Sessions {
         let enforces = running.procedure.change().is_some_and(Change::enforces);
         // The change itself comes first and takes the snapshot, as any first statement does.
         let is_step = running.query().is_some() && session.pg.reads_newest_rows();
-        let transaction = self.transaction(below, id);
+        let transaction = self.transaction(services, id);
         if !std::mem::replace(&mut transaction.has_begun, true) {
             // SET TRANSACTION may follow a savepoint, but not a query, so the level is fixed only now.
             transaction.state.level = level;
@@ -222,23 +230,28 @@ impl Sessions {
     }
 
     /// Rolls back a session's transaction, and releases its locks at the leaders.
-    pub(super) fn roll_back(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(super) fn roll_back(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if let Some(transaction) = self.take_transaction(id) {
-            below.tell(Input::End(transaction.id()));
+            services.send(Input::End(transaction.id()));
         }
     }
 
-    pub(super) fn savepoint(&mut self, below: &mut Below<'_>, id: SessionId) {
-        self.transaction(below, id).save(below.gateway.next_flow());
+    pub(super) fn savepoint(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.transaction(services, id).save(services.gateway.next_flow());
     }
 
-    pub(super) fn roll_back_to(&mut self, below: &mut Below<'_>, id: SessionId, savepoint: usize) {
+    pub(super) fn roll_back_to(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        savepoint: usize,
+    ) {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let transaction = session.transaction.as_mut().expect("it has savepoints");
         let (left, from) = transaction.roll_back_to(savepoint);
-        below.tell(Input::Undo(transaction.id(), from));
+        services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
-            below.tell(Input::Leave(GroupId::ROWS, transaction.id(), left));
+            services.send(Input::Leave(GroupId::ROWS, transaction.id(), left));
         }
     }
 

@@ -66,7 +66,7 @@ impl Bound {
 
 /// A clock event to report to the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClockNews {
+pub enum ClockEvent {
     /// The clock is ahead of a majority, so the node pauses.
     Waits {
         /// The time until the majority catches up.
@@ -113,7 +113,7 @@ pub struct Stamps {
     sync_ns: Nanos,
     /// This node's configured network profile.
     network: Network,
-    news: Vec<ClockNews>,
+    events: Vec<ClockEvent>,
 }
 
 impl Stamps {
@@ -123,7 +123,7 @@ impl Stamps {
             || clock.wall_ns(),
             |bound| bound.at.ms().saturating_sub(bound.slack_ms).saturating_mul(MS),
         );
-        let news = bound.map_or(ClockNews::Asks, |bound| ClockNews::Starts {
+        let first = bound.map_or(ClockEvent::Asks, |bound| ClockEvent::Starts {
             wait_ns: bound.slack_ms.saturating_mul(MS),
         });
         Self {
@@ -140,7 +140,7 @@ impl Stamps {
             former: bound.map(|bound| bound.at),
             sync_ns: 0,
             network: Network::default(),
-            news: vec![news],
+            events: vec![first],
         }
     }
 
@@ -153,7 +153,7 @@ impl Stamps {
         let physical_ms = self.physical_ms(clock);
         if self.former.is_some_and(|former| physical_ms > former.ms()) {
             self.former = None;
-            self.news.push(ClockNews::Settled);
+            self.events.push(ClockEvent::Settled);
         }
         if let Some((_, bound)) = self.pending.take_if(|(end, _)| *end <= durable) {
             self.bound = self.bound.max(bound);
@@ -267,8 +267,8 @@ impl Stamps {
     }
 
     /// Takes the events since the last call.
-    pub fn take_news(&mut self) -> Vec<ClockNews> {
-        std::mem::take(&mut self.news)
+    pub fn take_events(&mut self) -> Vec<ClockEvent> {
+        std::mem::take(&mut self.events)
     }
 
     /// The clock report for a peer.
@@ -308,7 +308,7 @@ impl Stamps {
             let Some(first) = self.peers.first(own, now) else { return };
             self.physical.put(first);
             self.is_new = false;
-            self.news.push(ClockNews::Settled);
+            self.events.push(ClockEvent::Settled);
         }
         self.go_forward(clock, now);
         if !self.is_settled() {
@@ -367,13 +367,13 @@ impl Stamps {
         let wait_ns = self.network().support_ns() + OFFSET_MAX_MS * MS;
         self.former = self.former.max(Some(Timestamp::from_ms((to + wait_ns) / MS)));
         self.slew = Slew::Hold;
-        self.news.push(ClockNews::Starts { wait_ns });
+        self.events.push(ClockEvent::Starts { wait_ns });
     }
 
     fn put_forward(&mut self, own: Nanos, to: Nanos) {
         self.physical.put(to);
         if to - own >= TOLD_FROM_NS {
-            self.news.push(ClockNews::Forward { by_ns: to - own });
+            self.events.push(ClockEvent::Forward { by_ns: to - own });
         }
     }
 
@@ -385,7 +385,7 @@ impl Stamps {
         self.slew = Slew::Hold;
         self.physical.put(reached);
         let wait_ns = last.ms().saturating_mul(MS).saturating_sub(reached);
-        self.news.push(ClockNews::Waits { wait_ns });
+        self.events.push(ClockEvent::Waits { wait_ns });
     }
 }
 

@@ -86,7 +86,7 @@ impl ClockReport {
 }
 
 #[derive(Debug)]
-struct Told {
+struct PeerClock {
     newest: ClockReport,
     newest_at: Nanos,
     /// The best lower bound, and when it came.
@@ -96,7 +96,7 @@ struct Told {
     is_of_link: bool,
 }
 
-impl Told {
+impl PeerClock {
     fn is_fresh(&self, now: Nanos) -> bool {
         now.saturating_sub(self.newest_at) < SAMPLE_NS
     }
@@ -133,7 +133,7 @@ impl Voters {
 #[derive(Debug, Default)]
 pub struct PeerClocks {
     voters: Voters,
-    told: Map<NodeId, Told>,
+    clocks: Map<NodeId, PeerClock>,
     /// The last connected incarnation of each peer.
     lives: Map<NodeId, u32>,
     /// The network profile that each peer last reported, in any incarnation.
@@ -147,18 +147,18 @@ impl PeerClocks {
 
     /// Forgets a node that was removed.
     pub fn forget(&mut self, peer: NodeId) {
-        self.told.remove(&peer);
+        self.clocks.remove(&peer);
         self.lives.remove(&peer);
         self.networks.remove(&peer);
     }
 
     /// The reports of the peers whose clocks count.
-    fn counted(&self, now: Nanos) -> impl Iterator<Item = &Told> {
-        let counts = move |(peer, told): &(&NodeId, &Told)| match self.voters.count() {
-            0 => told.is_fresh(now) && told.newest.is_settled,
+    fn counted(&self, now: Nanos) -> impl Iterator<Item = &PeerClock> {
+        let counts = move |(peer, known): &(&NodeId, &PeerClock)| match self.voters.count() {
+            0 => known.is_fresh(now) && known.newest.is_settled,
             _ => self.voters.others.contains(peer),
         };
-        self.told.iter().filter(counts).map(|(_, told)| told)
+        self.clocks.iter().filter(counts).map(|(_, known)| known)
     }
 
     /// How many clocks count, heard or not.
@@ -177,7 +177,7 @@ impl PeerClocks {
     /// Records a new link. A new incarnation may have another clock, so its old report is dropped.
     pub fn connected(&mut self, peer: NodeId, incarnation: u32) {
         if self.lives.insert(peer, incarnation) != Some(incarnation) {
-            self.told.remove(&peer);
+            self.clocks.remove(&peer);
         }
         self.disconnected(peer);
     }
@@ -185,71 +185,74 @@ impl PeerClocks {
     /// Records a closed link. Its report stays valid for a while, because a peer whose clock is
     /// refused only ever has short-lived links.
     pub fn disconnected(&mut self, peer: NodeId) {
-        if let Some(told) = self.told.get_mut(&peer) {
-            told.is_of_link = false;
+        if let Some(known) = self.clocks.get_mut(&peer) {
+            known.is_of_link = false;
         }
     }
 
     /// Whether the peer has reported on this link that it knows the clock offset and is settled, so
     /// that it accepts messages.
     pub fn is_acquainted(&self, peer: NodeId) -> bool {
-        let told = self.told.get(&peer).filter(|told| told.is_of_link);
-        told.is_some_and(|told| told.knows_us() && told.newest.is_settled)
+        let known = self.clocks.get(&peer).filter(|known| known.is_of_link);
+        known.is_some_and(|known| known.knows_us() && known.newest.is_settled)
     }
 
     /// Whether the peer has reported on this link but has no report from this node yet.
     pub fn is_asking(&self, peer: NodeId) -> bool {
-        self.told.get(&peer).is_some_and(|told| told.is_of_link && !told.knows_us())
+        self.clocks.get(&peer).is_some_and(|known| known.is_of_link && !known.knows_us())
     }
 
     pub fn hear(&mut self, peer: NodeId, report: ClockReport, now: Nanos) {
         self.networks.insert(peer, report.network);
         let physical_ns = report.physical_ns;
-        let first = Told { newest: report, newest_at: now, physical_ns, at: now, is_of_link: true };
-        let told = self.told.entry(peer).or_insert(first);
-        let stays_put = report.is_settled && told.newest.is_settled;
-        let is_better = told.at_least(now) > report.physical_ns;
-        if !(stays_put && is_better && now.saturating_sub(told.at) < SAMPLE_NS) {
-            (told.physical_ns, told.at) = (report.physical_ns, now);
+        let first =
+            PeerClock { newest: report, newest_at: now, physical_ns, at: now, is_of_link: true };
+        let known = self.clocks.entry(peer).or_insert(first);
+        let stays_put = report.is_settled && known.newest.is_settled;
+        let is_better = known.at_least(now) > report.physical_ns;
+        if !(stays_put && is_better && now.saturating_sub(known.at) < SAMPLE_NS) {
+            (known.physical_ns, known.at) = (report.physical_ns, now);
         }
-        (told.newest, told.newest_at, told.is_of_link) = (report, now, true);
+        (known.newest, known.newest_at, known.is_of_link) = (report, now, true);
     }
 
     /// How far a peer's clock is ahead of `own`, at least.
     pub fn ahead_of(&self, peer: NodeId, own: Nanos, now: Nanos) -> i64 {
-        let told = self.told.get(&peer);
+        let known = self.clocks.get(&peer);
         let signed = |time_ns: Nanos| i64::try_from(time_ns).unwrap_or(i64::MAX);
-        told.map_or(i64::MIN, |told| signed(told.at_least(now)) - signed(own))
+        known.map_or(i64::MIN, |known| signed(known.at_least(now)) - signed(own))
     }
 
     /// How far clocks of peers that were heard lately may be ahead of ours, at most.
     pub fn ahead_at_most(&self, now: Nanos) -> Nanos {
-        let counts = |told: &&Told| told.is_fresh(now) && told.newest.is_settled && told.knows_us();
-        let ahead = |told: &Told| {
-            let closer = closer_after(now.saturating_sub(told.newest_at));
-            closer.saturating_add_signed(told.newest.ahead_ns.saturating_neg())
+        let counts =
+            |known: &&PeerClock| known.is_fresh(now) && known.newest.is_settled && known.knows_us();
+        let ahead = |known: &PeerClock| {
+            let closer = closer_after(now.saturating_sub(known.newest_at));
+            closer.saturating_add_signed(known.newest.ahead_ns.saturating_neg())
         };
-        self.told.values().filter(counts).map(ahead).max().unwrap_or_default()
+        self.clocks.values().filter(counts).map(ahead).max().unwrap_or_default()
     }
 
     /// A lower bound of the time that a majority has reached, from settled peers.
     pub fn reached(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let settled = self.counted(now).filter(|told| told.is_fresh(now) && told.newest.is_settled);
-        agreed(self.with_own(settled.map(|told| told.at_least(now)), own), self.members(now))
+        let settled =
+            self.counted(now).filter(|known| known.is_fresh(now) && known.newest.is_settled);
+        agreed(self.with_own(settled.map(|known| known.at_least(now)), own), self.members(now))
     }
 
     /// A lower bound of the latest time of any settled peer.
     pub fn furthest(&self, now: Nanos) -> Option<Nanos> {
-        let counts = |told: &&Told| told.is_fresh(now) && told.newest.is_settled;
-        self.told.values().filter(counts).map(|told| told.at_least(now)).max()
+        let counts = |known: &&PeerClock| known.is_fresh(now) && known.newest.is_settled;
+        self.clocks.values().filter(counts).map(|known| known.at_least(now)).max()
     }
 
     /// The latest unconfirmed time of any voter.
     pub fn unconfirmed(&self, now: Nanos) -> Option<Nanos> {
-        let counts = |told: &&Told| {
-            told.is_fresh(now) && told.newest.is_settled && told.newest.is_unconfirmed
+        let counts = |known: &&PeerClock| {
+            known.is_fresh(now) && known.newest.is_settled && known.newest.is_unconfirmed
         };
-        self.counted(now).filter(counts).map(|told| told.at_least(now)).max()
+        self.counted(now).filter(counts).map(|known| known.at_least(now)).max()
     }
 
     /// An upper bound of the time that a majority has reached, from the peers' reports of this
@@ -265,20 +268,20 @@ impl PeerClocks {
 
     /// Upper bounds of the times of peers that exchange reports with this node, and `own`.
     fn at_most(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
-        let at_most = |told: &Told| {
-            let counts = told.is_fresh(now) && told.newest.is_settled && told.knows_us();
-            let closer = closer_after(now.saturating_sub(told.newest_at)).cast_signed();
-            let ahead = told.newest.ahead_ns.saturating_sub(closer);
+        let at_most = |known: &PeerClock| {
+            let counts = known.is_fresh(now) && known.newest.is_settled && known.knows_us();
+            let closer = closer_after(now.saturating_sub(known.newest_at)).cast_signed();
+            let ahead = known.newest.ahead_ns.saturating_sub(closer);
             let at_most = own.saturating_add_signed(ahead.saturating_neg());
             // An upper bound below the peer's own report predates a clock step.
-            (counts && at_most >= told.at_least(now)).then_some(at_most)
+            (counts && at_most >= known.at_least(now)).then_some(at_most)
         };
         self.with_own(self.counted(now).filter_map(at_most), own)
     }
 
     /// The first time of a node without a stored bound: the latest that a majority has reached.
     pub fn first(&self, own: Nanos, now: Nanos) -> Option<Nanos> {
-        let times = self.with_own(self.counted(now).map(|told| told.at_least(now)), own);
+        let times = self.with_own(self.counted(now).map(|known| known.at_least(now)), own);
         of_majority(times, self.members(now))
     }
 
@@ -289,8 +292,8 @@ impl PeerClocks {
 
     /// The sync latencies of recently heard members, and `own`.
     pub fn syncs(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
-        let fresh = self.told.values().filter(|told| told.is_fresh(now));
-        fresh.map(|told| told.newest.sync_ns).chain([own]).collect()
+        let fresh = self.clocks.values().filter(|known| known.is_fresh(now));
+        fresh.map(|known| known.newest.sync_ns).chain([own]).collect()
     }
 }
 
@@ -387,7 +390,7 @@ mod tests {
         peers.hear(NodeId(2), report(Network::Wan), 0);
         peers.hear(NodeId(3), report(Network::Lan), 0);
         assert_eq!(peers.network(Network::Shared), Network::Wan);
-        // It comes back, and may tell otherwise; until then it is what it was.
+        // After a reconnect it may report another value; until then the last one holds.
         peers.connected(NodeId(2), 2);
         assert_eq!(peers.network(Network::Shared), Network::Wan);
         peers.hear(NodeId(2), report(Network::Lan), 0);

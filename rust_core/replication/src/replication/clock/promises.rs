@@ -45,7 +45,7 @@ pub fn read_support(log: &Log) -> Result<SupportState> {
 
 impl Replication {
     /// Passes the time to the Raft machine, once the clock is settled.
-    pub(in crate::replication) fn tell_time(&mut self) {
+    pub(in crate::replication) fn update_raft_time(&mut self) {
         if self.stamps.is_settled() {
             let uncertainty_ms = self.stamps.uncertainty_ms(self.clock.monotonic_ns());
             self.machine.look(self.stamps.now(&*self.clock), uncertainty_ms);
@@ -53,7 +53,7 @@ impl Replication {
     }
 
     /// Stops or resumes support requests, given the age of the log's oldest `pending` sync.
-    pub(in crate::replication) fn mind_silence(&mut self, pending: Nanos) {
+    pub(in crate::replication) fn update_silence(&mut self, pending: Nanos) {
         self.machine.set_silent(pending >= SILENT_FROM_NS);
     }
 
@@ -90,7 +90,7 @@ impl Replication {
 
     /// Logs exact clock and support bounds at shutdown, so that the next start need not wait out
     /// their unused lead. No timestamp or promise may be issued afterwards.
-    pub(in crate::replication) fn log_last_words(&mut self) -> Result<()> {
+    pub(in crate::replication) fn log_final_bounds(&mut self) -> Result<()> {
         let promises = encode_support(&self.machine.last_support());
         let support = Record::Node { slot: node_slot::SUPPORT, bytes: &promises };
         let bound = self.stamps.last_bound().map(encode_bound);

@@ -176,13 +176,13 @@ fn a_wrong_wall_clock_never_leads_a_node_out_of_its_cluster() {
 fn a_node_ahead_of_the_majority_is_silent_until_that_has_passed_its_stamps() {
     let clock = Set::at(0, 0);
     let mut stamps = settled(&clock);
-    stamps.take_news();
+    stamps.take_events();
     let (own, last) = (physical_ms(&mut stamps, &clock), stamps.last());
     for n in 2..=3 {
         stamps.hear(NodeId(n), report(own - 8_000, 8_000), &clock);
     }
     assert!(!stamps.is_settled());
-    assert_eq!(stamps.take_news(), [ClockNews::Waits { wait_ns: 8_000 * MS }]);
+    assert_eq!(stamps.take_events(), [ClockEvent::Waits { wait_ns: 8_000 * MS }]);
     clock.pass(7_900);
     cover(&mut stamps, &clock);
     assert_eq!((stamps.is_settled(), stamps.tick(&clock)), (false, None));
@@ -269,8 +269,8 @@ fn new_nodes_with_wrong_clocks_agree_on_a_time_whoever_hears_whom_first() {
             assert!(*last < (middle_h + 1) * HOUR_MS, "{seed}, {walls_h:?}: a wrong one leads");
             for (clock, stamps) in &mut nodes {
                 assert!(stamps.tick(clock).is_some(), "{seed}, {walls_h:?}: it stamps");
-                let waits = |news: &ClockNews| matches!(news, ClockNews::Waits { .. });
-                assert!(!stamps.take_news().iter().any(waits), "{seed}, {walls_h:?}: it waits");
+                let waits = |event: &ClockEvent| matches!(event, ClockEvent::Waits { .. });
+                assert!(!stamps.take_events().iter().any(waits), "{seed}, {walls_h:?}: it waits");
             }
         }
     }

@@ -18,7 +18,7 @@ use phantom_raft::{HardState, Members, Restored, Step};
 use super::error::{Refused, Result};
 use super::formation::{group_slot, mark_membership, mark_sharded, node_slot};
 use super::log_view::LogView;
-use super::peers::refuse_unnamed;
+use super::peers::require_features;
 use super::workers::apply::Mark;
 use super::{Replication, Status};
 use crate::features::MEMBERS;
@@ -129,7 +129,7 @@ impl Replication {
         node: NodeId,
     ) -> std::result::Result<LogIndex, Refused> {
         self.refuse_while_starting()?;
-        refuse_unnamed(MEMBERS, self.named_by_all())?;
+        require_features(MEMBERS, self.common_features())?;
         Ok(self.machine.change_members(self.clock.monotonic_ns(), gid, expected, (step, node))?)
     }
 

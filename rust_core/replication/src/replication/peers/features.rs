@@ -55,7 +55,7 @@ impl Replication {
 
     /// The features that all members have announced, to this node or in the list of nodes.
     #[inline]
-    pub fn named_by_all(&self) -> u64 {
+    pub fn common_features(&self) -> u64 {
         let others = self.peers.nodes.iter().filter(|it| it.node != self.formation.node);
         others.fold(FEATURES, |all, it| all & (it.features | self.announced(it.node)))
     }
@@ -68,7 +68,7 @@ impl Replication {
 
 /// Refuses an entry that `needs` features beyond those `named` by all members.
 #[inline]
-pub fn refuse_unnamed(needs: u64, named: u64) -> std::result::Result<(), Refused> {
+pub fn require_features(needs: u64, named: u64) -> std::result::Result<(), Refused> {
     let missing = needs & !named;
     if missing == 0 { Ok(()) } else { Err(Refused::NotNamed { missing }) }
 }

@@ -6,7 +6,7 @@ mod list;
 use phantom_base::{Nanos, NodeId};
 use phantom_raft::{Body, Message, Parcel};
 
-pub use features::{Features, read_features, refuse_unnamed};
+pub use features::{Features, read_features, require_features};
 pub use list::{Peer, Peers};
 
 use super::Replication;
@@ -19,7 +19,7 @@ use crate::link::{Inbound, Link, QueueFull, STREAM_CONTROL};
 /// A message of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
     /// Requests, replies or control.
     pub section: Section,
@@ -105,7 +105,7 @@ impl Replication {
         }
         // Merge the sender's clock before acting on any message, so that no path can skip it.
         self.stamps.merge(frame.hlc, &*self.clock)?;
-        self.tell_time();
+        self.update_raft_time();
         let now = self.clock.monotonic_ns();
         for inbound in self.link(peer)?.open_frame(stream, frame)? {
             match inbound {

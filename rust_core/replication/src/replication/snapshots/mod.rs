@@ -25,7 +25,7 @@ use phantom_raft::{Member, Position, Token};
 use super::Replication;
 use super::error::{Error, Refused, Result};
 use super::groups::Answer;
-use super::peers::refuse_unnamed;
+use super::peers::require_features;
 use super::workers::apply::Mark;
 use crate::features::MEMBERS;
 use chunk::{Chunk, Header};
@@ -34,7 +34,7 @@ use worker::{Report, Task, Worker};
 /// A snapshot that nobody has read or caught up from for so long is forgotten.
 const IDLE_NS: Nanos = 30_000_000_000;
 
-/// What a replica that needs a snapshot tells the sender.
+/// A replica's request for a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotRequest {
     /// The replica.
@@ -147,7 +147,7 @@ impl Replication {
         if !self.is_installing(gid) {
             let begun = self
                 .refuse_while_starting()
-                .and_then(|()| refuse_unnamed(MEMBERS, self.named_by_all()))
+                .and_then(|()| require_features(MEMBERS, self.common_features()))
                 .and_then(|()| Ok(self.machine.begin_install(now, gid)?));
             if begun.is_err() {
                 return Ok(begun);

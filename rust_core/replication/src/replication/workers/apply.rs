@@ -136,7 +136,7 @@ impl Mark {
     }
 }
 
-/// The key under which a group's mark lies.
+/// The key of a group's mark.
 pub fn mark_key(gid: GroupId) -> [u8; 8] {
     gid.0.to_be_bytes()
 }
@@ -176,7 +176,7 @@ struct Queue {
 }
 
 /// A command to the applier.
-enum Word {
+enum Command {
     Apply(Committed),
     Add(GroupId, Mark),
 }
@@ -190,10 +190,10 @@ struct State {
 }
 
 impl State {
-    fn hear(&mut self, words: &Mutex<VecDeque<Word>>) {
-        for word in std::mem::take(&mut *words.lock()) {
-            match word {
-                Word::Apply(range) => {
+    fn run_commands(&mut self, commands: &Mutex<VecDeque<Command>>) {
+        for command in std::mem::take(&mut *commands.lock()) {
+            match command {
+                Command::Apply(range) => {
                     // A group may have gone meanwhile.
                     let Some(queue) = self.queues.get_mut(&range.gid) else { continue };
                     if queue.ranges.is_empty() {
@@ -201,7 +201,7 @@ impl State {
                     }
                     queue.ranges.push_back(range);
                 }
-                Word::Add(gid, mark) => {
+                Command::Add(gid, mark) => {
                     self.queues.insert(gid, Queue { mark, ranges: VecDeque::new() });
                 }
             }
@@ -294,7 +294,7 @@ pub struct Applier {
     /// Held while a chunk is applied: one apply worker a node.
     state: Mutex<State>,
     /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
-    words: Mutex<VecDeque<Word>>,
+    commands: Mutex<VecDeque<Command>>,
 }
 
 impl Applier {
@@ -308,25 +308,25 @@ impl Applier {
         let queue = |(gid, mark)| (gid, Queue { mark, ranges: VecDeque::new() });
         let queues = marks.into_iter().map(queue).collect();
         let state = State { queues, turns: VecDeque::new(), observer, failed: false };
-        let (state, words) = (Mutex::new(state), Mutex::default());
-        Self { engine, mailbox, worker_waker: WorkerWaker::default(), state, words }
+        let (state, commands) = (Mutex::new(state), Mutex::default());
+        Self { engine, mailbox, worker_waker: WorkerWaker::default(), state, commands }
     }
 
     /// Hands a range to the worker; ranges of a group follow each other.
     pub fn submit(&self, range: Committed) {
-        self.words.lock().push_back(Word::Apply(range));
+        self.commands.lock().push_back(Command::Apply(range));
         self.worker_waker.ring();
     }
 
     /// Registers a new group that is applied up to `mark`.
     pub fn add(&self, gid: GroupId, mark: Mark) {
-        self.words.lock().push_back(Word::Add(gid, mark));
+        self.commands.lock().push_back(Command::Add(gid, mark));
     }
 
     /// Removes a group, waiting for a chunk that is being applied. Its pending ranges are dropped.
     pub fn forget(&self, gid: GroupId) {
         let mut state = self.state.lock();
-        state.hear(&self.words);
+        state.run_commands(&self.commands);
         state.queues.remove(&gid);
         state.turns.retain(|it| *it != gid);
         state.observer.forget(gid);
@@ -345,7 +345,7 @@ impl Applier {
     /// busy. The worker must already have reported all of the group's submitted ranges.
     pub fn try_apply(&self, range: Committed) -> Result<Option<Mark>> {
         let Some(mut state) = self.state.try_lock() else { return Ok(None) };
-        state.hear(&self.words);
+        state.run_commands(&self.commands);
         let Committed { gid, first, last } = range;
         let log = self.engine.log();
         let entries = log.recent(Stream(gid.0), first.0, last.0, AT_ONCE_BYTES);
@@ -384,7 +384,7 @@ impl Applier {
 impl Service for Applier {
     fn step(&self) -> bool {
         let state = &mut *self.state.lock();
-        state.hear(&self.words);
+        state.run_commands(&self.commands);
         let next = state.turns.front().filter(|_| !state.failed);
         let Some(range) = next.and_then(|gid| state.queues.get(gid)?.ranges.front().copied())
         else {

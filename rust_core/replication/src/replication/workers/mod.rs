@@ -35,9 +35,9 @@ impl Service for LogWorker {
         let Some(mut work) = self.log.work() else { return false };
         let is_sync = work.is_sync();
         let result = work.run();
-        let tell = is_sync || result.is_err();
+        let must_report = is_sync || result.is_err();
         self.log.done(work, result);
-        if tell {
+        if must_report {
             self.mailbox.post(());
         }
         true

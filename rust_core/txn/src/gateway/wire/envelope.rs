@@ -6,7 +6,7 @@
 //! ```text
 //! envelope     FF | stamp u64, big endian | message
 //! clock round  FE | round u64, big endian         a request, or the reply to it
-//! announcement FD | CBOR                          see `core::carry::announcements`
+//! announcement FD | CBOR                          see `core::effects::announcements`
 //! ```
 //!
 //! No CBOR array begins with any of these bytes.

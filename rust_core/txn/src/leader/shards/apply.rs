@@ -32,15 +32,15 @@ impl GroupLeader {
                 || self.schema_locks(request).iter().any(|(key, mode)| is_taken(key, *mode))
         };
         match refused {
-            Some(WhenTaken::Skip) => self.give_verdict(context, request, Verdict::Skipped),
+            Some(WhenTaken::Skip) => self.send_verdict(context, request, Verdict::Skipped),
             Some(_) => self.fail(context, request, not_available(&apply.nowait_table)),
-            None if !waits && is_busy() => self.give_verdict(context, request, Verdict::Busy),
+            None if !waits && is_busy() => self.send_verdict(context, request, Verdict::Busy),
             None => self.lock(context, request),
         }
     }
 
     /// Ends an `Apply` that has not written anything.
-    pub(in crate::leader) fn give_verdict(
+    pub(in crate::leader) fn send_verdict(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
@@ -70,7 +70,7 @@ impl GroupLeader {
         });
         if !is_same {
             self.leave_absent(request, found);
-            return self.give_verdict(context, request, Verdict::Changed);
+            return self.send_verdict(context, request, Verdict::Changed);
         }
         let count = Verdict::Applied as u64;
         let mut answer = Answer { count, locks_rows: apply.needs_locks, ..Answer::default() };

@@ -57,7 +57,11 @@ impl GroupLeader {
         }
         read.bytes = read.bytes.clamp(1, PAGE_BYTES_MAX);
         let scan = ChangeScan::new(Arc::clone(&context.shared.engine), read, lower, upper);
-        self.give(context, request, Task::Changes(Box::new(OpenChanges { scan, is_compressed })));
+        self.give_to_worker(
+            context,
+            request,
+            Task::Changes(Box::new(OpenChanges { scan, is_compressed })),
+        );
     }
 }
 

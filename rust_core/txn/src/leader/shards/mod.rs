@@ -85,7 +85,7 @@ impl GroupLeader {
                 self.ask_barrier(context, request, Stage::Barrier);
             }
             ShardWork::Fence(_) | ShardWork::Read(_) | ShardWork::Changes(..) => {
-                self.send_away(context, request);
+                self.return_to_gateway(context, request);
             }
             ShardWork::Apply(..) => self.latch(context, request),
             ShardWork::Draw(..) => self.draw_values(context, request),
@@ -99,7 +99,7 @@ impl GroupLeader {
         }
     }
 
-    /// Answers a fence, or serves a read, that nothing in flight lies below any more.
+    /// Answers a fence or serves a read, once no proposal below its timestamp is in flight.
     pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
         let fence = match &active.job {
@@ -135,7 +135,7 @@ impl GroupLeader {
     }
 
     /// Starts remembering written keys once the cluster has shards, and schedules housekeeping.
-    pub(super) fn keep_house(&mut self, context: &Context<'_>) {
+    pub(super) fn schedule_housekeeping(&mut self, context: &Context<'_>) {
         if !self.leads() || self.shards.tidy_at.is_some() {
             return;
         }

@@ -52,7 +52,11 @@ impl GroupLeader {
         };
         let hidden = snapshot.sight().hidden.to_vec();
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
-        self.give(context, request, Task::Read(Box::new(OpenRead { reader, read, hidden })));
+        self.give_to_worker(
+            context,
+            request,
+            Task::Read(Box::new(OpenRead { reader, read, hidden })),
+        );
     }
 }
 

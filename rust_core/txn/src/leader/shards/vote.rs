@@ -91,7 +91,7 @@ impl GroupLeader {
         let prepared = self.shards.prepared.get_mut(txn);
         // The gateway asks again in a moment.
         if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
-            return self.send_away(context, request);
+            return self.return_to_gateway(context, request);
         }
         let record = prepared.map(|prepared| Arc::clone(&prepared.record));
         let known = match (&record, how) {
@@ -111,7 +111,7 @@ impl GroupLeader {
         };
         let is_observed = commit.is_none_or(|at| context.replica.observe(at));
         let Some(now) = context.replica.tick().filter(|_| is_observed) else {
-            return self.send_away(context, request);
+            return self.return_to_gateway(context, request);
         };
         let forgotten = self.take_forgettable(context);
         let mut entry = NewEntry::vote(txn, &[], |ops| {
@@ -159,7 +159,7 @@ impl GroupLeader {
         self.note_logged(request, outcome == Outcome::Committed);
         match outcome {
             Outcome::Committed => self.end_with(context, request, ShardReply::Part(state)),
-            Outcome::Superseded => self.send_away(context, request),
+            Outcome::Superseded => self.return_to_gateway(context, request),
             Outcome::Unknown => self.fail(context, request, unknown_outcome()),
         }
         true
@@ -184,7 +184,7 @@ impl GroupLeader {
 
     fn drop_prepared(&mut self, txn: TxnId) {
         if let Some(prepared) = self.shards.prepared.remove(txn) {
-            self.let_go(prepared.owner);
+            self.release_locks(prepared.owner);
             self.freed.extend(std::mem::take(&mut self.shards.parked));
         }
     }
@@ -193,7 +193,7 @@ impl GroupLeader {
     pub(in crate::leader) fn drop_shard_state(&mut self) {
         let state = std::mem::take(&mut self.shards);
         for owner in state.prepared.owners() {
-            self.let_go(owner);
+            self.release_locks(owner);
         }
     }
 
@@ -208,7 +208,7 @@ impl GroupLeader {
             // Requests of an earlier term may still hold latches. They can no longer write.
             let earlier = self.active.values().filter(|active| active.latched_in.is_some());
             for owner in earlier.map(|active| active.scope.owner).collect::<Set<_>>() {
-                self.let_go(owner);
+                self.release_locks(owner);
             }
         }
         let mut intents = Set::new();
@@ -268,7 +268,7 @@ impl GroupLeader {
     }
 }
 
-/// Records that nobody needs any more.
+/// Records of outcomes and intents that can be deleted.
 struct Forgotten {
     outcomes: Vec<TxnId>,
     intents: Vec<Timestamp>,

@@ -254,7 +254,7 @@ impl GroupLeader {
             is_local,
             is_cancelled,
         });
-        self.give(context, request, Task::Step(running));
+        self.give_to_worker(context, request, Task::Step(running));
     }
 
     /// A view of the newest rows, if the request reads at an older snapshot.
@@ -283,7 +283,7 @@ impl GroupLeader {
     fn next_step(&mut self, context: &mut Context<'_>, request: RequestId) {
         let parked = self.steps_job(request).parked.take();
         let running = parked.expect("a query is parked between steps");
-        self.give(context, request, Task::Step(running));
+        self.give_to_worker(context, request, Task::Step(running));
     }
 
     /// Adds flow control credit, and resumes the query if it was waiting for some.

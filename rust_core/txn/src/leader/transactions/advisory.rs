@@ -32,7 +32,7 @@ impl GroupLeader {
 
     /// Links a request's lock owner to its session's other owner, so that the session cannot block itself.
     /// Returns whether the request is for advisory locks.
-    pub(in crate::leader) fn accompany(&mut self, request: RequestId) -> bool {
+    pub(in crate::leader) fn attach_session_locks(&mut self, request: RequestId) -> bool {
         let active = self.get(request);
         let (owner, held) = (active.scope.owner, active.scope.held);
         let advisory =

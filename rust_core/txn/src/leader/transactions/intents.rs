@@ -219,7 +219,7 @@ impl GroupLeader {
         }
         if let Job::Shard(ShardWork::Apply(_, false)) = active.job {
             self.release(request);
-            return self.give_verdict(context, request, Verdict::Busy);
+            return self.send_verdict(context, request, Verdict::Busy);
         }
         phantom_base::mark!("a_write_waits_for_intents");
         active.stage = Stage::Intents(at);

@@ -303,7 +303,7 @@ impl GroupLeader {
         if self.transactions.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
             let transaction = self.transactions.remove(&txn).expect("just seen");
             self.give_up_intents(transaction.intents);
-            self.let_go(transaction.owner);
+            self.release_locks(transaction.owner);
         }
     }
 
@@ -322,7 +322,7 @@ impl GroupLeader {
     }
 
     /// Releases all locks of an owner, unless it is a prepared part.
-    pub(super) fn let_go(&mut self, owner: Owner) {
+    pub(super) fn release_locks(&mut self, owner: Owner) {
         if self.admissions.is_writing(owner) && self.shards.prepared.owners().all(|it| it != owner)
         {
             self.freed.extend(self.admissions.finish(owner));
@@ -360,7 +360,7 @@ impl GroupLeader {
         let active = self.active.get(&request).expect("a request in hand is active");
         let Scope { owner, mark, .. } = active.scope;
         if !active.scope.keeps() {
-            self.let_go(owner);
+            self.release_locks(owner);
         } else if self.is_latest(active) {
             self.freed.extend(self.admissions.finish_since(owner, mark));
         }

@@ -43,7 +43,7 @@ impl ReadSet {
             }
         }
         if self.bytes > BYTES_MAX || self.spans.len() > SPANS_MAX {
-            self.become_one();
+            self.merge_into_one_span();
         }
     }
 
@@ -59,7 +59,7 @@ impl ReadSet {
         self.keys.contains(key) || self.spans.iter().any(is_in)
     }
 
-    fn become_one(&mut self) {
+    fn merge_into_one_span(&mut self) {
         let after = |mut key: Vec<u8>| {
             key.push(0);
             key

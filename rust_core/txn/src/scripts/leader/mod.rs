@@ -300,13 +300,13 @@ impl LeaderScene {
     }
 
     fn drive(&mut self, request: u64, seen: &mut Vec<String>) {
-        let mut told = Vec::new();
+        let mut lines = Vec::new();
         while let Some(task) = self.tasks.remove(&request) {
-            self.step(Input::Worked(request, ended(task).0), &mut told);
+            self.step(Input::Worked(request, ended(task).0), &mut lines);
         }
-        let rows = told.iter().filter(|line| line.contains("rows")).count();
-        let last = told.last().map_or("nothing", String::as_str);
-        seen.push(format!("{} lines, {rows} of rows; the last: {last}", told.len()));
+        let rows = lines.iter().filter(|line| line.contains("rows")).count();
+        let last = lines.last().map_or("nothing", String::as_str);
+        seen.push(format!("{} lines, {rows} of rows; the last: {last}", lines.len()));
     }
 
     fn step(&mut self, input: Input, seen: &mut Vec<String>) {
@@ -317,7 +317,7 @@ impl LeaderScene {
         };
         self.leader.step(input, &mut context);
         for effect in std::mem::take(&mut self.effects) {
-            seen.push(self.carry(effect));
+            seen.push(self.perform(effect));
         }
     }
 
@@ -333,7 +333,7 @@ impl LeaderScene {
         }
     }
 
-    fn carry(&mut self, effect: Effect) -> String {
+    fn perform(&mut self, effect: Effect) -> String {
         match effect {
             Effect::Barrier(_, READY) => "barrier ready".to_owned(),
             Effect::Barrier(_, request) => format!("barrier {request}"),

@@ -78,7 +78,7 @@ impl Drop for Gather {
 fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
     let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
-    if flows.context.replication.named_by_all() & FRAGMENTS == 0 {
+    if flows.context.replication.common_features() & FRAGMENTS == 0 {
         Some("a node of the cluster runs an older release")
     } else if written.any(Written::has_rows) {
         Some("the transaction has uncommitted writes")

@@ -17,7 +17,7 @@ use super::{Outgoing, Pushdown, Served, TaskEvent};
 use crate::catalog::Catalog;
 use crate::cbor::Read;
 use crate::columns;
-use crate::gateway::{self, Delivery, Gateway, MESSAGE_BYTES_MAX, News, Owner, TaskId};
+use crate::gateway::{self, Delivery, FlowEvent, Gateway, MESSAGE_BYTES_MAX, Owner, TaskId};
 use crate::leader::{read_parameters, stale_schema, use_local_names};
 use crate::span::{self, Caller, Event, Query, Spans};
 
@@ -39,7 +39,7 @@ impl Spans {
             Request::Run(_) if self.by_owner.contains_key(&owner) => {}
             Request::Run(order) => match serve(*order, catalog) {
                 Ok(query) => self.submit(owner, span::Request::Query(Box::new(query)), gateway),
-                Err(error) => self.reply_to_peer(peer, id, News::Failed(error)),
+                Err(error) => self.reply_to_peer(peer, id, FlowEvent::Failed(error)),
             },
             Request::Credit(bytes) => self.add_credit(owner, bytes),
             Request::Cancel => self.cancel(owner, gateway, context),
@@ -58,9 +58,9 @@ impl Spans {
     }
 
     /// Sends a gateway the rows or the end of its task.
-    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, news: News) {
-        let reply = match news {
-            News::Rows(Delivery { batch, credit, .. }) => {
+    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent) {
+        let reply = match result {
+            FlowEvent::Rows(Delivery { batch, credit, .. }) => {
                 let (rows, mut bytes): (Vec<usize>, _) =
                     (batch.selection().iter().collect(), vec![]);
                 columns::encode(&batch, &rows, &mut bytes);
@@ -71,8 +71,8 @@ impl Spans {
                     Reply::Rows { count: rows.len() as u64, credit, bytes }
                 }
             }
-            News::Failed(error) => Reply::Failed(error),
-            News::Finished(..) => Reply::Done,
+            FlowEvent::Failed(error) => Reply::Failed(error),
+            FlowEvent::Finished(..) => Reply::Done,
             _ => Reply::Failed(Error::internal("a fragment has done more than read")),
         };
         self.queues.fragments.outbox.post((peer, Section::Replies, reply.encode(id)));
@@ -109,7 +109,7 @@ impl Spans {
     }
 }
 
-/// The statement that carries out an order.
+/// The statement that executes an order.
 ///
 /// # Errors
 /// A stale schema if this node's catalog differs from the gateway's; `XX000` for a malformed order.

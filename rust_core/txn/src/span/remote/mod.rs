@@ -21,7 +21,7 @@ use phantom_types::QueryMemory;
 
 pub use self::pages::Pages;
 pub use self::storage::RemoteStorage;
-use crate::gateway::{self, Gateway, Input, News, Owner, Start};
+use crate::gateway::{self, FlowEvent, Gateway, Input, Owner, Start};
 use crate::leader::cancelled;
 use crate::leader::work::{ShardRead, ShardReply, ShardWork, Work};
 
@@ -176,12 +176,12 @@ impl RemoteReads {
     }
 
     /// Takes the end of a request, and resumes its run after the last one.
-    pub fn answered(&mut self, (run, request): (u64, u64), news: News, runtime: &Runtime) {
+    pub fn answered(&mut self, (run, request): (u64, u64), result: FlowEvent, runtime: &Runtime) {
         let Some((_, slots)) = self.waiting.get_mut(&run) else { return };
         let Some(slot) = slots.remove(&request) else { return };
-        *slot.lock() = Some(match news {
-            News::Shard(reply) => Ok(reply),
-            News::Failed(error) => Err(error),
+        *slot.lock() = Some(match result {
+            FlowEvent::Shard(reply) => Ok(reply),
+            FlowEvent::Failed(error) => Err(error),
             _ => Err(unexpected_reply()),
         });
         if slots.is_empty() {
@@ -192,7 +192,7 @@ impl RemoteReads {
 }
 
 impl Drop for RemoteReads {
-    /// A paused run holds the mailbox that it lies in.
+    /// A paused run holds the mailbox that contains it.
     fn drop(&mut self) {
         drop(self.fetchers.paused.take());
     }

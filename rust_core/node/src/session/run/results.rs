@@ -2,45 +2,51 @@
 
 use phantom_base::{Error, Severity};
 use phantom_mvcc::Reading;
-use phantom_txn::gateway::{Delivery, Input, News, Owner};
+use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner};
 use phantom_wire::pg::Outcome;
 
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::Snapshot;
-use crate::session::{Below, SessionId, Sessions};
+use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.
-    pub fn news(&mut self, below: &mut Below<'_>, id: SessionId, statement: u64, news: News) {
+    pub fn on_flow_event(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        statement: u64,
+        event: FlowEvent,
+    ) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let is_of =
             |running: &&mut Running| running.number == statement && running.stage.has_request();
         let Some(running) = session.running.as_mut().filter(is_of) else { return };
-        if let News::Finished(_, commit) = &news {
+        if let FlowEvent::Finished(_, commit) = &event {
             session.last_seen = session.last_seen.max(*commit);
         }
         let is_internal = matches!(running.stage, Stage::InternalRequest);
-        match news {
-            News::Kept(kept) if is_internal => {
-                return self.internal_request_done(below, id, *kept);
+        match event {
+            FlowEvent::Kept(kept) if is_internal => {
+                return self.internal_request_done(services, id, *kept);
             }
-            News::Kept(kept) if matches!(running.procedure, Procedure::IdempotencyKey(_)) => {
-                return self.key_taken(below, id, *kept);
+            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::IdempotencyKey(_)) => {
+                return self.key_taken(services, id, *kept);
             }
-            News::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
-                return self.on_table_lock(below, id, *kept);
+            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
+                return self.on_table_lock(services, id, *kept);
             }
-            News::Failed(error) if error.severity == Severity::Fatal => {
+            FlowEvent::Failed(error) if error.severity == Severity::Fatal => {
                 running.stage = Stage::Local;
-                return self.cancel(below, id, error);
+                return self.cancel(services, id, error);
             }
-            News::Rows(rows) => running.output.batches.push_back(rows),
-            News::Sequences(news) => {
-                session.pg.note_sequences(&news);
-                running.sets = news.set;
+            FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
+            FlowEvent::Sequences(sequences) => {
+                session.pg.note_sequences(&sequences);
+                running.sets = sequences.set;
                 return;
             }
-            News::Finished(count, _) => {
+            FlowEvent::Finished(count, _) => {
                 let end = match running.stage.take() {
                     Stage::SettingSequences(end) => end,
                     _ if running.procedure.change().is_some() => {
@@ -50,63 +56,63 @@ impl Sessions {
                 };
                 running.stage = Stage::Ended(end);
             }
-            News::Kept(kept) => {
+            FlowEvent::Kept(kept) => {
                 running.stage = Stage::Local;
                 let end = self.keep_writes(id, *kept);
-                return self.part_ended(below, id, end);
+                return self.part_ended(services, id, end);
             }
-            News::Spanned(spanned) => {
+            FlowEvent::Spanned(spanned) => {
                 running.stage = Stage::Local;
                 let end = self.keep_spanned(id, *spanned);
-                return self.part_ended(below, id, end);
+                return self.part_ended(services, id, end);
             }
-            News::Snapshot(reading) => return self.on_snapshot(below, id, reading),
-            News::Failed(error) => {
-                if self.bind_again_for(below, id, &error) {
+            FlowEvent::Snapshot(reading) => return self.on_snapshot(services, id, reading),
+            FlowEvent::Failed(error) => {
+                if self.bind_again_for(services, id, &error) {
                     return;
                 }
                 let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
                 let running = running.expect("looked up above");
                 running.stage = Stage::Ended(Outcome::Failed(running.failure(error)));
                 if is_internal {
-                    self.forget_no_locks(below, id);
+                    self.forget_no_locks(services, id);
                 }
             }
-            News::SystemRows(rows) if is_internal => {
-                return self.locks_shown(below, id, rows.into_iter().flatten().collect());
+            FlowEvent::SystemRows(rows) if is_internal => {
+                return self.locks_shown(services, id, rows.into_iter().flatten().collect());
             }
-            News::SystemRows(_) | News::Shard(_) => {
+            FlowEvent::SystemRows(_) | FlowEvent::Shard(_) => {
                 running.stage =
                     Stage::Ended(Outcome::Failed(Error::internal("unexpected reply to a query")));
             }
         }
-        self.hand_over(below, id);
+        self.hand_over(services, id);
     }
 
     /// Gives a transaction its snapshot of all groups, and sends the work that has waited for it.
-    fn on_snapshot(&mut self, below: &mut Below<'_>, id: SessionId, reading: Reading) {
+    fn on_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId, reading: Reading) {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         let running = running.expect("the caller looked it up");
         let Stage::AwaitingSnapshot(waiting) = running.stage.take() else {
             unreachable!("a snapshot arrives only on request")
         };
         let ((work, catalog), group) = (*waiting, running.group);
-        self.transaction(below, id).set_snapshot(Snapshot { reading, catalog });
-        self.give(below, id, group, work);
+        self.transaction(services, id).set_snapshot(Snapshot { reading, catalog });
+        self.send_work(services, id, group, work);
     }
 
     /// Ends a statement after one of its requests, unless it is a schema change with further
     /// phases.
-    fn part_ended(&mut self, below: &mut Below<'_>, id: SessionId, end: Outcome) {
+    fn part_ended(&mut self, services: &mut TxnServices<'_>, id: SessionId, end: Outcome) {
         if !self.has_taken_schemas(id, &end)
-            && let Some(end) = self.enforce(below, id, end)
+            && let Some(end) = self.enforce(services, id, end)
         {
-            self.end_running(below, id, end);
+            self.end_running(services, id, end);
         }
     }
 
     /// Passes the next batch of rows, or the outcome, to a session that waits for it.
-    pub(in crate::session) fn hand_over(&mut self, below: &mut Below<'_>, id: SessionId) {
+    pub(in crate::session) fn hand_over(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some(running) = session.running.as_mut().filter(|running| running.output.is_wanted)
         else {
@@ -116,13 +122,13 @@ impl Sessions {
             running.output.is_wanted = false;
             running.output.memory = memory;
             if running.stage.has_request() {
-                below.tell(Input::Taken(Owner::Session(id, running.number), credit));
+                services.send(Input::Taken(Owner::Session(id, running.number), credit));
             }
             session.pg.resume(Outcome::Rows(batch));
         } else if !running.sets.is_empty()
             && matches!(running.stage, Stage::Ended(Outcome::Done { .. }))
         {
-            self.set_sequences(below, id);
+            self.set_sequences(services, id);
             return;
         } else if matches!(running.stage, Stage::Ended(_))
             && let Stage::Ended(end) = running.stage.take()
@@ -134,7 +140,7 @@ impl Sessions {
                 Outcome::Failed(error) => Err(error.sqlstate),
                 other => unreachable!("no statement ends with {other:?}"),
             };
-            session.timing.end(below.now, how);
+            session.timing.end(services.now, how);
             session.pg.resume(end);
             if let Some(deadline) = deadline {
                 self.deadlines.remove(&(deadline, id));
@@ -147,25 +153,25 @@ impl Sessions {
 
     pub(in crate::session) fn end_running(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         end: Outcome,
     ) {
         if let Some(running) = self.live.get_mut(&id).and_then(|session| session.running.as_mut()) {
             running.stage = Stage::Ended(end);
-            self.hand_over(below, id);
+            self.hand_over(services, id);
         }
     }
 
     pub(in crate::session) fn fail_running(
         &mut self,
-        below: &mut Below<'_>,
+        services: &mut TxnServices<'_>,
         id: SessionId,
         error: Error,
     ) {
         if let Some(running) = self.live.get_mut(&id).and_then(|session| session.running.as_mut()) {
             let end = Outcome::Failed(running.failure(error));
-            self.end_running(below, id, end);
+            self.end_running(services, id, end);
         }
     }
 }

@@ -16,7 +16,7 @@ use phantom_replication::link::STREAM_BULK;
 use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
 use phantom_txn::gateway::wire::{self, envelope};
-use phantom_txn::gateway::{self, News, Owner};
+use phantom_txn::gateway::{self, FlowEvent, Owner};
 use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId, Turn};
 use phantom_txn::span::is_fragment_message;
@@ -28,17 +28,17 @@ use crate::control;
 
 impl NodeCore {
     /// Executes all pending effects; returns whether there were any.
-    pub(super) fn carry(&mut self, now: Nanos) -> bool {
+    pub(super) fn perform_effects(&mut self, now: Nanos) -> bool {
         let mut moved = false;
         loop {
             if let Some(effect) = self.leaders.next_effect() {
-                self.carry_of_leader(now, effect);
+                self.perform_leader_effect(now, effect);
             } else if let Some(effect) = self.gateway.next_effect() {
-                self.carry_of_gateway(now, effect);
-            } else if let Some((owner, news)) =
-                self.spans.next_news().or_else(|| self.commits.next_answer())
+                self.perform_gateway_effect(now, effect);
+            } else if let Some((owner, event)) =
+                self.spans.next_result().or_else(|| self.commits.next_answer())
             {
-                self.deliver(now, owner, news);
+                self.deliver(now, owner, event);
             } else if !self.spans.step(
                 &mut self.span_resources,
                 &mut self.gateway,
@@ -51,7 +51,7 @@ impl NodeCore {
         }
     }
 
-    fn carry_of_leader(&mut self, now: Nanos, effect: leader::Effect) {
+    fn perform_leader_effect(&mut self, now: Nanos, effect: leader::Effect) {
         let replication = &mut self.replication;
         match effect {
             leader::Effect::Barrier(group, request) => match replication.barrier(group, request) {
@@ -97,7 +97,7 @@ impl NodeCore {
         }
     }
 
-    fn carry_of_gateway(&mut self, now: Nanos, effect: gateway::Effect) {
+    fn perform_gateway_effect(&mut self, now: Nanos, effect: gateway::Effect) {
         match effect {
             gateway::Effect::Here(group, message) => {
                 let gateway = self.replication.node();
@@ -107,22 +107,22 @@ impl NodeCore {
             gateway::Effect::Send(peer, section, message) => {
                 self.parts.push(peer, section, self.envelope_stamp(), &message);
             }
-            gateway::Effect::Tell(owner, news) => self.deliver(now, owner, news),
+            gateway::Effect::Notify(owner, event) => self.deliver(now, owner, event),
         }
     }
 
-    fn deliver(&mut self, now: Nanos, owner: Owner, news: News) {
+    fn deliver(&mut self, now: Nanos, owner: Owner, event: FlowEvent) {
         match owner {
             Owner::Session(id, statement) => {
-                let (sessions, mut below) = self.split(now);
-                sessions.news(&mut below, id, statement, news);
+                let (sessions, mut services) = self.split(now);
+                sessions.on_flow_event(&mut services, id, statement, event);
             }
-            Owner::Control(token) => self.control_news(token, news),
-            Owner::Span(job, group) => self.spans.answered(job, group, news),
-            Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, news),
-            Owner::Commit(number, group) => self.commits.reply(number, group, news, now),
+            Owner::Control(token) => self.report_to_control(token, event),
+            Owner::Span(job, group) => self.spans.answered(job, group, event),
+            Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, event),
+            Owner::Commit(number, group) => self.commits.reply(number, group, event, now),
             Owner::Remote(run, request) => {
-                self.remote_reads.answered((run, request), news, &self.runtime);
+                self.remote_reads.answered((run, request), event, &self.runtime);
             }
         }
     }
@@ -256,10 +256,12 @@ impl NodeCore {
         }
     }
 
-    fn control_news(&mut self, token: u64, news: News) {
-        let outcome = match news {
-            News::Finished(_, commit) => control::encode_ok(|out| out.u64(commit.0).map(|_| ())),
-            News::SystemRows(spans) => control::encode_ok(|out| {
+    fn report_to_control(&mut self, token: u64, event: FlowEvent) {
+        let outcome = match event {
+            FlowEvent::Finished(_, commit) => {
+                control::encode_ok(|out| out.u64(commit.0).map(|_| ()))
+            }
+            FlowEvent::SystemRows(spans) => control::encode_ok(|out| {
                 out.array(spans.len() as u64)?;
                 for rows in &spans {
                     out.array(rows.len() as u64)?;
@@ -269,21 +271,21 @@ impl NodeCore {
                 }
                 Ok(())
             }),
-            News::Failed(error) => control::encode_failed(&error),
-            News::Shard(ShardReply::Waits(waits)) => {
+            FlowEvent::Failed(error) => control::encode_failed(&error),
+            FlowEvent::Shard(ShardReply::Waits(waits)) => {
                 control::encode_ok(|out| wire::write_waits(&waits, out))
             }
-            News::Shard(ShardReply::Changes(page)) => {
+            FlowEvent::Shard(ShardReply::Changes(page)) => {
                 let rest = control::encode_ok(|out| wire::write_rest(&page, out));
                 return self.pending.pages.push((token, rest, page.ops));
             }
-            News::Shard(ShardReply::Size(bytes)) => {
+            FlowEvent::Shard(ShardReply::Size(bytes)) => {
                 control::encode_ok(|out| out.u64(bytes).map(drop))
             }
-            News::Shard(ShardReply::Split(keys)) => control::encode_ok(|out| {
+            FlowEvent::Shard(ShardReply::Split(keys)) => control::encode_ok(|out| {
                 phantom_txn::cbor::write_list(&keys, out, |key, out| out.bytes(key).map(drop))
             }),
-            News::Snapshot(reading) => self.encode_now(reading.at()),
+            FlowEvent::Snapshot(reading) => self.encode_now(reading.at()),
             _ => return,
         };
         self.pending.rows.push((token, outcome));

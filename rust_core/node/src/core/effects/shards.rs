@@ -117,6 +117,6 @@ impl NodeCore {
 
     /// Fails a request with `40P01` if it still waits; the result arrives in `Effects::rows`.
     pub fn break_deadlock(&mut self, token: u64, group: GroupId, txn: TxnId, request: u64) {
-        self.give(token, group, Work::Shard(ShardWork::BreakDeadlock(txn, request)));
+        self.submit_work(token, group, Work::Shard(ShardWork::BreakDeadlock(txn, request)));
     }
 }

@@ -33,7 +33,7 @@ use crate::core::NodeCore;
 impl NodeCore {
     /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.
     pub fn command_changes(&mut self, token: u64, command: &[u8]) {
-        let error = if self.replication.named_by_all() & CHANGES == 0 {
+        let error = if self.replication.common_features() & CHANGES == 0 {
             let message = "backups and change feeds need a newer release on some member";
             Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
         } else if let Err(error) = self.start_changes(token, &mut Decoder::new(command)) {
@@ -58,7 +58,7 @@ impl NodeCore {
             "split" => survey(self.read_group(input)?, input.u64()?, ReadKind::Split(input.u32()?)),
             name => return Err(Wrong::message(format!("no command {name}"))),
         };
-        self.give(token, group, Work::Shard(work));
+        self.submit_work(token, group, Work::Shard(work));
         Ok(())
     }
 

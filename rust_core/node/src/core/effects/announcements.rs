@@ -1,4 +1,4 @@
-//! What nodes tell each other so that any of them can use a shard without having a replica of it.
+//! Announcements between nodes, which let any node use a shard without having a replica of it.
 //!
 //! ```text
 //! [0, [[group, term, [voter..]]..]]      all groups that the sender leads
@@ -84,13 +84,13 @@ impl NodeCore {
     /// Sends the announcements that are due. It sets no timer: a node with peers polls for their heartbeats.
     pub(in crate::core) fn announce(&mut self, now: Nanos) {
         for sizes in self.announcements.sizes.take() {
-            self.tell_peers(&encode(2, sizes));
+            self.broadcast(&encode(2, sizes));
         }
         if now < self.announcements.next_look {
             return;
         }
         self.announcements.next_look = now + LOOK_EVERY_NS;
-        if self.replication.named_by_all() & MEMBERS != 0 {
+        if self.replication.common_features() & MEMBERS != 0 {
             self.announce_routes();
             self.announce_old_read();
             self.measure_shards();
@@ -102,7 +102,7 @@ impl NodeCore {
         nodes.filter(|node| self.replication.is_connected(*node)).collect()
     }
 
-    fn tell_peers(&mut self, message: &[u8]) {
+    fn broadcast(&mut self, message: &[u8]) {
         for peer in self.linked_peers() {
             self.parts.push(peer, Section::Requests, None, message);
         }
@@ -136,7 +136,7 @@ impl NodeCore {
         let old =
             oldest.filter(|at| self.replication.has_shards() && at.ms() + OLD_READ_MS < now_ms);
         if std::mem::replace(&mut self.announcements.has_old_read, old.is_some()) || old.is_some() {
-            self.tell_peers(&encode(1, old.unwrap_or(Timestamp::MAX).0));
+            self.broadcast(&encode(1, old.unwrap_or(Timestamp::MAX).0));
         }
     }
 
