@@ -295,3 +295,14 @@ def test_later_schema_changes_keep_the_distribution(db):
     assert rows(db, "SELECT name FROM u WHERE k = 77 AND w = 0") == [("n77",)]
     db.execute("TRUNCATE u")
     assert (rows(db, SHAPE, "u"), rows(db, "TABLE u")) == ([("distributed", "w", 4)], [])
+
+
+def test_new_shard_groups_leave_no_gap_in_a_sequence(tmp_path):
+    with (
+        running_cluster(tmp_path, nodes=1) as cluster,
+        Database(cluster.nodes[0].pg.port, "postgres").connect() as db,
+    ):
+        db.execute("CREATE TABLE t (k serial PRIMARY KEY)")
+        db.execute("INSERT INTO t DEFAULT VALUES")
+        db.execute("SELECT create_distributed_table('t', 'k', shard_count => 2)")
+        assert rows(db, "INSERT INTO t DEFAULT VALUES RETURNING k") == [(2,)]

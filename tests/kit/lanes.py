@@ -27,7 +27,11 @@ _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core",
 #: A file of another lane has tests of one of these lanes only if it has the marker's name.
 _MARKERS = {"default": "smoke", "slow": "slow", "timed": "mark.timed"}
 #: Hundreds of independent tests begin with each of these, and are handed to workers one by one.
-_SPREAD = ("rust_core/", "tests/sql/test_files.py::test_a_statement_has_postgresqls_answer")
+_SPREAD = (
+    "rust_core/",
+    "tests/sql/test_files.py::test_a_statement_has_postgresqls_answer",
+    "tests/sql/test_files.py::test_distributed_tables_have_postgresqls_answer",
+)
 
 
 @cache

@@ -9,7 +9,7 @@
 //! and a restarted gateway reuses the ids. A request is therefore answered over its own link or not at
 //! all: a late reply could end another statement, or report the outcome of a different write.
 
-use phantom_base::{Error, NodeId, Set, Term, sqlstate};
+use phantom_base::{Error, GroupId, NodeId, Set, Term, sqlstate};
 
 use super::active::Stage;
 use super::work::Origin;
@@ -33,7 +33,10 @@ impl GroupLeader {
     pub(super) fn led(&mut self, context: &mut Context<'_>, term: Term) {
         self.term = Some(term);
         self.is_ready = false;
-        context.shared.sequences.forget();
+        // The node's groups share the reservations, but only this group stores sequences.
+        if self.group == GroupId::ROWS {
+            context.shared.sequences.forget();
+        }
         // Refused only where leadership went again, which is an input of its own.
         context.effects.push_back(Effect::Barrier(self.group, READY));
     }
