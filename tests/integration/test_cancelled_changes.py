@@ -1,7 +1,7 @@
 """CREATE and DROP that are cancelled: they answer what has become of them, however late it was."""
 
 from kit.frontend import Frontend
-from kit.steady import LEADER_CHANGED, lift_timeout, settled, undisturbed
+from kit.steady import LEADER_CHANGED, REFUSALS_MAX, lift_timeout, settled, undisturbed
 
 from phantomdb.tools.processes import Cluster
 
@@ -25,11 +25,14 @@ def test_a_schema_change_that_is_told_as_cancelled_has_not_happened(
 ) -> None:
     with Frontend.connect(shared_cluster.nodes[0].pg.port) as db:
         db.query("DROP TABLE IF EXISTS changed")
+        refused = 0
         for at in range(60):
             sql = "DROP TABLE changed" if exists(db) else "CREATE TABLE changed (k int4)"
             before = exists(db)
             code = timed(db, sql, 1 + at % 15)
             if code in LEADER_CHANGED:
+                refused += 1
+                assert refused <= REFUSALS_MAX
                 continue
             assert code in {"", "57014"}, f"{sql}: {code}"
             # What a withdrawn change had still to write would be seen a little later.

@@ -23,7 +23,7 @@ from kit.frontend import (
     startup,
 )
 from kit.gauges import metric
-from kit.steady import LEADER_CHANGED, settled
+from kit.steady import LEADER_CHANGED, REFUSALS_MAX, settled
 
 from phantomdb.tools.processes import Cluster
 
@@ -133,6 +133,7 @@ def test_cancellations_in_every_phase_end_a_statement_or_nothing(shared_cluster:
         (query("SELECT nope"), []),
     ]
     with Frontend.connect(home.pg.port) as db, ExitStack() as stack:
+        refused = 0
         for at in range(300):
             script, rows = kinds[at % len(kinds)]
             sock = stack.enter_context(
@@ -147,8 +148,10 @@ def test_cancellations_in_every_phase_end_a_statement_or_nothing(shared_cluster:
                 sock.sendall(request)
             answer = db.answer()
             assert answer.sqlstate in {"", "57014", "42703"} | LEADER_CHANGED, answer.errors
+            refused += answer.sqlstate in LEADER_CHANGED
             if not answer.errors:
                 assert answer.values() == rows
+        assert refused <= REFUSALS_MAX
         assert db.query("SELECT 1").sqlstate in ("", "57014")
     wait_until(home, "nothing runs", lambda: metric(home, "phantomdb_flows") == 0)
 
@@ -175,9 +178,12 @@ def test_a_client_that_pipelines_and_does_not_read_waits_for_itself(
         sent = len(part) * 10 - len(rest)
         whole = sent // (len(part) // 1_000)
         # What it has sent is answered in order, once it reads.
+        refused = 0
         for _ in range(min(whole - 10, 2_000)):
             answer = deaf.answer()
             assert len(answer.rows) == 1 or answer.sqlstate in LEADER_CHANGED, answer.errors
+            refused += bool(answer.errors)
+        assert refused <= REFUSALS_MAX
     wait_until(node, "nothing runs", lambda: metric(node, "phantomdb_flows") == 0)
 
 

@@ -23,6 +23,8 @@ LEADER_CHANGED = frozenset({"25006", "40001", "40003", "57P03"})
 SCHEMA_CHANGED = "the schema changed"
 #: The pause before each retry, in seconds. Together they outlast a minute without a leader.
 PAUSES_S = tuple(min(0.02 * 2**retry, 4.0) for retry in range(22))
+#: How often a test that goes on after such an error, instead of retrying, may meet one.
+REFUSALS_MAX = len(PAUSES_S)
 
 T = TypeVar("T")
 
