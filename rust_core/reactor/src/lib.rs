@@ -22,6 +22,7 @@
 pub mod connections;
 pub mod filter;
 mod idle_poll;
+pub mod intake;
 pub mod net;
 pub mod slots;
 pub mod thread;

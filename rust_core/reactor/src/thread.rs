@@ -21,6 +21,7 @@ use phantom_wire::resp::Usage;
 
 use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};
 use crate::idle_poll::IdlePoll;
+use crate::intake::Intake;
 use crate::net::Ready;
 use crate::net::real::RealNet;
 use crate::traffic::{Command, Event};
@@ -46,6 +47,10 @@ struct Inbox {
     commands: Vec<Command>,
     core: Option<(NodeCore, Arc<Runtime>)>,
     security: Option<Security>,
+    /// The socket of a new serving process.
+    intake: Option<Intake>,
+    /// `commands` has those of a large frame, so the frames behind it may be read.
+    resumes_intake: bool,
     /// A request to stop, with the timeout for the final sync.
     stop: Option<Duration>,
 }
@@ -123,6 +128,7 @@ impl Reactor {
             connections,
             world,
             runtime: None,
+            intake: None,
             pace: Pace::default(),
             turns: Turns::default(),
             idle: IdlePoll::default(),
@@ -151,6 +157,16 @@ impl Reactor {
     /// Posts commands, which are executed in order.
     pub fn post(&self, commands: Vec<Command>) {
         self.put(|inbox| inbox.commands.extend(commands));
+    }
+
+    /// Reads commands from the socket of a new serving process, instead of the former one's.
+    pub fn read_from(&self, intake: Intake) {
+        self.put(|inbox| inbox.intake = Some(intake));
+    }
+
+    /// Continues reading that socket, after the commands that were posted so far.
+    pub fn resume_intake(&self) {
+        self.put(|inbox| inbox.resumes_intake = true);
     }
 
     fn put(&self, change: impl FnOnce(&mut Inbox)) {
@@ -220,6 +236,7 @@ struct Thread {
     connections: Connections,
     world: World,
     runtime: Option<Arc<Runtime>>,
+    intake: Option<Intake>,
     pace: Pace,
     turns: Turns,
     idle: IdlePoll,
@@ -281,7 +298,8 @@ impl Thread {
         loop {
             ready.clear();
             self.wait(sleep_ns, &mut ready)?;
-            let inbox = self.take_inbox();
+            let mut inbox = self.take_inbox();
+            let has_unread = self.read_intake(&mut inbox);
             if let Some(security) = inbox.security {
                 self.connections.secure(security);
             }
@@ -301,7 +319,8 @@ impl Thread {
             let slow = self.count(turn.laps);
             let has_refused = self.publish(now, turn.moved, slow);
             let due = self.pace.due_at().min(self.shared.events.lock().wakes_at());
-            sleep_ns = if has_refused { 0 } else { turn.sleep_ns.min(due.saturating_sub(now)) };
+            let is_busy = has_refused || has_unread;
+            sleep_ns = if is_busy { 0 } else { turn.sleep_ns.min(due.saturating_sub(now)) };
         }
     }
 
@@ -322,7 +341,7 @@ impl Thread {
     fn look_on(&mut self, since: Nanos, ready: &mut Vec<Ready>) -> Result<bool, Error> {
         while self.world.clock.monotonic_ns() - since < IdlePoll::AT_MOST_NS {
             self.net.wait(Some(Duration::ZERO), ready).map_err(|error| broken(&error))?;
-            if !ready.is_empty() || self.has_rung() {
+            if !ready.is_empty() || self.net.has_intake_event() || self.has_rung() {
                 return Ok(true);
             }
             // The client may need this processor to send its request.
@@ -354,6 +373,26 @@ impl Thread {
             return Inbox::default();
         }
         std::mem::take(&mut self.shared.inbox.lock())
+    }
+
+    /// Appends the serving process's commands to the posted ones. Returns whether more may be unread.
+    fn read_intake(&mut self, inbox: &mut Inbox) -> bool {
+        let has_event = self.net.take_intake_event();
+        if let Some(mut intake) = inbox.intake.take() {
+            if self.net.watch_intake(intake.fd()).is_err() {
+                intake.end();
+            }
+            self.intake = Some(intake);
+        }
+        let Some(intake) = &mut self.intake else { return false };
+        if inbox.resumes_intake {
+            intake.resume();
+        }
+        if has_event {
+            intake.mark_readable();
+        }
+        intake.read(&mut inbox.commands);
+        intake.is_readable()
     }
 
     /// Announces the sleep to both wakers; returns false if either has already fired.

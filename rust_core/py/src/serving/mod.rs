@@ -1,7 +1,8 @@
 //! `Serving`: the node's end of the two sockets of one serving process (`phantomdb/core/remote`).
 //!
 //! One socket carries events and commands. On the other, the process waits for the answers to
-//! queries. A thread reads each, so neither involves the node's interpreter.
+//! queries. The reactor reads the first and a thread the second, so neither involves the node's
+//! interpreter.
 
 mod codec;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Set, Spawner};
+use phantom_reactor::intake::{FrameHandler, Intake};
 use phantom_reactor::traffic::{
     Channel, Command, Event, Message, RespCommand, read_frame, write_frame,
 };
@@ -22,8 +24,6 @@ use pyo3::prelude::*;
 use crate::reactor::{Reactor, own};
 use crate::resp::Resp;
 use codec::Batch;
-
-const READ_BYTES: usize = 64 << 10;
 
 /// The node's end of the sockets of one serving process.
 #[pyclass(frozen, module = "phantomdb._core")]
@@ -46,15 +46,16 @@ impl Serving {
         resp.post(RespCommand::RouteTo(Arc::clone(&channel)));
         let (queries, sessions) = (own(queries).into(), Mutex::new(Some(Set::new())));
         let shared = Arc::new(Shared { resp, channel, queries, sessions });
-        for (name, is_queries) in [("serving-in", false), ("serving-queries", true)] {
-            let it = Arc::clone(&shared);
-            let read = move || {
-                // The process ends when its sockets close, and its supervisor reports that.
-                let _ = it.read(if is_queries { &it.queries } else { it.channel.socket() });
-                it.shut_down();
-            };
-            RealSpawner.spawn(name, 0, Box::new(read));
-        }
+        let intake =
+            Intake::new(Arc::clone(&shared.channel), shared.clone(), Box::new(RealSpawner));
+        shared.resp.reactor().read_from(intake);
+        let it = Arc::clone(&shared);
+        let answer = move || {
+            // The process ends when its sockets close, and its supervisor reports that.
+            let _ = it.answer_queries();
+            it.shut_down();
+        };
+        RealSpawner.spawn("serving-queries", 0, Box::new(answer));
         Self(shared)
     }
 
@@ -70,30 +71,38 @@ impl Serving {
 }
 
 impl Shared {
-    /// Executes the frames of a socket, until it ends or has an invalid one.
-    fn read(&self, socket: &UnixStream) -> io::Result<()> {
-        let mut input = BufReader::with_capacity(READ_BYTES, socket);
+    /// Answers queries, until their socket ends or has an invalid frame.
+    fn answer_queries(&self) -> io::Result<()> {
+        let mut input = BufReader::new(&self.queries);
         loop {
             let frame = read_frame(&mut input)?;
             let batch = Batch::decode(&frame, &self.resp).map_err(io::Error::other)?;
-            if let Some(tags) = batch.tags {
-                self.channel.subscribe(tags);
-            }
-            self.post(batch.commands);
-            if !batch.answer.is_empty() {
-                write_frame(socket, &batch.answer)?;
-            }
+            write_frame(&self.queries, &batch.answer)?;
         }
     }
+}
 
-    fn post(&self, commands: Vec<Command>) {
+impl FrameHandler for Shared {
+    fn decode(&self, frame: &[u8], execute: &mut dyn FnMut(Vec<Command>)) -> bool {
+        let Ok(Batch { commands, tags, .. }) = Batch::decode(frame, &self.resp) else {
+            return false;
+        };
+        if let Some(tags) = tags {
+            self.channel.subscribe(tags);
+        }
         let mut sessions = self.sessions.lock();
-        let Some(open) = sessions.as_mut().filter(|_| !commands.is_empty()) else { return };
+        let Some(open) = sessions.as_mut() else { return false };
         for (handle, is_open) in commands.iter().filter_map(codec::session_change) {
             _ = if is_open { open.insert(handle) } else { open.remove(&handle) };
         }
         // Under the lock, so that no command follows those of `close`.
+        execute(commands);
+        true
+    }
+
+    fn post_and_resume(&self, commands: Vec<Command>) {
         self.resp.reactor().post(commands);
+        self.resp.reactor().resume_intake();
     }
 
     fn shut_down(&self) {

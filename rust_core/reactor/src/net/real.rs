@@ -28,6 +28,8 @@ const NO_TIME: Option<Duration> = Some(Duration::ZERO);
 
 /// The token of all wakers.
 const WAKER: Token = Token(usize::MAX);
+/// The token of a serving process's socket.
+const INTAKE: Token = Token(usize::MAX - 1);
 /// Listeners are counted down from here, connections up from 0.
 const LISTENERS: usize = usize::MAX / 2;
 
@@ -96,6 +98,7 @@ pub struct RealNet {
     listeners: Vec<Option<Listener>>,
     sockets: Slots<Conn>,
     sender_thread: SenderThread,
+    has_intake_event: bool,
 }
 
 impl RealNet {
@@ -110,6 +113,7 @@ impl RealNet {
             listeners: Vec::new(),
             sockets: Slots::default(),
             sender_thread: SenderThread::new(spawner)?,
+            has_intake_event: false,
         };
         net.watch(net.sender_thread.waker().fd().expect("it was made with one"))?;
         Ok(net)
@@ -123,6 +127,25 @@ impl RealNet {
     pub fn watch(&self, waker: BorrowedFd<'_>) -> io::Result<()> {
         let fd: RawFd = waker.as_raw_fd();
         self.poll.registry().register(&mut SourceFd(&fd), WAKER, Interest::READABLE)
+    }
+
+    /// Ends `wait` whenever a serving process writes to this socket, until the socket is closed.
+    ///
+    /// # Errors
+    /// Those of the operating system.
+    pub fn watch_intake(&self, socket: BorrowedFd<'_>) -> io::Result<()> {
+        let fd: RawFd = socket.as_raw_fd();
+        self.poll.registry().register(&mut SourceFd(&fd), INTAKE, Interest::READABLE)
+    }
+
+    /// Whether that socket has had an event since `take_intake_event`.
+    pub fn has_intake_event(&self) -> bool {
+        self.has_intake_event
+    }
+
+    /// Returns `has_intake_event`, and clears it.
+    pub fn take_intake_event(&mut self) -> bool {
+        std::mem::take(&mut self.has_intake_event)
     }
 
     /// Registers a listening TCP or Unix socket.
@@ -178,7 +201,9 @@ impl RealNet {
             if token == WAKER {
                 continue;
             }
-            if token.0 >= LISTENERS {
+            if token == INTAKE {
+                self.has_intake_event = true;
+            } else if token.0 >= LISTENERS {
                 let number = u32::try_from(token.0 - LISTENERS).expect("given by `listen`");
                 into.push(Ready::Accept(ListenerId(number)));
             } else if let Some(conn) = self.sockets.at(token.0) {
