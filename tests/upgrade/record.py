@@ -84,6 +84,19 @@ def save(file: Path, value: object) -> None:
     file.write_text(json.dumps(value, indent=0, ensure_ascii=False, default=sorted) + "\n")
 
 
+def record_backup(python: str, options: dict, folder: Path) -> None:
+    """Have the release back the workload up, and keep its answers beside the archive."""
+    folder.mkdir()
+    with TemporaryDirectory() as top, running_cluster(Path(top), **options) as cluster:
+        node, backups = cluster.nodes[0], Path(top) / "backups"
+        save(folder / "folder.json", write(cluster))
+        save(folder / "surfaces.json", surfaces.read(node))
+        create = ["backup", "create", backups, "--address", str(node.admin)]
+        subprocess.run([python, "-P", "-m", "phantomdb", *create], check=True, timeout=300)
+        with tarfile.open(folder / "folder.tar.xz", "w:xz") as tar:
+            tar.add(backups, backups.name)
+
+
 def main(python: str, name: str) -> None:
     folder = HERE / name
     if folder.exists():
@@ -100,6 +113,7 @@ def main(python: str, name: str) -> None:
             end(cluster, kind)
             archive(cluster, folder / f"{kind}.tar.xz")
         save(folder / f"{kind}.json", answers)
+    record_backup(python, options, folder / "backup")
     with (
         TemporaryDirectory() as top,
         running_cluster(Path(top), **options) as cluster,

@@ -1,12 +1,13 @@
 """Backups of every format are restored whole, and so are backups of the first release's tables."""
 
+import json
 import tarfile
 from pathlib import Path
 
 import pytest
 from kit.backups import back_up, restored, run
 from kit.cluster import running_cluster, session
-from upgrade import workload
+from upgrade import surfaces, workload
 from upgrade.test_clusters import check_answers, check_rules, extract
 
 from phantomdb.tools.backup.files import FORMAT
@@ -23,6 +24,18 @@ def test_a_recorded_backup_is_restored_whole(number, tmp_path, monkeypatch):
         check_answers(cluster.nodes[0], expected)
         for schema in workload.SCHEMAS:
             check_rules(cluster.nodes[0], schema)
+
+
+@pytest.mark.parametrize("folder", sorted(HERE.glob("*/backup")), ids=lambda it: it.parent.name)
+def test_a_backup_of_a_release_has_its_keys_documents_vectors_and_sagas(folder, tmp_path):
+    expected = extract(folder / "folder.tar.xz", tmp_path)
+    with restored(tmp_path / "backups", tmp_path / "new", **surfaces.LISTENERS) as cluster:
+        [node] = cluster.nodes
+        check_answers(node, expected)
+        recorded = json.loads((folder / "surfaces.json").read_text())
+        assert surfaces.read(node) == recorded
+        for schema in workload.SCHEMAS:
+            surfaces.check_writes(node, schema)
 
 
 @pytest.mark.slow
