@@ -201,12 +201,14 @@ mod tests {
     #[test]
     fn a_thread_reads_a_large_frame_and_later_frames_wait_for_it() {
         let (mut intake, child, reports) = open();
-        let writer = std::thread::spawn(move || {
+        let (sender, written) = channel();
+        let write = move || {
             for size_bytes in [1, 4 * FRAME_BYTES_MAX, 2] {
                 write_frame(&child, &vec![7; size_bytes]).unwrap();
             }
-            child
-        });
+            sender.send(child).unwrap();
+        };
+        RealSpawner.spawn("child", 0, Box::new(write));
         let mut before = Vec::new();
         while intake.state != State::Paused {
             before.extend(read(&mut intake));
@@ -214,7 +216,7 @@ mod tests {
         assert_eq!(before, [Command::Look(1)]);
         let posted = reports.recv_timeout(Duration::from_secs(60)).unwrap();
         assert_eq!(posted, Some(vec![Command::Look(4 * FRAME_BYTES_MAX as u64)]));
-        let _child = writer.join().unwrap();
+        let _child = written.recv_timeout(Duration::from_secs(60)).unwrap();
         assert_eq!(read(&mut intake), []);
         intake.resume();
         assert_eq!(read(&mut intake), [Command::Look(2)]);

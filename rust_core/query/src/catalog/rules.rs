@@ -195,8 +195,8 @@ impl Deferral {
         }
     }
 
-    fn of(flags: u8) -> Self {
-        Self::said(flags & DEFERRABLE != 0, flags & DEFERRED != 0)
+    fn from_flags(flags: u8) -> Self {
+        Self::of(flags & DEFERRABLE != 0, flags & DEFERRED != 0)
     }
 }
 
@@ -492,7 +492,7 @@ impl ForeignKey {
             return Err(DecodeError::message("a foreign key refers to as many columns as it has"));
         }
         let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
-        let (deferral, is_full) = (Deferral::of(flags), flags & FULL != 0);
+        let (deferral, is_full) = (Deferral::from_flags(flags), flags & FULL != 0);
         let is_unproven = flags & UNPROVEN != 0;
         Ok(Self { on_update, set_columns, deferral, is_full, is_unproven, ..key })
     }

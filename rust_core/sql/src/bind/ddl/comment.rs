@@ -11,25 +11,39 @@ use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{Action, AlterTable, EnumerationAction, SchemaChange};
 use crate::statement::Body;
 
+/// Checks that a relation is of the kind that the statement names.
+fn check_kind(table: &Table, kind: ObjectType) -> Result<()> {
+    let (wanted, matches) = match kind {
+        ObjectType::ObjectSequence => ("sequence", table.sequence.is_some()),
+        ObjectType::ObjectView => ("view", table.view.is_some()),
+        _ => ("table", table.sequence.is_none() && table.view.is_none()),
+    };
+    if !matches {
+        let message = format!("\"{}\" is not a {wanted}", table.name);
+        return Err(missing(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    Ok(())
+}
+
 impl Binder<'_> {
     pub(in crate::bind) fn comment(&mut self, comment: &protobuf::CommentStmt) -> Result<Body> {
         let kind = comment.objtype();
         let absent = || Error::unsupported(format!("COMMENT ON {}", words::object(kind)));
-        let specified = Some(comment.comment.clone()).filter(|text| !text.is_empty());
+        let remark = Some(comment.comment.clone()).filter(|text| !text.is_empty());
         if kind == ObjectType::ObjectType {
-            let action = EnumerationAction::Comment(specified);
+            let action = EnumerationAction::Comment(remark);
             return self.change_type(comment.object.as_deref(), action);
         }
         let list = match inner(comment.object.as_deref()) {
             Some(Node::List(list)) => list,
             Some(Node::String(name)) => match kind {
                 ObjectType::ObjectSchema => {
-                    return Ok(Self::comment_on_schema(&name.sval, specified));
+                    return Ok(Self::comment_on_schema(&name.sval, remark));
                 }
                 ObjectType::ObjectExtension => {
-                    return self.comment_on_extension(&name.sval, specified);
+                    return self.comment_on_extension(&name.sval, remark);
                 }
-                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, specified)),
+                ObjectType::ObjectRole => return Ok(self.comment_on_role(&name.sval, remark)),
                 _ => return Err(absent()),
             },
             _ => return Err(absent()),
@@ -43,7 +57,6 @@ impl Binder<'_> {
             | ObjectType::ObjectView => None,
             _ => return Err(absent()),
         };
-        let text = comment.comment.clone();
         let (table, (class, oid, column)) = match (kind, part) {
             (ObjectType::ObjectIndex, _) => {
                 let (table, index) = self.commented_index(&names)?;
@@ -69,21 +82,14 @@ impl Binder<'_> {
             }
             (_, None) => {
                 let table = self.commented(&names)?;
-                let (wanted, is_it) = match kind {
-                    ObjectType::ObjectSequence => ("sequence", table.sequence.is_some()),
-                    ObjectType::ObjectView => ("view", table.view.is_some()),
-                    _ => ("table", table.sequence.is_none() && table.view.is_none()),
-                };
-                if !is_it {
-                    let message = format!("\"{}\" is not a {wanted}", table.name);
-                    return Err(missing(sqlstate::WRONG_OBJECT_TYPE, message));
-                }
+                check_kind(&table, kind)?;
                 let oid = table.oid;
                 (table, (CLASSES, oid, 0))
             }
         };
         let names = vec![(table.schema.clone(), table.name.clone())];
-        let comment = Action::Comment(Comment { class, oid, column, text });
+        let comment =
+            Action::Comment(Comment { class, oid, column, text: comment.comment.clone() });
         let alter = AlterTable::only(names, Some(table), comment);
         Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
