@@ -4,11 +4,11 @@
 //! announces that it is about to sleep, and producers wake it only then. Each side writes its own
 //! flag and then reads the other's, in a sequentially consistent order (Dekker's algorithm, in
 //! Dijkstra's EWD 123): either the producer sees the announcement, or the owner sees the signal. A
-//! wake-up between `lie_down` and the sleep itself is not lost, because the wake-up mechanism is
+//! wake-up between `prepare_to_sleep` and the sleep itself is not lost, because the wake-up mechanism is
 //! level-triggered: a readable descriptor, for example.
 //!
 //! The work itself is in a queue of the caller's. Producers push to it before `ring`, and the owner
-//! drains it after `hush`.
+//! drains it after `take_signal`.
 
 #[cfg(feature = "model")]
 use loom::sync::atomic::{AtomicBool, Ordering, fence};
@@ -19,49 +19,49 @@ use std::sync::atomic::{AtomicBool, Ordering, fence};
 #[derive(Debug)]
 pub struct Waker {
     has_rung: AtomicBool,
-    lies: AtomicBool,
+    sleeps: AtomicBool,
 }
 
 impl Waker {
     /// Creates a waker with no signal pending and its owner awake.
     pub fn new() -> Self {
-        Self { has_rung: AtomicBool::new(false), lies: AtomicBool::new(false) }
+        Self { has_rung: AtomicBool::new(false), sleeps: AtomicBool::new(false) }
     }
 
     /// Signals the owner. Returns true if the caller must wake it: the owner is asleep, and no
     /// other producer has woken it yet.
-    #[must_use = "who lies hears nothing by itself"]
+    #[must_use = "who sleeps hears nothing by itself"]
     pub fn ring(&self) -> bool {
         self.has_rung.store(true, Ordering::Release);
-        fence(Ordering::SeqCst); // Against that of `lie_down`.
+        fence(Ordering::SeqCst); // Against that of `prepare_to_sleep`.
         let (order, seen) = (Ordering::AcqRel, Ordering::Relaxed);
-        self.lies.compare_exchange(true, false, order, seen).is_ok()
+        self.sleeps.compare_exchange(true, false, order, seen).is_ok()
     }
 
     /// Announces that the owner is about to sleep. Returns false if a signal is pending: the owner
     /// then stays awake, and may receive a spurious wake-up.
-    #[must_use = "who has been rung for does not sleep"]
-    pub fn lie_down(&self) -> bool {
-        self.lies.store(true, Ordering::Release);
+    #[must_use = "the owner must not sleep if a signal is pending"]
+    pub fn prepare_to_sleep(&self) -> bool {
+        self.sleeps.store(true, Ordering::Release);
         fence(Ordering::SeqCst); // Against that of `ring`.
         if !self.has_rung.load(Ordering::Acquire) {
             return true;
         }
-        self.get_up();
+        self.mark_awake();
         false
     }
 
     /// Marks the owner as awake, whatever woke it.
-    pub fn get_up(&self) {
-        self.lies.store(false, Ordering::Release);
+    pub fn mark_awake(&self) {
+        self.sleeps.store(false, Ordering::Release);
     }
 
     /// Clears the signal and returns whether one was pending. Later work signals again.
-    pub fn hush(&self) -> bool {
+    pub fn take_signal(&self) -> bool {
         self.has_rung() && self.has_rung.swap(false, Ordering::AcqRel)
     }
 
-    /// Whether a signal has arrived since the last `hush`.
+    /// Whether a signal has arrived since the last `take_signal`.
     pub fn has_rung(&self) -> bool {
         self.has_rung.load(Ordering::Acquire)
     }
@@ -82,12 +82,12 @@ mod tests {
     fn only_the_first_ring_for_one_who_lies_wakes() {
         let waker = Waker::new();
         assert!(!waker.ring(), "its owner is awake");
-        assert!(!waker.lie_down() && waker.hush() && !waker.hush());
-        assert!(waker.lie_down());
+        assert!(!waker.prepare_to_sleep() && waker.take_signal() && !waker.take_signal());
+        assert!(waker.prepare_to_sleep());
         assert!(waker.ring() && !waker.ring());
-        waker.get_up();
-        assert!(waker.has_rung() && waker.hush() && waker.lie_down());
-        waker.get_up();
+        waker.mark_awake();
+        assert!(waker.has_rung() && waker.take_signal() && waker.prepare_to_sleep());
+        waker.mark_awake();
         assert!(!waker.ring(), "another word has woken it");
     }
 
@@ -121,16 +121,16 @@ mod tests {
             });
             let mut taken = Vec::new();
             while taken.len() < 2 {
-                if waker.lie_down() {
+                if waker.prepare_to_sleep() {
                     let mut readable = world.readable.0.lock().unwrap();
                     while !*readable {
                         readable = world.readable.1.wait(readable).unwrap();
                     }
                     *readable = false;
                     drop(readable);
-                    waker.get_up();
+                    waker.mark_awake();
                 }
-                if waker.hush() {
+                if waker.take_signal() {
                     taken.append(&mut world.queue.lock().unwrap());
                 }
             }

@@ -6,7 +6,7 @@ use phantom_query::bound::Query;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::statistics::Known;
 use phantom_types::{
-    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceNews, SequenceValues,
+    BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
 };
 
 use crate::build::{Builder, Inputs};
@@ -71,7 +71,7 @@ pub struct Finished {
     /// Values of sequences that it was given and did not draw.
     pub unused: Vec<SequenceValues>,
     /// Its side effects, such as drawn sequence values.
-    pub news: SequenceNews,
+    pub side_effects: SideEffects,
 }
 
 enum Root {
@@ -244,8 +244,15 @@ impl Fragment {
                 };
                 let looked_for_children = self.locked.looked_for_children();
                 let (locks, unused) = (self.locked.take(), self.eval.draws.unused());
-                let news = self.eval.draws.news();
-                Ok(Step::Done(Finished { count, writes, locks, looked_for_children, unused, news }))
+                let side_effects = self.eval.draws.side_effects();
+                Ok(Step::Done(Finished {
+                    count,
+                    writes,
+                    locks,
+                    looked_for_children,
+                    unused,
+                    side_effects,
+                }))
             }
         }
     }
@@ -259,8 +266,8 @@ impl Fragment {
     }
 
     /// The values that it has drawn from sequences so far.
-    pub fn drawn(&self) -> SequenceNews {
-        self.eval.draws.news().only_drawn()
+    pub fn drawn(&self) -> SideEffects {
+        self.eval.draws.side_effects().only_drawn()
     }
 
     /// Takes the writes that can no longer change. The rest are returned at the end.

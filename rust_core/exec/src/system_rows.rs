@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Timestamp};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_types::{Dictionary, EncodedRows};
+use phantom_types::{CatalogView, EncodedRows};
 
 use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 
@@ -18,8 +18,8 @@ impl SystemRows {
     /// Generates the rows from the catalog that the query sees.
     ///
     /// # Errors
-    /// Those of `Dictionary::rows`.
-    pub fn of(tables: &[Arc<Table>], catalog: &Dictionary) -> Result<Self> {
+    /// Those of `CatalogView::rows`.
+    pub fn of(tables: &[Arc<Table>], catalog: &CatalogView) -> Result<Self> {
         let mut all = Map::new();
         for table in tables.iter().filter(|table| table.colocation == NO_COLOCATION) {
             if let Entry::Vacant(missing) = all.entry(table.oid) {

@@ -187,7 +187,7 @@ impl Progress {
 
     /// Records that the follower matches up to `matched`; returns whether that advanced it.
     pub fn accepted(&mut self, matched: LogIndex, now: Nanos) -> bool {
-        let news = matched > self.matched;
+        let has_advanced = matched > self.matched;
         self.matched = self.matched.max(matched);
         self.next = self.next.max(self.matched.next());
         match &mut self.state {
@@ -198,7 +198,7 @@ impl Progress {
             State::Replicate(window) => window.answered(matched, now),
             State::TooFarBehind => {}
         }
-        news
+        has_advanced
     }
 
     /// Records that the follower has no entry that equals ours at `prev`; `meet` is the last

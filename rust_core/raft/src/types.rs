@@ -71,7 +71,7 @@ pub struct Limits {
     /// The duration of requested support, and so of a lease.
     pub support_ns: Nanos,
     /// How long a new commit index waits for an append to carry it; 0 sends it at once.
-    pub news_ns: Nanos,
+    pub commit_notice_ns: Nanos,
     /// The median log sync latency of the members; 0 until reported.
     pub sync_ns: Nanos,
     /// Entries in one append message, unless a single one is larger.
@@ -124,7 +124,7 @@ impl Default for Limits {
         let network = Network::default();
         Self {
             network,
-            news_ns: 2_000_000,
+            commit_notice_ns: 2_000_000,
             heartbeat_ns: network.heartbeat_ns(),
             election_min_ns: network.support_ns(),
             election_max_ns: 2 * network.support_ns(),

@@ -184,7 +184,7 @@ impl Reactor {
     pub fn take_events(&self, limit: usize) -> Vec<Event> {
         let events_waker = &self.shared.events_waker;
         events_waker.empty();
-        events_waker.hush();
+        events_waker.take_signal();
         let (taken, has_more) = {
             let mut events = self.shared.events.lock();
             (events.take(limit), !events.is_empty())
@@ -357,19 +357,19 @@ impl Thread {
 
     /// Sleeps until the next event, unless a waker has already fired.
     fn sleep(&mut self, sleep_ns: Nanos, ready: &mut Vec<Ready>) -> Result<(), Error> {
-        let lies = sleep_ns > 0 && self.lie_down();
-        let at_most = if lies { sleep_ns } else { 0 };
+        let sleeps = sleep_ns > 0 && self.prepare_to_sleep();
+        let at_most = if sleeps { sleep_ns } else { 0 };
         let at_most = (at_most < Nanos::MAX).then(|| Duration::from_nanos(at_most));
         self.net.wait(at_most, ready).map_err(|error| broken(&error))?;
-        if lies {
-            self.shared.waker.get_up();
-            self.runtime.iter().for_each(|runtime| runtime.get_up());
+        if sleeps {
+            self.shared.waker.mark_awake();
+            self.runtime.iter().for_each(|runtime| runtime.mark_awake());
         }
         Ok(())
     }
 
     fn take_inbox(&self) -> Inbox {
-        if !self.shared.waker.hush() {
+        if !self.shared.waker.take_signal() {
             return Inbox::default();
         }
         std::mem::take(&mut self.shared.inbox.lock())
@@ -396,15 +396,15 @@ impl Thread {
     }
 
     /// Announces the sleep to both wakers; returns false if either has already fired.
-    fn lie_down(&self) -> bool {
-        if !self.shared.waker.lie_down() {
+    fn prepare_to_sleep(&self) -> bool {
+        if !self.shared.waker.prepare_to_sleep() {
             return false;
         }
-        let lies = self.runtime.as_ref().is_none_or(|runtime| runtime.lie_down());
-        if !lies {
-            self.shared.waker.get_up();
+        let sleeps = self.runtime.as_ref().is_none_or(|runtime| runtime.prepare_to_sleep());
+        if !sleeps {
+            self.shared.waker.mark_awake();
         }
-        lies
+        sleeps
     }
 
     /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.

@@ -167,24 +167,24 @@ impl Runtime {
     /// Announces that the node is about to wait on `wakefd`. Returns false if something was posted:
     /// the node must then not wait.
     #[inline]
-    pub fn lie_down(&self) -> bool {
-        self.waker.lie_down()
+    pub fn prepare_to_sleep(&self) -> bool {
+        self.waker.prepare_to_sleep()
     }
 
     /// Announces that the node is awake, whatever woke it.
     #[inline]
-    pub fn get_up(&self) {
-        self.waker.get_up();
+    pub fn mark_awake(&self) {
+        self.waker.mark_awake();
     }
 
     /// Clears the waker's signal, and returns whether it was set. Call before emptying the
     /// mailboxes.
     #[inline]
-    pub fn hush(&self) -> bool {
-        self.waker.hush()
+    pub fn take_signal(&self) -> bool {
+        self.waker.take_signal()
     }
 
-    /// Whether something was posted since the last `hush`.
+    /// Whether something was posted since the last `take_signal`.
     #[inline]
     pub fn has_rung(&self) -> bool {
         self.waker.has_rung()
@@ -249,8 +249,8 @@ mod tests {
         let mut posted = mailbox.take();
         posted.sort_unstable();
         assert_eq!(posted, (1..=50).chain(100..150).collect::<Vec<_>>());
-        assert!(runtime.hush(), "the waker rang");
-        assert!(!runtime.hush(), "once");
+        assert!(runtime.take_signal(), "the waker rang");
+        assert!(!runtime.take_signal(), "once");
     }
 
     #[test]

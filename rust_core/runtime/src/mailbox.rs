@@ -46,31 +46,31 @@ impl Waker {
     /// Announces that the owner is about to wait on the descriptor. Returns false if a signal is
     /// pending: the owner must then not wait.
     #[inline]
-    pub fn lie_down(&self) -> bool {
-        self.0.waker.lie_down()
+    pub fn prepare_to_sleep(&self) -> bool {
+        self.0.waker.prepare_to_sleep()
     }
 
     /// Announces that the owner is awake, whatever woke it.
     #[inline]
-    pub fn get_up(&self) {
-        self.0.waker.get_up();
+    pub fn mark_awake(&self) {
+        self.0.waker.mark_awake();
     }
 
-    /// Like `lie_down`, for an owner that will wait regardless: a pending signal makes the
+    /// Like `prepare_to_sleep`, for an owner that will wait regardless: a pending signal makes the
     /// descriptor readable.
     pub fn rest(&self) {
-        if !self.lie_down() {
+        if !self.prepare_to_sleep() {
             self.wake();
         }
     }
 
     /// Clears the signal, and returns whether it was set. Later posts set it again.
     #[inline]
-    pub fn hush(&self) -> bool {
-        self.0.waker.hush()
+    pub fn take_signal(&self) -> bool {
+        self.0.waker.take_signal()
     }
 
-    /// Whether the waker was signalled since the last `hush`.
+    /// Whether the waker was signalled since the last `take_signal`.
     #[inline]
     pub fn has_rung(&self) -> bool {
         self.0.waker.has_rung()

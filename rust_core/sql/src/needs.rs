@@ -7,7 +7,7 @@
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Identity, NEXTVAL, SETVAL, STATE};
-use phantom_types::{Datum, Dictionary, Right, Securable};
+use phantom_types::{CatalogView, Datum, Right, Securable};
 
 /// The privileges that a statement requires on a table or sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Seen {
 ///
 /// # Errors
 /// `42501` if not.
-pub fn check(needs: &[Need], names: &Dictionary) -> Result<()> {
+pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
     let denied = |kind: &str, name: &str| {
         let message = format!("permission denied for {kind} {name}");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))

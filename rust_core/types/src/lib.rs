@@ -45,8 +45,8 @@ pub mod value;
 pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
-pub use context::dictionary::{
-    Definition, Dictionary, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
+pub use context::catalog_view::{
+    CatalogView, Definition, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, SCHEMAS,
     Securable, Sizes, TEMPORARY, is_temporary, support_functions, with_type_names,
 };
 pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat};
@@ -57,7 +57,7 @@ pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
 pub use quoting::{always_quoted, quoted};
 pub use sequences::{
-    Notification, SequenceBounds, SequenceNews, SequenceValues, has_used_up_values,
+    Notification, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
 pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};

@@ -65,7 +65,7 @@ impl Notification {
 
 /// The side effects of an evaluation on sequences and on other sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SequenceNews {
+pub struct SideEffects {
     /// The last value drawn from each sequence, with the most recently used sequence last.
     pub drawn: Vec<(u32, i64)>,
     /// The `setval` calls in order: sequence, value and `is_called`.
@@ -76,7 +76,7 @@ pub struct SequenceNews {
     pub notifications: Vec<Notification>,
 }
 
-impl SequenceNews {
+impl SideEffects {
     /// Whether there are no side effects.
     pub fn is_empty(&self) -> bool {
         self.drawn.is_empty()
@@ -130,8 +130,8 @@ pub fn has_used_up_values(error: &Error) -> bool {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sequences {
     values: RefCell<Vec<SequenceValues>>,
-    news: RefCell<SequenceNews>,
-    /// The notifications in `news`, and their size.
+    side_effects: RefCell<SideEffects>,
+    /// The notifications in `side_effects`, and their size.
     notified: RefCell<(Set<Notification>, usize)>,
 }
 
@@ -144,17 +144,17 @@ impl Sequences {
         self.values.borrow().clone()
     }
 
-    pub fn news(&self) -> SequenceNews {
-        self.news.borrow().clone()
+    pub fn side_effects(&self) -> SideEffects {
+        self.side_effects.borrow().clone()
     }
 
-    pub fn news_if_used_up(&self) -> SequenceNews {
-        let mut news = self.news().only_drawn();
+    pub fn side_effects_if_used_up(&self) -> SideEffects {
+        let mut side_effects = self.side_effects().only_drawn();
         for values in self.values.borrow().iter().filter(|values| values.left > 0) {
             let distance = values.increment.wrapping_mul((values.left - 1).cast_signed());
-            news.draw(values.sequence, values.next.wrapping_add(distance));
+            side_effects.draw(values.sequence, values.next.wrapping_add(distance));
         }
-        news
+        side_effects
     }
 
     pub fn next_value(&self, sequence: u32) -> Result<i64> {
@@ -172,14 +172,14 @@ impl Sequences {
         // The addition can overflow after the sequence's last value, so it wraps.
         (values.left, values.next) = (left, next.wrapping_add(values.increment));
         values.is_called = true;
-        self.news.borrow_mut().draw(sequence, next);
+        self.side_effects.borrow_mut().draw(sequence, next);
         Ok(next)
     }
 
     /// The last value drawn from `sequence`, or from any sequence if it is `None`.
     pub fn last_drawn(&self, sequence: Option<u32>) -> Option<i64> {
-        let news = self.news.borrow();
-        let mut drawn = news.drawn.iter().rev();
+        let side_effects = self.side_effects.borrow();
+        let mut drawn = side_effects.drawn.iter().rev();
         let is_meant = |(of, _): &&(u32, i64)| sequence.is_none_or(|sequence| sequence == *of);
         drawn.find(is_meant).map(|(_, value)| *value)
     }
@@ -199,14 +199,14 @@ impl Sequences {
     }
 
     pub fn signal(&self, pid: u32, ends: bool) {
-        self.news.borrow_mut().signals.push((pid, ends));
+        self.side_effects.borrow_mut().signals.push((pid, ends));
     }
 
     pub fn notify(&self, notification: Notification) -> Result<()> {
         let (known, bytes) = &mut *self.notified.borrow_mut();
         if known.insert(notification.clone()) {
             *bytes += notification.size_bytes();
-            self.news.borrow_mut().notifications.push(notification);
+            self.side_effects.borrow_mut().notifications.push(notification);
         }
         if *bytes > Notification::TRANSACTION_BYTES_MAX {
             Err(Notification::too_many())
@@ -216,7 +216,7 @@ impl Sequences {
     }
 
     pub fn set(&self, sequence: u32, value: i64, is_called: bool) {
-        self.news.borrow_mut().set.push((sequence, value, is_called));
+        self.side_effects.borrow_mut().set.push((sequence, value, is_called));
     }
 }
 
@@ -240,15 +240,12 @@ mod tests {
         for sequence in [7, 8, 7] {
             sequences.next_value(sequence).unwrap();
         }
-        assert_eq!(sequences.news().drawn, [(8, 1), (7, 2)]);
+        assert_eq!(sequences.side_effects().drawn, [(8, 1), (7, 2)]);
         assert_eq!((sequences.last_drawn(None), sequences.last_drawn(Some(8))), (Some(2), Some(1)));
         assert_eq!(sequences.state(7).unwrap(), (2, true));
-        let later = SequenceNews {
-            drawn: vec![(8, 5)],
-            set: vec![(7, 1, true)],
-            ..SequenceNews::default()
-        };
-        assert_eq!(sequences.news().then(later).drawn, [(7, 2), (8, 5)]);
+        let later =
+            SideEffects { drawn: vec![(8, 5)], set: vec![(7, 1, true)], ..SideEffects::default() };
+        assert_eq!(sequences.side_effects().then(later).drawn, [(7, 2), (8, 5)]);
         assert!(has_used_up_values(&sequences.next_value(9).unwrap_err()));
     }
 }

@@ -6,7 +6,7 @@ use phantom_base::{Error, Result};
 use phantom_query::bound::{Command, Expr, Insert, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::scalar::{Columns, NoColumns, Scope};
-use phantom_types::{Batch, Datum, EvalContext, SequenceNews, TypeId, codec};
+use phantom_types::{Batch, Datum, EvalContext, SideEffects, TypeId, codec};
 
 use super::PointPlan;
 use crate::check::{check_row, generate};
@@ -40,7 +40,7 @@ pub struct Touched {
     /// For INSERT: its rows, in order.
     rows: Vec<NewRow>,
     /// The side effects of computing those rows.
-    news: SequenceNews,
+    side_effects: SideEffects,
 }
 
 /// A row that INSERT makes.
@@ -69,8 +69,8 @@ impl Touched {
     }
 
     /// The side effects of computing its rows.
-    pub fn news(&self) -> &SequenceNews {
-        &self.news
+    pub fn side_effects(&self) -> &SideEffects {
+        &self.side_effects
     }
 
     /// Bytes of the rows that it has made.
@@ -156,7 +156,14 @@ impl PointRun<'_> {
         let mut parents: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(referred).collect();
         parents.sort_unstable();
         parents.dedup();
-        Ok(Touched { keys, entries, parents, defers, rows, news: self.eval.draws.news() })
+        Ok(Touched {
+            keys,
+            entries,
+            parents,
+            defers,
+            rows,
+            side_effects: self.eval.draws.side_effects(),
+        })
     }
 
     fn found_keys(&self) -> Result<Vec<Vec<u8>>> {

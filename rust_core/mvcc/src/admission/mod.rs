@@ -279,7 +279,7 @@ impl Admissions {
     }
 
     /// Makes two owners companions (owners of one session) until one of them finishes.
-    pub fn accompany(&mut self, owner: Owner, other: Owner) {
+    pub fn attach(&mut self, owner: Owner, other: Owner) {
         assert!(owner != other, "{owner} is nobody's companion but another's");
         for (one, other) in [(owner, other), (other, owner)] {
             let companions = &mut self.owners.entry(one).or_default().companions;

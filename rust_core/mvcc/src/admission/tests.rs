@@ -306,7 +306,7 @@ fn companions_keep_each_other_from_nothing_and_are_waited_for_together() {
     let key = |name: &str| vec![(name.as_bytes().to_vec(), Mode::Update)];
     // A session's locks (1), and its transaction (2); another transaction (3).
     assert_eq!(locks.lock(10, 1, key("a")), Asked::Held);
-    locks.accompany(2, 1);
+    locks.attach(2, 1);
     assert_eq!(locks.lock(11, 2, key("b")), Asked::Held);
     assert_eq!(locks.lock(12, 3, key("c")), Asked::Held);
     assert_eq!(locks.lock(13, 3, key("a")), Asked::Waits);

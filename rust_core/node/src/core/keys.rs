@@ -12,7 +12,7 @@ use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, layout_of};
 use phantom_raft::BarrierOutcome;
 use phantom_sql::needs::{self, Need};
-use phantom_sql::system::dictionary;
+use phantom_sql::system::catalog_view;
 use phantom_txn::leader::whole_key_of;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, Right, TypeId, codec};
@@ -224,7 +224,7 @@ fn readable_table<'a>(catalog: &'a Arc<CatalogSnapshot>, mode: &Mode) -> Option<
         name => catalog.role(name)?.oid,
     };
     let need = Need { of: table.oid, rights: Right::Select as u16, any: false, by: None };
-    let names = dictionary(catalog.clone()).asked_by(Some(role));
+    let names = catalog_view(catalog.clone()).asked_by(Some(role));
     (has_form && needs::check(&[need], &names).is_ok()).then_some(table)
 }
 

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_sql::system::Usage;
-use phantom_types::Dictionary;
+use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity};
 
 use super::roles::logins::PendingLogin;
@@ -43,7 +43,7 @@ impl Sessions {
         let pid = self.pid(id);
         self.by_pid.insert(pid, id);
         let mut session = new(pid);
-        session.pg.see(Dictionary::of(Arc::new(self.catalog.clone())));
+        session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary_schema(id).into());
         self.live.insert(id, Box::new(session));
         id

@@ -41,8 +41,8 @@ impl Group {
         }
         let commit = self.commit.max(commit.min(matched));
         if let Some(skip) = entries.iter().position(is_new) {
-            let news = entries.get(skip..).unwrap_or_default();
-            self.append(news, commit, cx);
+            let new_entries = entries.get(skip..).unwrap_or_default();
+            self.append(new_entries, commit, cx);
         }
         self.commit = commit;
         self.lacks = None;

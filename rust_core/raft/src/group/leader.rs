@@ -25,7 +25,7 @@ pub struct Leader {
     /// Followers may have to be sent something.
     unsent: bool,
     /// When to send the commit index alone, unless an append carries it first.
-    news_at: Option<Nanos>,
+    notice_at: Option<Nanos>,
     /// When the pending leadership transfer began.
     pub(super) leaving_since: Option<Nanos>,
     /// The transfer target; `NONE` means the first member to catch up.
@@ -72,7 +72,7 @@ impl Group {
             uncommitted: VecDeque::new(),
             uncommitted_bytes: 0,
             unsent: true,
-            news_at: None,
+            notice_at: None,
             leaving_since: None,
             transfer_target: NodeId::NONE,
             expiry: Timestamp::MIN,
@@ -142,9 +142,9 @@ impl Group {
         if follower.state == State::TooFarBehind && matched >= released {
             follower.probe();
         }
-        let news = follower.accepted(matched, cx.now);
+        let has_advanced = follower.accepted(matched, cx.now);
         leader.unsent = true;
-        if news {
+        if has_advanced {
             self.advance_commit(cx);
         }
     }
@@ -203,9 +203,9 @@ impl Group {
     }
 
     /// When followers are to be told of the commit index alone; `None` if they know it.
-    pub fn news_at(&self) -> Option<Nanos> {
+    pub fn notice_at(&self) -> Option<Nanos> {
         match &self.role {
-            Role::Leader(leader) => leader.news_at,
+            Role::Leader(leader) => leader.notice_at,
             _ => None,
         }
     }
@@ -213,7 +213,7 @@ impl Group {
     /// Makes the commit index due at once, because a follower's read waits for it.
     pub(super) fn tell_now(&mut self, now: Nanos) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.news_at = Some(now);
+            leader.notice_at = Some(now);
         }
     }
 
@@ -224,8 +224,8 @@ impl Group {
         let now = cx.now;
         let needs_all = !(self.spares_full && self.can_spare_the_short(cx));
         let Role::Leader(leader) = &mut self.role else { return };
-        let news_at = leader.news_at;
-        if !std::mem::take(&mut leader.unsent) && news_at.is_none_or(|at| now < at) {
+        let notice_at = leader.notice_at;
+        if !std::mem::take(&mut leader.unsent) && notice_at.is_none_or(|at| now < at) {
             return;
         }
         let mut followers = std::mem::take(&mut leader.followers);
@@ -241,7 +241,7 @@ impl Group {
             if !replicates || commit <= follower.commit_told {
                 continue;
             }
-            if cx.limits.news_ns == 0 || news_at.is_some_and(|at| now >= at) {
+            if cx.limits.commit_notice_ns == 0 || notice_at.is_some_and(|at| now >= at) {
                 follower.commit_told = commit;
                 self.send(follower.member.replica, self.term, Body::Commit { index: commit }, cx);
             } else {
@@ -251,11 +251,11 @@ impl Group {
         assert_eq!(now, cx.now);
         if let Role::Leader(leader) = &mut self.role {
             leader.followers = followers;
-            let since = leader.news_at.filter(|at| now < *at);
+            let since = leader.notice_at.filter(|at| now < *at);
             // Rounded down, so that the notices of many groups share a frame.
-            let due = now + cx.limits.news_ns;
-            let due = due - due % (cx.limits.news_ns / 2).max(1);
-            leader.news_at = lags.then(|| since.unwrap_or(due));
+            let due = now + cx.limits.commit_notice_ns;
+            let due = due - due % (cx.limits.commit_notice_ns / 2).max(1);
+            leader.notice_at = lags.then(|| since.unwrap_or(due));
         }
     }
 
@@ -362,9 +362,9 @@ impl Group {
         let mut followers = leader.followers.iter_mut();
         let Some(follower) = followers.find(|f| f.member.node == node) else { return false };
         follower.heard_at = now;
-        let is_news = follower.free_space.replace(free_space) != Some(free_space);
-        leader.unsent |= is_news;
-        is_news
+        let has_changed = follower.free_space.replace(free_space) != Some(free_space);
+        leader.unsent |= has_changed;
+        has_changed
     }
 
     /// Probes the follower on a reconnected `node`, since messages on the old link may be lost.

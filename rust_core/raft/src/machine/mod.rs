@@ -43,8 +43,8 @@ pub struct Machine {
     unstamped: Set<GroupId>,
     /// Groups whose followers have not been sent the latest commit index, and when the first is
     /// due.
-    news: Set<GroupId>,
-    next_news: Nanos,
+    notices: Set<GroupId>,
+    next_notice: Nanos,
     out: Out,
     /// Batches that were pushed and are not yet durable, with their ends.
     pushed: VecDeque<(Batch, Lsn)>,
@@ -86,8 +86,8 @@ impl Machine {
             groups: Map::new(),
             touched: Set::new(),
             unstamped: Set::new(),
-            news: Set::new(),
-            next_news: Nanos::MAX,
+            notices: Set::new(),
+            next_notice: Nanos::MAX,
             out: Out::default(),
             pushed: VecDeque::new(),
             next_tick: 0,
@@ -129,7 +129,7 @@ impl Machine {
         self.groups.remove(&gid);
         self.touched.remove(&gid);
         self.unstamped.remove(&gid);
-        self.news.remove(&gid);
+        self.notices.remove(&gid);
         Ok(())
     }
 
@@ -325,9 +325,9 @@ impl Machine {
     /// Runs timers and sends heartbeats. Cheap when nothing is due.
     pub fn tick(&mut self, now: Nanos) {
         self.mind_support(now);
-        if now >= self.next_news {
-            self.touched.extend(&self.news);
-            self.next_news = Nanos::MAX;
+        if now >= self.next_notice {
+            self.touched.extend(&self.notices);
+            self.next_notice = Nanos::MAX;
         }
         if self.stopped || now < self.next_tick.min(self.next_heartbeat) {
             return;
@@ -362,7 +362,7 @@ impl Machine {
 
     /// When `tick` should be called again at the latest.
     pub fn next_tick(&self) -> Nanos {
-        self.next_tick.min(self.next_heartbeat).min(self.next_news)
+        self.next_tick.min(self.next_heartbeat).min(self.next_notice)
     }
 
     /// Whether `ready` may return work without further ticks or syncs.
@@ -386,7 +386,7 @@ impl Machine {
             touched.append(&mut self.unstamped);
         }
         let (mut cx, groups) = self.split(now);
-        let (mut committed, mut unstamped, mut news) = (Vec::new(), Set::new(), Vec::new());
+        let (mut committed, mut unstamped, mut notices) = (Vec::new(), Set::new(), Vec::new());
         for gid in touched {
             let Some(group) = groups.get_mut(&gid) else { continue };
             group.go_if_ready(&mut cx);
@@ -396,14 +396,14 @@ impl Machine {
                 None => {}
             }
             group.send_appends(entries, &mut cx);
-            news.push((gid, group.news_at()));
+            notices.push((gid, group.notice_at()));
             if let Some((first, last)) = group.take_committed() {
                 committed.push(Committed { gid, first, last });
             }
         }
         self.unstamped.extend(unstamped);
-        for (gid, at) in news {
-            self.note_news(gid, at);
+        for (gid, at) in notices {
+            self.schedule_notice(gid, at);
         }
         let out = &mut self.out;
         for peer in std::mem::take(&mut out.met) {
@@ -427,13 +427,13 @@ impl Machine {
     }
 
     /// Schedules the sending of a group's commit index to its followers.
-    fn note_news(&mut self, gid: GroupId, at: Option<Nanos>) {
+    fn schedule_notice(&mut self, gid: GroupId, at: Option<Nanos>) {
         match at {
             Some(at) => {
-                self.news.insert(gid);
-                self.next_news = self.next_news.min(at);
+                self.notices.insert(gid);
+                self.next_notice = self.next_notice.min(at);
             }
-            None => drop(self.news.remove(&gid)),
+            None => drop(self.notices.remove(&gid)),
         }
     }
 

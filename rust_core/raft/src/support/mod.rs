@@ -78,7 +78,7 @@ pub struct Support {
     /// The newest logged bound, which may not be durable yet.
     logged: Timestamp,
     /// Whether a withdrawal is not in any record yet.
-    has_news: bool,
+    has_changed: bool,
     /// The local disk is stalled, so this node requests no support.
     pub is_silent: bool,
     asked: Map<NodeId, Asked>,
@@ -105,7 +105,7 @@ impl Support {
             floor,
             bound: state.bound,
             logged: state.bound,
-            has_news: false,
+            has_changed: false,
             is_silent: false,
             asked: Map::new(),
             given: state.withdrawn.iter().map(given).collect(),
@@ -221,7 +221,7 @@ impl Support {
                 given.withdrawn = given.epoch;
                 lapsed.push(*peer);
             }
-            self.has_news |= given.withdrawn > before;
+            self.has_changed |= given.withdrawn > before;
         }
         lapsed
     }
@@ -229,14 +229,14 @@ impl Support {
     /// Takes the state to log, if the bound needs renewal or an epoch was withdrawn.
     pub fn take_record(&mut self) -> Option<SupportState> {
         let is_short = self.is_short();
-        if !is_short && !self.has_news {
+        if !is_short && !self.has_changed {
             return None;
         }
         if is_short {
             let ahead_ms = self.lasts_ms + self.ahead_ms;
             self.logged = self.logged.max(later(self.hlc, ahead_ms));
         }
-        self.has_news = false;
+        self.has_changed = false;
         Some(self.state(self.logged))
     }
 

@@ -17,7 +17,7 @@ const ALL: [ElectionCause; 5] = [
 /// Commit indexes are sent at once; otherwise `settle` would advance time for all nodes, including
 /// those that must stay silent.
 fn limits() -> Limits {
-    Limits { news_ns: 0, ..Limits::default() }
+    Limits { commit_notice_ns: 0, ..Limits::default() }
 }
 
 /// A node's campaign counts, by cause.

@@ -492,9 +492,9 @@ impl Cluster {
     }
 
     /// Syncs, delivers and applies everything, except the syncs of `held` nodes, until the cluster
-    /// stays idle for `news_ns`.
+    /// stays idle for `commit_notice_ns`.
     pub fn settle(&mut self, held: &[u32]) {
-        let mut has_waited = self.limits.news_ns == 0;
+        let mut has_waited = self.limits.commit_notice_ns == 0;
         for _ in 0..1_000 {
             let mut quiet = true;
             for n in 1..=self.nodes.len() as u32 {
@@ -516,7 +516,7 @@ impl Cluster {
             }
             if quiet {
                 has_waited = true;
-                self.now += self.limits.news_ns;
+                self.now += self.limits.commit_notice_ns;
                 (1..=self.nodes.len() as u32).for_each(|n| self.tick(n));
             }
         }

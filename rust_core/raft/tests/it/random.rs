@@ -36,7 +36,7 @@ impl Chaos {
             window_messages: 1 + random.below(8) as usize,
             window_bytes: 64,
             alone_bytes: 40,
-            news_ns: if random.one_in(2) { 0 } else { Limits::default().news_ns },
+            commit_notice_ns: if random.one_in(2) { 0 } else { Limits::default().commit_notice_ns },
             uncommitted_group_bytes: 200,
             ..Limits::default()
         };

@@ -46,14 +46,14 @@ fn applied(cluster: &mut Cluster, n: u32) -> usize {
 
 /// Settles the cluster without advancing time.
 fn hurry(cluster: &mut Cluster) {
-    let news_ns = std::mem::take(&mut cluster.limits.news_ns);
+    let commit_notice_ns = std::mem::take(&mut cluster.limits.commit_notice_ns);
     cluster.settle(&[]);
-    cluster.limits.news_ns = news_ns;
+    cluster.limits.commit_notice_ns = commit_notice_ns;
 }
 
 #[test]
 fn followers_hear_of_a_commit_with_the_next_entry_or_soon_without() {
-    let limits = Limits { news_ns: 2_000_000, ..Limits::default() };
+    let limits = Limits { commit_notice_ns: 2_000_000, ..Limits::default() };
     let mut cluster = led(3, limits);
     let before = applied(&mut cluster, 2);
     assert!(cluster.propose(1, 1, b"one"));
@@ -64,7 +64,7 @@ fn followers_hear_of_a_commit_with_the_next_entry_or_soon_without() {
     assert_eq!([1, 2].map(|n| applied(&mut cluster, n)), [before + 2, before + 1]);
     let now = cluster.now;
     let next = cluster.machine(1).next_tick();
-    assert!(next <= now + limits.news_ns, "{next} is more than 2 ms after {now}");
+    assert!(next <= now + limits.commit_notice_ns, "{next} is more than 2 ms after {now}");
     cluster.now = next;
     cluster.tick(1);
     hurry(&mut cluster);
@@ -73,7 +73,7 @@ fn followers_hear_of_a_commit_with_the_next_entry_or_soon_without() {
 
 #[test]
 fn a_follower_that_reads_hears_of_a_commit_at_once() {
-    let mut cluster = led(3, Limits { news_ns: 2_000_000, ..Limits::default() });
+    let mut cluster = led(3, Limits { commit_notice_ns: 2_000_000, ..Limits::default() });
     assert!(cluster.propose(1, 1, b"one"));
     hurry(&mut cluster);
     cluster.barrier(2, 9);

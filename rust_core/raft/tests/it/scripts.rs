@@ -40,11 +40,11 @@ struct Script {
 }
 
 fn limits() -> Limits {
-    // Timeouts without spread, so that scripts count milliseconds, and news that do not wait.
+    // Timeouts without spread, so that scripts count milliseconds, and commit notices that do not wait.
     Limits {
         election_max_ns: 1_000_000_001,
         election_min_ns: 1_000_000_000,
-        news_ns: 0,
+        commit_notice_ns: 0,
         ..Limits::default()
     }
 }

@@ -181,10 +181,11 @@ impl RealNet {
     /// # Errors
     /// Those of the operating system.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
-        let lies = at_most != Some(Duration::ZERO) && self.sender_thread.waker().lie_down();
-        let polled = self.poll.poll(&mut self.events, if lies { at_most } else { NO_TIME });
-        if lies {
-            self.sender_thread.waker().get_up();
+        let sleeps =
+            at_most != Some(Duration::ZERO) && self.sender_thread.waker().prepare_to_sleep();
+        let polled = self.poll.poll(&mut self.events, if sleeps { at_most } else { NO_TIME });
+        if sleeps {
+            self.sender_thread.waker().mark_awake();
         }
         for (conn, rest) in self.sender_thread.sent() {
             if let Some(found) = self.sockets.get_mut(conn) {

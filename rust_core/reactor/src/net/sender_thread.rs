@@ -96,7 +96,7 @@ impl SenderThread {
 
     /// Takes the sends finished since the last call, each with its unsent bytes.
     pub fn sent(&self) -> Vec<(ConnId, Vec<u8>)> {
-        if self.waker.hush() { std::mem::take(&mut self.sent.lock()) } else { Vec::new() }
+        if self.waker.take_signal() { std::mem::take(&mut self.sent.lock()) } else { Vec::new() }
     }
 }
 
@@ -156,7 +156,7 @@ mod tests {
             let fd = sender_thread.waker().fd().unwrap();
             poll(&mut [PollFd::new(&fd, PollFlags::IN)], None).unwrap();
             sender_thread.waker().empty();
-            sender_thread.waker().get_up();
+            sender_thread.waker().mark_awake();
             sent.extend(sender_thread.sent());
         }
         sent

@@ -99,7 +99,7 @@ impl Replication {
     /// Whether there was anything to do.
     fn drive(&mut self, budget_ns: Nanos) -> Result<bool> {
         let start = self.clock.monotonic_ns();
-        self.runtime.hush();
+        self.runtime.take_signal();
         let mut moved = false;
         self.has_more = loop {
             let now = self.clock.monotonic_ns();

@@ -64,12 +64,12 @@ fn wait(nodes: &[Node], effects: &[Effects]) {
     let fd = |node: &Node| node.runtime.wakefd().unwrap().try_clone_to_owned().unwrap();
     let fds: Vec<_> = nodes.iter().map(fd).collect();
     let mut fds: Vec<_> = fds.iter().map(|fd| PollFd::new(fd, PollFlags::IN)).collect();
-    let may_sleep = !busy && nodes.iter().all(|node| node.runtime.lie_down());
+    let may_sleep = !busy && nodes.iter().all(|node| node.runtime.prepare_to_sleep());
     let sleep = if may_sleep { Duration::from_nanos(sleep) } else { Duration::ZERO };
     let sleep = Timespec::try_from(sleep).unwrap();
     poll(&mut fds, Some(&sleep)).unwrap();
     for node in nodes {
-        node.runtime.get_up();
+        node.runtime.mark_awake();
         // It may be empty already.
         let _ = rustix::io::read(node.runtime.wakefd().unwrap(), &mut [0_u8; 8]);
     }

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
 use phantom_query::catalog::Database;
-use phantom_types::{BytesOutput, Dictionary, IntervalOutput, SessionFormat, TimeZone};
+use phantom_types::{BytesOutput, CatalogView, IntervalOutput, SessionFormat, TimeZone};
 
 mod constraints;
 mod encoding;
@@ -386,7 +386,7 @@ impl Settings {
     }
 
     /// Sets the catalog view for name look-ups, adapted to the session's path, database and role.
-    pub fn see(&mut self, names: Dictionary) {
+    pub fn see(&mut self, names: CatalogView) {
         let names = names.along(Some(Arc::clone(&self.path.schemas))).in_database(self.database.1);
         let role = names.role(self.role());
         let is_superuser = role.is_some_and(|role| names.is_superuser(role));

@@ -113,7 +113,7 @@ mod tests {
         let catalog = CatalogSnapshot::default().with(1, vec![ada, team]);
         let begun = |name| {
             let mut settings = Settings::new(name);
-            settings.see(crate::system::dictionary(Arc::new(catalog.clone())));
+            settings.see(crate::system::catalog_view(Arc::new(catalog.clone())));
             settings
         };
         let shown = |settings: &Settings| {

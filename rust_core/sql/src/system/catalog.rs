@@ -8,16 +8,16 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::system::{self, STATS};
 use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
 use phantom_types::{
-    Datum, Definition, Dictionary, EncodedRows, EvalContext, Label, Relations, Right, Securable,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Securable,
     SequenceBounds, is_temporary, with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
 pub struct SystemCatalog<C = Arc<CatalogSnapshot>>(pub C);
 
-/// Returns a dictionary that resolves names in this snapshot.
-pub fn dictionary(catalog: Arc<CatalogSnapshot>) -> Dictionary {
-    Dictionary::of(Arc::new(SystemCatalog(catalog)))
+/// Returns a catalog view that resolves names in this snapshot.
+pub fn catalog_view(catalog: Arc<CatalogSnapshot>) -> CatalogView {
+    CatalogView::of(Arc::new(SystemCatalog(catalog)))
 }
 
 /// Returns a stored expression with the names of its types and labels in place of their numbers.
@@ -91,7 +91,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         }
     }
 
-    fn definition(&self, of: Definition, names: &Dictionary) -> Option<String> {
+    fn definition(&self, of: Definition, names: &CatalogView) -> Option<String> {
         super::definition(&self.0, of, names)
     }
 

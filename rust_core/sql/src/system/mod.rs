@@ -34,9 +34,9 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::system::{named, numbers, relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Definition, Dictionary, EncodedRows};
+use phantom_types::{CatalogView, Definition, EncodedRows};
 
-pub use catalog::{SystemCatalog, dictionary};
+pub use catalog::{SystemCatalog, catalog_view};
 pub use live::databases::{DATABASES, Usage, databases};
 use live::labels;
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
@@ -163,7 +163,11 @@ pub fn comment(
 }
 
 /// An object's SQL definition.
-pub fn definition(catalog: &CatalogSnapshot, of: Definition, names: &Dictionary) -> Option<String> {
+pub fn definition(
+    catalog: &CatalogSnapshot,
+    of: Definition,
+    names: &CatalogView,
+) -> Option<String> {
     match of {
         Definition::Constraint { oid, brief } => {
             if let Some(check) = classes::check_definition(catalog, oid, brief) {

@@ -7,7 +7,7 @@ use phantom_query::catalog::{CatalogSnapshot, Valued};
 use phantom_types::{SessionFormat, format};
 
 pub fn pg_stats(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let names = super::dictionary(Arc::new(catalog.clone()));
+    let names = super::catalog_view(Arc::new(catalog.clone()));
     let format = SessionFormat { names, ..SessionFormat::default() };
     for table in catalog.tables() {
         let Some(statistics) = catalog.statistics(table) else { continue };

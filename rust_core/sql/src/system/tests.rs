@@ -3,7 +3,7 @@
 
 use phantom_exec::SystemRows;
 use phantom_query::catalog::{Column, FIRST_USER_OID, system};
-use phantom_types::{Datum, Dictionary, Relations};
+use phantom_types::{CatalogView, Datum, Relations};
 
 use super::*;
 
@@ -83,7 +83,7 @@ fn a_key_is_a_relation_with_a_name() {
     assert_eq!(catalog.name(oid), Some(("public".into(), "its key".into())));
     assert!(column(catalog.0, "pg_class", "oid").contains(&Datum::Oid(oid)));
     let definition = |brief| {
-        catalog.definition(Definition::Index { oid, brief }, &Dictionary::default()).unwrap()
+        catalog.definition(Definition::Index { oid, brief }, &CatalogView::default()).unwrap()
     };
     assert_eq!(
         definition(false),
@@ -95,7 +95,7 @@ fn a_key_is_a_relation_with_a_name() {
 
 #[test]
 fn a_query_sees_one_catalog_as_long_as_it_runs() {
-    let seen = dictionary(Arc::new(catalog()));
+    let seen = catalog_view(Arc::new(catalog()));
     let tables = ["pg_class", "pg_class", "pg_type"];
     let tables = tables.map(|name| Arc::clone(&named("pg_catalog", name).unwrap().table));
     let rows = SystemRows::of(&tables, &seen.fixed()).unwrap();

@@ -29,7 +29,7 @@ use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
 use phantom_sql::system::SystemCatalog;
 use phantom_types::{
-    Datum, Definition, Dictionary, EncodedRows, EvalContext, Label, Part, Relations, Securable,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Securable,
     SequenceBounds, Sizes,
 };
 
@@ -164,7 +164,7 @@ impl Relations for Catalog {
         self.relations().kind(oid)
     }
 
-    fn definition(&self, of: Definition, names: &Dictionary) -> Option<String> {
+    fn definition(&self, of: Definition, names: &CatalogView) -> Option<String> {
         self.relations().definition(of, names)
     }
 

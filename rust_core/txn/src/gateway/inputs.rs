@@ -5,7 +5,7 @@ use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Term, Timestamp};
 use phantom_mvcc::{Mode, Overlay, Reading};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
-use phantom_types::SequenceNews;
+use phantom_types::SideEffects;
 
 use super::Delivery;
 use crate::leader::work::{
@@ -189,7 +189,7 @@ pub enum FlowEvent {
     /// A part of the result rows.
     Rows(Delivery),
     /// The statement's effects on sequences.
-    Sequences(SequenceNews),
+    Sequences(SideEffects),
     /// Rows of system relations.
     SystemRows(SystemRows),
     /// Success, with the row count and the commit timestamp.

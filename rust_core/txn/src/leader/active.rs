@@ -7,7 +7,7 @@ use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
-use phantom_types::{QueryMemory, SequenceNews, Share};
+use phantom_types::{QueryMemory, Share, SideEffects};
 
 use super::Context;
 use super::commit::bound_to;
@@ -145,7 +145,7 @@ pub enum Blocker {
 
 impl Job {
     /// The values that a query has drawn from sequences.
-    pub fn drawn(&self) -> Option<SequenceNews> {
+    pub fn drawn(&self) -> Option<SideEffects> {
         match self {
             Self::Point(job) => Some(job.drawn()),
             Self::Steps(job) => Some(job.drawn.clone()),
@@ -322,7 +322,7 @@ pub struct Answer {
     /// Whether the request locked rows without writing them.
     pub locks_rows: bool,
     /// The request's effects on sequences.
-    pub news: SequenceNews,
+    pub side_effects: SideEffects,
 }
 
 impl Answer {

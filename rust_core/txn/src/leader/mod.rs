@@ -377,13 +377,13 @@ impl GroupLeader {
         let grant = if has_locks { self.grant(context.shared, request) } else { None };
         let mut active = self.end(request);
         match result {
-            Ok(Answer { rows, count, mut kept, news, .. }) => {
+            Ok(Answer { rows, count, mut kept, side_effects, .. }) => {
                 kept.append(&mut active.kept);
                 for rows in rows {
                     context.reply(active.origin, Reply::Rows(rows));
                 }
-                if !news.is_empty() {
-                    context.reply(active.origin, Reply::Sequences(news));
+                if !side_effects.is_empty() {
+                    context.reply(active.origin, Reply::Sequences(side_effects));
                 }
                 let origin = active.origin;
                 let end = if active.scope.keeps() {

@@ -13,8 +13,8 @@ use phantom_mvcc::{Mode, Overlay, Reads};
 use phantom_query::bound::{Command, Insert, RowLock};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::dictionary;
-use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SequenceNews, format};
+use phantom_sql::system::catalog_view;
+use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SideEffects, format};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};
 use super::rows::rows_for;
@@ -164,8 +164,8 @@ impl PointJob {
     }
 
     /// The values of sequences that the statement uses up, even if it fails.
-    pub fn drawn(&self) -> SequenceNews {
-        self.eval.draws.news_if_used_up()
+    pub fn drawn(&self) -> SideEffects {
+        self.eval.draws.side_effects_if_used_up()
     }
 
     /// The size of the new rows that the job holds until they are written.
@@ -180,8 +180,10 @@ impl PointJob {
             let effect = run.effect(&self.touched, found)?;
             let rows = rows_for(self.is_local, effect.rows);
             let locks_rows = self.lock().is_some() && effect.count > 0 || effect.refers;
-            let news = self.touched.news().clone().then(self.eval.draws.news());
-            let answer = Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, news };
+            let side_effects =
+                self.touched.side_effects().clone().then(self.eval.draws.side_effects());
+            let answer =
+                Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, side_effects };
             Ok(Evaluated { answer, writes: effect.writes })
         })
     }
@@ -295,7 +297,7 @@ pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay)
     if database.is_some() {
         eval.database = catalog.database().name.as_str().into();
     }
-    let names = dictionary(catalog).along(path).asked_by(asker).in_database(database);
+    let names = catalog_view(catalog).along(path).asked_by(asker).in_database(database);
     Arc::make_mut(&mut eval.format).names = names;
     Ok(())
 }

@@ -267,7 +267,7 @@ impl Flows<'_, '_> {
     }
 
     /// Reports values of sequences at once: `currval` has them even if the statement fails.
-    fn report_sequences(&mut self, drawn: phantom_types::SequenceNews) {
+    fn report_sequences(&mut self, drawn: phantom_types::SideEffects) {
         if !drawn.is_empty() {
             self.notify(FlowEvent::Sequences(drawn));
         }

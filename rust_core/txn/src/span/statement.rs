@@ -562,8 +562,8 @@ impl Statement {
         for rows in run.held {
             flows.notify(FlowEvent::Rows(rows));
         }
-        if !finished.news.is_empty() {
-            flows.notify(FlowEvent::Sequences(finished.news));
+        if !finished.side_effects.is_empty() {
+            flows.notify(FlowEvent::Sequences(finished.side_effects));
         }
         let mut kept = std::mem::take(&mut self.grants);
         kept.extend(run.kept);

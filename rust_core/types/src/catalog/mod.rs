@@ -35,7 +35,7 @@ macro_rules! merged {
 
 mod array_casts;
 mod casts;
-mod dictionary;
+mod catalog_view;
 mod introspection;
 mod operators;
 mod polymorphic;

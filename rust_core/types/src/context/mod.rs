@@ -1,16 +1,16 @@
 //! The state that expressions can read: the time of the statement, the settings of the session, and its
-//! view of the catalog (`dictionary`).
+//! view of the catalog (`catalog_view`).
 
-pub(crate) mod dictionary;
+pub(crate) mod catalog_view;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use phantom_base::{Map, Random, SecureRandom, Set};
 
-use crate::sequences::{SequenceNews, SequenceValues, Sequences};
+use crate::sequences::{SequenceValues, Sequences, SideEffects};
 use crate::vector::SearchSettings;
-use crate::{DateOrder, DateOutput, Dictionary, IntervalOutput, Meter, TimeZone};
+use crate::{CatalogView, DateOrder, DateOutput, IntervalOutput, Meter, TimeZone};
 
 /// The statement's state that expressions can read.
 #[derive(Clone, Debug)]
@@ -124,13 +124,13 @@ impl Draws {
     }
 
     /// The side effects recorded so far.
-    pub fn news(&self) -> SequenceNews {
-        self.sequences.news()
+    pub fn side_effects(&self) -> SideEffects {
+        self.sequences.side_effects()
     }
 
     /// The sequence values drawn, counting all reserved ones as drawn.
-    pub fn news_if_used_up(&self) -> SequenceNews {
-        self.sequences.news_if_used_up()
+    pub fn side_effects_if_used_up(&self) -> SideEffects {
+        self.sequences.side_effects_if_used_up()
     }
 }
 
@@ -162,7 +162,7 @@ pub struct SessionFormat {
     /// statement.
     pub hnsw: SearchSettings,
     /// The catalog view that resolves OIDs to names.
-    pub names: Dictionary,
+    pub names: CatalogView,
 }
 
 /// How bytes are printed.

@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::array;
 use super::bytes::{parse_bytes, parse_lsn, parse_uuid, write_bytes, write_lsn, write_uuid};
-use crate::context::dictionary;
+use crate::context::catalog_view;
 use crate::datetime::{
     Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
     write_interval,
@@ -34,7 +34,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
             out.push_str(value);
         }
         ValueRef::Jsonb(value) => json::write_text(Json::new(value), out),
-        ValueRef::Registered(ty, oid) => dictionary::write((ty, oid), &format.names, out),
+        ValueRef::Registered(ty, oid) => catalog_view::write((ty, oid), &format.names, out),
         ValueRef::Bytes(value) => write_bytes(value, format.bytea_output, out),
         ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
@@ -104,7 +104,7 @@ pub fn read_literal(
         }
         TypeId::JSONB => Datum::Jsonb(json::parse(text)?.into()),
         _ if ty.is_registered() => {
-            let number = dictionary::read(ty, text, &cx.format.names)?;
+            let number = catalog_view::read(ty, text, &cx.format.names)?;
             // The name may later refer to a different relation or user-defined type.
             let is_users = ty == TypeId::REGTYPE && number >= FIRST_USER_OID;
             asked.set(asked.get() || ty == TypeId::REGCLASS || is_users);

@@ -276,7 +276,7 @@ impl TypeId {
             Self::ANYCOMPATIBLEARRAY => {
                 ("anycompatiblearray", "anycompatiblearray", -1, Pseudo, false)
             }
-            // The names of user-defined types are in the catalog: see `Dictionary::type_name`.
+            // The names of user-defined types are in the catalog: see `CatalogView::type_name`.
             _ if self.is_enum() => ("enum", "enum", 4, Enum, false),
             _ => match arrays::names(self) {
                 Some((name, sql_name)) => (name, sql_name, -1, Array, false),
@@ -424,7 +424,7 @@ impl TypeId {
     }
 
     /// The name with its modifier: `format_type(oid, typmod)`. A user-defined type is named by OID,
-    /// as in stored expressions (`Dictionary::named`).
+    /// as in stored expressions (`CatalogView::named`).
     pub fn format(self, typmod: i32) -> String {
         if let Some(of) = self.enumeration() {
             let array = if self.is_array() { "[]" } else { "" };

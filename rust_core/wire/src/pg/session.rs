@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Severity, SqlState};
 use phantom_sql::settings::Settings;
 use phantom_sql::system::Usage;
-use phantom_types::{Dictionary, EvalContext};
+use phantom_types::{CatalogView, EvalContext};
 
 use super::activity::{Activity, Deferred, Phase};
 use super::codec::{self, Frontend};
@@ -234,8 +234,8 @@ impl PgSession {
         self.catalog_version = version;
     }
 
-    /// Sets the dictionary that resolves the names of relations.
-    pub fn see(&mut self, names: Dictionary) {
+    /// Sets the catalog view that resolves the names of relations.
+    pub fn see(&mut self, names: CatalogView) {
         self.settings.see(names);
     }
 
@@ -422,7 +422,7 @@ impl PgSession {
     }
 
     /// Issues a request that has no outcome.
-    pub(super) fn tell(&mut self, request: Request) {
+    pub(super) fn notify(&mut self, request: Request) {
         self.requests.push_back(request);
     }
 
@@ -481,7 +481,7 @@ impl PgSession {
         if error.severity == Severity::Fatal {
             self.end(&error);
         } else if self.awaiting {
-            self.tell(Request::Stop);
+            self.notify(Request::Stop);
             self.outcome = Some(Outcome::Failed(error.clone()));
             self.cancelled = Some(error);
         } else if self.incoming.is_some() {
@@ -507,7 +507,7 @@ impl PgSession {
                 | Activity::Committing { .. }
         );
         if runs {
-            self.tell(Request::Stop);
+            self.notify(Request::Stop);
         }
         self.awaiting = false;
         self.activity = Activity::None;

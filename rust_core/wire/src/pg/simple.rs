@@ -41,7 +41,7 @@ impl PgSession {
             }
             (Activity::Running { statement, rest }, Outcome::Rows(batch)) => {
                 if let Err(error) = self.data_rows(&batch, 0..batch.len(), &[], &statement) {
-                    self.tell(Request::Stop);
+                    self.notify(Request::Stop);
                     return self.fail_simple(&error, 0);
                 }
                 self.ask(Request::More, Activity::Running { statement, rest });

@@ -383,7 +383,7 @@ impl PgSession {
                 }
                 self.settings.nest(at > 0);
                 self.portals.values_mut().for_each(|portal| portal.depth = portal.depth.min(at));
-                self.tell(Request::Release(at));
+                self.notify(Request::Release(at));
                 Ok(("RELEASE", false))
             }
             Verb::RollbackTo(name) => {
@@ -407,7 +407,7 @@ impl PgSession {
         self.transaction.savepoints.push(Savepoint { name, settings: None, notified });
         self.transaction.is_known = true;
         self.settings.nest(true);
-        self.tell(Request::Savepoint);
+        self.notify(Request::Savepoint);
         Ok(())
     }
 
@@ -434,7 +434,7 @@ impl PgSession {
             self.put_settings_back(*settings);
         }
         self.drop_portals_since(at);
-        self.tell(Request::RollbackTo(at));
+        self.notify(Request::RollbackTo(at));
     }
 
     /// Handles a failed statement: rolls back to the last savepoint, or else the whole transaction.
@@ -458,7 +458,7 @@ impl PgSession {
         self.notifications.roll_back_to(0);
         if std::mem::take(&mut self.transaction.is_known) {
             self.drop_portals();
-            self.tell(Request::Rollback);
+            self.notify(Request::Rollback);
         }
         if let Some(before) = self.transaction.settings_before.take() {
             let before = before.with_modes_of(&self.settings);

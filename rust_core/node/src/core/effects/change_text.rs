@@ -14,7 +14,7 @@ use phantom_lsm::{OpKind, Ops};
 use phantom_mvcc::changes::BEFORE;
 use phantom_mvcc::key::{RelationId, row_of};
 use phantom_query::catalog::{CatalogSnapshot, Column, Table};
-use phantom_sql::system::dictionary;
+use phantom_sql::system::catalog_view;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{SessionFormat, format};
 
@@ -75,7 +75,7 @@ impl<'a> RowWriter<'a> {
         let columns = table.columns.as_slice();
         let types: Vec<_> = columns.iter().map(|column| column.ty).collect();
         let defaults = columns.iter().map(Column::missing_value).collect();
-        let format = SessionFormat { names: dictionary(catalog), ..SessionFormat::default() };
+        let format = SessionFormat { names: catalog_view(catalog), ..SessionFormat::default() };
         Self { columns, layout: RowLayout::new(&types).with_defaults(defaults), format }
     }
 

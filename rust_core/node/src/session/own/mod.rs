@@ -13,7 +13,7 @@ mod control;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NumberIndex, Result, sqlstate};
 use phantom_query::catalog::{FIRST_DATABASE, POSTGRES};
-use phantom_types::Dictionary;
+use phantom_types::CatalogView;
 use phantom_wire::caller::{Called, Caller};
 use phantom_wire::pg::Identity;
 
@@ -102,7 +102,7 @@ impl Sessions {
         };
         let catalog = self.catalog.in_database(Some(oid).filter(|oid| *oid != FIRST_DATABASE));
         let session = self.live.get_mut(&id).expect("it was just added");
-        session.pg.see(Dictionary::of(Arc::new(catalog)));
+        session.pg.see(CatalogView::of(Arc::new(catalog)));
         session.pg.serve_in(database, oid);
         Ok(())
     }

@@ -11,7 +11,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Nanos, sqlstate};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role};
 use phantom_sql::settings::{LOGIN_FROM, Networks};
-use phantom_types::{Dictionary, Right};
+use phantom_types::{CatalogView, Right};
 use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
@@ -161,7 +161,7 @@ impl Sessions {
         let catalog = self.catalog.snapshot();
         let database = catalog.database_named(&database).map(|it| it.oid);
         let other = database.filter(|oid| *oid != FIRST_DATABASE);
-        session.pg.see(Dictionary::of(Arc::new(self.catalog.in_database(other))));
+        session.pg.see(CatalogView::of(Arc::new(self.catalog.in_database(other))));
         let role = catalog.role(&name);
         // More specific settings come later and override the others.
         let mut settings = self.profile.settings.clone();

@@ -8,7 +8,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::needs::{self, Need};
-use phantom_sql::system::dictionary;
+use phantom_sql::system::catalog_view;
 
 use super::super::{SessionId, Sessions};
 
@@ -39,7 +39,7 @@ impl Sessions {
             session.superuser_cache = Some((catalog.version(), Arc::clone(who)));
         }
         let path = Arc::clone(session.pg.settings().path());
-        needs::check(needs, &dictionary(catalog).along(Some(path)).asked_by(Some(role)))
+        needs::check(needs, &catalog_view(catalog).along(Some(path)).asked_by(Some(role)))
     }
 }
 

@@ -73,12 +73,12 @@ impl Sessions {
             return;
         };
         match local.result {
-            Ok((batches, Finished { count, news, .. })) => {
-                self.note_signals(id, &news.signals);
+            Ok((batches, Finished { count, side_effects, .. })) => {
+                self.note_signals(id, &side_effects.signals);
                 let session = self.live.get_mut(&id).expect("looked up above");
                 let running = session.running.as_mut().expect("looked up above");
-                session.pg.note_sequences(&news);
-                running.sets = news.set;
+                session.pg.note_sequences(&side_effects);
+                running.sets = side_effects.set;
                 running.output.batches.extend(batches);
                 running.stage = Stage::Ended(Outcome::Done { rows: count, notices: Vec::new() });
             }

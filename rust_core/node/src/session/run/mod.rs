@@ -231,12 +231,12 @@ impl Sessions {
             Err(error) => return self.fail_running(services, id, error),
         };
         let effect = point.run(parameters, &eval).effect(&Touched::default(), &[]);
-        let news = eval.draws.news();
+        let side_effects = eval.draws.side_effects();
         if !eval.meter.ran_out() {
-            self.note_signals(id, &news.signals);
+            self.note_signals(id, &side_effects.signals);
         }
         let session = self.live.get_mut(&id).expect("it has just asked");
-        session.pg.note_sequences(&news);
+        session.pg.note_sequences(&side_effects);
         if eval.meter.ran_out() {
             self.run_here(services, id);
             return;
@@ -247,7 +247,7 @@ impl Sessions {
             effect.and_then(|effect| memory.resize(effect.rows.size_bytes()).map(|()| effect));
         match effect {
             Ok(effect) => {
-                running.sets = news.set;
+                running.sets = side_effects.set;
                 if !effect.rows.is_empty() {
                     let rows = Delivery { batch: effect.rows, credit: 0, memory };
                     running.output.batches.push_back(rows);

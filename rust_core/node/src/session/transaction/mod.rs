@@ -19,11 +19,11 @@ use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::dictionary;
+use phantom_sql::system::catalog_view;
 use phantom_txn::catalog::{own_objects, own_statistics, seen_from};
 use phantom_txn::gateway::{Input, Part, Spanned};
 use phantom_txn::leader::work::{Kept, Level};
-use phantom_types::Dictionary;
+use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub use self::writes::{Snapshot, Transaction};
@@ -190,7 +190,7 @@ impl Sessions {
         let catalog = applied.with(self.own_catalogs, own);
         let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
         transaction.catalog = Some((basis, Arc::clone(&catalog)));
-        pg.see(dictionary(Arc::clone(&catalog)));
+        pg.see(catalog_view(Arc::clone(&catalog)));
         catalog
     }
 
@@ -224,7 +224,7 @@ impl Sessions {
         let transaction = session.transaction.take()?;
         if transaction.changes_catalog {
             let database = session.pg.settings().other_database();
-            session.pg.see(Dictionary::of(Arc::new(self.catalog.in_database(database))));
+            session.pg.see(CatalogView::of(Arc::new(self.catalog.in_database(database))));
         }
         Some(transaction)
     }

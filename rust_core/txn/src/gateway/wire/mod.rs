@@ -59,7 +59,7 @@ use minicbor::decode::Error as Wrong;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, NodeId, Timestamp};
 
-use phantom_types::SequenceNews;
+use phantom_types::SideEffects;
 
 use crate::cbor::{
     Out, Read, WRITES, Written, counted, expect_fields, list, read_notifications, read_txn,
@@ -229,7 +229,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
                 write_stamps(intents.iter().map(|at| at.0), out)?;
             }
         }
-        Reply::Sequences(SequenceNews { drawn, set, signals: _, notifications }) => {
+        Reply::Sequences(SideEffects { drawn, set, signals: _, notifications }) => {
             out.array(4 + u64::from(!notifications.is_empty()))?
                 .u8(8)?
                 .u64(flow)?
@@ -317,7 +317,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             })?;
             let notifications =
                 if fields > 4 { read_notifications(&mut input)? } else { Vec::new() };
-            Reply::Sequences(SequenceNews { drawn, set, signals: Vec::new(), notifications })
+            Reply::Sequences(SideEffects { drawn, set, signals: Vec::new(), notifications })
         }
         (tag, _) => return Err(Wrong::message(format!("reply {tag} of {fields} fields"))),
     };

@@ -90,10 +90,10 @@ fn messages_come_back_as_they_were_sent() {
     for reply in [
         Reply::Rows(Rows::Remote { count: 2, bytes: vec![1, 2] }),
         Reply::Finished { count: 2, commit: Timestamp(3) },
-        Reply::Sequences(SequenceNews {
+        Reply::Sequences(SideEffects {
             drawn: vec![(7, -2)],
             set: vec![(8, 9, true)],
-            ..SequenceNews::default()
+            ..SideEffects::default()
         }),
         Reply::Failed(error),
         Reply::NotLeader(NodeId(2)),

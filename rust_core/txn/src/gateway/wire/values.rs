@@ -8,7 +8,7 @@ use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
 use phantom_query::catalog::Database;
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
-    BytesOutput, DateOrder, DateOutput, Dictionary, EvalContext, IntervalOutput, SessionFormat,
+    BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, SessionFormat,
     TimeZone,
 };
 
@@ -149,7 +149,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             interval_output,
             bytea_output,
             hnsw,
-            names: Dictionary::default().along(path).asked_by(asker).in_database(database),
+            names: CatalogView::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.
         database: Database::first_name(),

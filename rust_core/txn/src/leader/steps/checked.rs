@@ -65,8 +65,8 @@ impl GroupLeader {
         // while their parents stay locked.
         let locks_rows =
             !finished.locks.is_empty() || finished.looked_for_children || job.enforces();
-        let (count, news) = (finished.count, finished.news.clone());
-        let answer = Answer { rows, count, kept: Vec::new(), locks_rows, news };
+        let (count, side_effects) = (finished.count, finished.side_effects.clone());
+        let answer = Answer { rows, count, kept: Vec::new(), locks_rows, side_effects };
         self.write(context, request, &planned.tables, &finished.writes, answer);
     }
 

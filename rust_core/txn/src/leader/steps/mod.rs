@@ -20,7 +20,7 @@ use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, EvalContext, Meter, SequenceNews, SequenceValues, has_used_up_values};
+use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
 
 use super::active::{Answer, Job, Stage, Task};
 use super::sequences::Calls;
@@ -53,7 +53,7 @@ pub struct StepsJob {
     /// The writes to validate: all of them once the query has finished, or else one part.
     finished: Option<Arc<Finished>>,
     /// The values that its last run has drawn from sequences.
-    pub(in crate::leader) drawn: SequenceNews,
+    pub(in crate::leader) drawn: SideEffects,
     /// The timestamp at which the query read.
     read_at: Timestamp,
     /// In a second run, the keys that have been locked since before the read.
@@ -95,7 +95,7 @@ impl StepsJob {
             storage: None,
             held: Vec::new(),
             finished: None,
-            drawn: SequenceNews::default(),
+            drawn: SideEffects::default(),
             read_at: Timestamp::MIN,
             held_since: None,
             tables_since: None,
@@ -309,12 +309,20 @@ impl GroupLeader {
                 self.step_rows(context, request, rows);
             }
             Ok(Progress::Writes(writes)) => {
-                let (locks, unused, news) = (Vec::new(), Vec::new(), SequenceNews::default());
+                let (locks, unused, side_effects) =
+                    (Vec::new(), Vec::new(), SideEffects::default());
                 self.steps_job(request).parked = Some(stepped.running);
                 self.has_writes(
                     context,
                     request,
-                    Finished { count: 0, writes, locks, looked_for_children: false, unused, news },
+                    Finished {
+                        count: 0,
+                        writes,
+                        locks,
+                        looked_for_children: false,
+                        unused,
+                        side_effects,
+                    },
                 );
             }
             Ok(Progress::Done(finished)) => {
@@ -390,8 +398,8 @@ impl GroupLeader {
         if is_nothing && !has_intents && !job.enforces() {
             // The query's barrier has already confirmed its reads.
             let rows = std::mem::take(&mut job.held);
-            let Finished { count, news, .. } = finished;
-            let answer = Answer { rows, count, news, ..Answer::default() };
+            let Finished { count, side_effects, .. } = finished;
+            let answer = Answer { rows, count, side_effects, ..Answer::default() };
             self.answer(context, request, Ok(answer), Timestamp::MIN);
             return;
         }

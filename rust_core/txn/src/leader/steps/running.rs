@@ -94,7 +94,7 @@ impl Running {
     }
 
     /// The values that the query has drawn from sequences so far.
-    pub fn drawn(&self) -> phantom_types::SequenceNews {
+    pub fn drawn(&self) -> phantom_types::SideEffects {
         self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
     }
 

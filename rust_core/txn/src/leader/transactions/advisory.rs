@@ -41,7 +41,7 @@ impl GroupLeader {
         let beside = advisory.and_then(|advisory| advisory.beside).or(held.map(|held| held.txn));
         let other = beside.and_then(|txn| self.transactions.get(&txn)).map(|other| other.owner);
         if let Some(other) = other.filter(|other| *other != owner) {
-            self.admissions.accompany(owner, other);
+            self.admissions.attach(owner, other);
         }
         is_advisory
     }

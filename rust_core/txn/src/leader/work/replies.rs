@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, NodeId, Timestamp};
 use phantom_mvcc::Own;
-use phantom_types::{Batch, SequenceNews};
+use phantom_types::{Batch, SideEffects};
 
 use super::{Grant, ShardReply};
 
@@ -15,7 +15,7 @@ pub enum Reply {
     /// A part of the result rows.
     Rows(Rows),
     /// The statement's effects on sequences, sent before the final reply.
-    Sequences(SequenceNews),
+    Sequences(SideEffects),
     /// The request succeeded.
     Finished {
         /// Rows returned or written.

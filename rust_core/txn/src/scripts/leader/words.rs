@@ -146,8 +146,9 @@ pub fn shown(reply: &Reply) -> String {
             if rows.len() > 3 { format!("{} rows", rows.len()) } else { format!("rows {rows:?}") }
         }
         Reply::Rows(Rows::Remote { count, .. }) => format!("{count} rows, encoded"),
-        Reply::Sequences(news) => {
-            let drawn = news.drawn.iter().map(|(sequence, value)| format!("{sequence} at {value}"));
+        Reply::Sequences(side_effects) => {
+            let drawn =
+                side_effects.drawn.iter().map(|(sequence, value)| format!("{sequence} at {value}"));
             format!("drawn {}", drawn.collect::<Vec<_>>().join(", "))
         }
         Reply::Finished { count, commit: Timestamp::MIN } => format!("finished {count}"),

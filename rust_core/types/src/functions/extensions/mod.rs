@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use super::digest::Algorithm;
 use crate::EvalContext;
 
-pub use crate::context::dictionary::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
+pub use crate::context::catalog_view::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();
 

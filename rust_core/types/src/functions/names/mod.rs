@@ -8,7 +8,7 @@ use phantom_base::{Error, Result};
 
 use super::lanes::{Int4, Kind, Oid, Text};
 use super::out_of_range;
-use crate::context::dictionary::{is_missing, read};
+use crate::context::catalog_view::{is_missing, read};
 use crate::{Datum, Kernel, TypeId};
 
 pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {

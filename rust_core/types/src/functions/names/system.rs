@@ -4,7 +4,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::oid_of;
-use crate::context::dictionary::{Part, Right, Securable, Sizes, is_temporary, read};
+use crate::context::catalog_view::{Part, Right, Securable, Sizes, is_temporary, read};
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
 use crate::{Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId};
 

@@ -341,7 +341,7 @@ impl PgSession {
             }
             Outcome::Rows(batch) => {
                 if let Err(error) = self.copy_batch(&mut outgoing, &batch) {
-                    self.tell(Request::Stop);
+                    self.notify(Request::Stop);
                     return self.fail(&error, &outgoing.after);
                 }
                 self.ask(Request::More, Activity::CopyingOut(outgoing));

@@ -67,7 +67,7 @@ impl PgSession {
                 && let Err(error) = self.data_rows(&batch, from..to, &fetch.formats, &statement)
             {
                 if self.portal(&fetch.portal).is_running() {
-                    self.tell(Request::Stop);
+                    self.notify(Request::Stop);
                 }
                 *self.rest_of(&fetch.portal) = Rest::ended();
                 return self.fail_fetch(&error, &fetch.by);

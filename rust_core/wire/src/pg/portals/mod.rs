@@ -151,7 +151,7 @@ impl PgSession {
     pub(super) fn drop_portal(&mut self, name: &str) -> bool {
         let portal = self.portals.remove(name);
         if portal.as_ref().is_some_and(|portal| portal.is_running()) {
-            self.tell(Request::Stop);
+            self.notify(Request::Stop);
         }
         portal.is_some()
     }
@@ -169,7 +169,7 @@ impl PgSession {
     /// Drops the portals for which `is_kept` is false, stopping a running query among them.
     pub(super) fn keep_portals(&mut self, is_kept: impl Fn(&Portal) -> bool) {
         if self.portals.values().any(|portal| portal.is_running() && !is_kept(portal)) {
-            self.tell(Request::Stop);
+            self.notify(Request::Stop);
         }
         self.portals.retain(|portal| is_kept(portal));
     }

@@ -112,7 +112,7 @@ impl PgSession {
                 let Some(own_proof) = challenge.finish(response)? else {
                     let role = entering.role;
                     let message = format!("password authentication failed for user \"{role}\"");
-                    self.tell(Request::WrongPassword(role));
+                    self.notify(Request::WrongPassword(role));
                     return Err(fatal(sqlstate::INVALID_PASSWORD, message));
                 };
                 self.say(PROVED, own_proof.as_bytes());

@@ -44,7 +44,7 @@ impl PgSession {
                 self.sendable = self.out.len();
             }
             Startup::Cancel { pid, secret } => {
-                self.tell(Request::Cancel { pid, secret });
+                self.notify(Request::Cancel { pid, secret });
                 self.phase = Phase::Closing;
             }
             Startup::Begin { minor, parameters } => self.begin(minor, parameters)?,

@@ -94,7 +94,7 @@ impl PgSession {
                 self.ask(Request::Commit, Activity::Committing { tag, after });
             }
             outcome => {
-                self.tell(Request::Rollback);
+                self.notify(Request::Rollback);
                 self.commit_outcome(&tag, after, outcome);
             }
         }

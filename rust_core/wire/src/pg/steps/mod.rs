@@ -128,7 +128,7 @@ impl PgSession {
                 return None;
             }
             Outcome::Rows(_) if is_step => {
-                self.tell(Request::Stop);
+                self.notify(Request::Stop);
                 let refusal = steps.left.pop_front().and_then(|step| step.refusal);
                 refusal.unwrap_or_else(|| Error::internal("a step returns no rows"))
             }

@@ -8,7 +8,7 @@ pub use notifications::Notified;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
 use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
-use phantom_types::{Notification, SequenceNews};
+use phantom_types::{Notification, SideEffects};
 
 use super::message::Request;
 use super::portals::Portal;
@@ -59,7 +59,7 @@ impl PgSession {
                 self.reset_settings(true)?;
                 self.drawn = Default::default();
                 self.notifications.unlisten(None);
-                self.tell(Request::Unlock);
+                self.notify(Request::Unlock);
             }
             Utility::Discard(Discard::Sequences) => self.drawn = Default::default(),
             Utility::Vacuum { tag: "VACUUM", .. } if self.transaction.block != Block::None => {
@@ -162,14 +162,14 @@ impl PgSession {
 
     /// Records a statement's sequence values for `currval` and `lastval`. A rollback does not
     /// undo this. Also queues the statement's notifications, which a rollback does discard.
-    pub fn note_sequences(&mut self, news: &SequenceNews) {
-        self.notifications.add_all(&news.notifications);
+    pub fn note_sequences(&mut self, side_effects: &SideEffects) {
+        self.notifications.add_all(&side_effects.notifications);
         let (values, last) = &mut self.drawn;
-        for (sequence, value) in &news.drawn {
+        for (sequence, value) in &side_effects.drawn {
             values.insert(*sequence, *value);
             *last = Some(*sequence);
         }
-        for (sequence, value, is_called) in &news.set {
+        for (sequence, value, is_called) in &side_effects.set {
             if *is_called {
                 values.insert(*sequence, *value);
             }

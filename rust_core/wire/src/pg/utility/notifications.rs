@@ -123,13 +123,13 @@ impl PgSession {
             }
         }
         if own.channels.is_empty() == was_listening {
-            self.tell(Request::Listening(!was_listening));
+            self.notify(Request::Listening(!was_listening));
         }
         if !notifications.is_empty() {
             let database = Arc::clone(self.settings.database());
             let notified = Notified { database, pid: self.identity.pid, notifications };
             self.receive(&notified);
-            self.tell(Request::Notify(Arc::new(notified)));
+            self.notify(Request::Notify(Arc::new(notified)));
         }
     }
 

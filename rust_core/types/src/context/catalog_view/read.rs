@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::labels::{read_label, read_type};
-use super::{Dictionary, ProcedureNames, support};
+use super::{CatalogView, ProcedureNames, support};
 use crate::TypeId;
 
 /// Resolves a name to an OID of the alias type `ty`.
@@ -11,9 +11,9 @@ use crate::TypeId;
 /// # Errors
 /// PostgreSQL's error for that kind of object: `42P01`, `42704`, `42883`, `3F000` or `22P02`.
 /// `42602` for invalid name syntax.
-pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
+pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
     if ty.is_enum() {
-        return read_label(ty, text, dictionary);
+        return read_label(ty, text, catalog_view);
     }
     if text == "-" {
         return Ok(0);
@@ -25,14 +25,15 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
         });
     }
     if ty == TypeId::REGTYPE {
-        let found = read_type(text, dictionary).map(|ty| ty.0).or_else(|| super::absent_type(text));
+        let found =
+            read_type(text, catalog_view).map(|ty| ty.0).or_else(|| super::absent_type(text));
         return found.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "type", text));
     }
     let names = names(text)?;
     let shown = names.join(".");
     let (schema, name) = match names.as_slice() {
         [name] => (None, name.as_str()),
-        [schema, name] => (Some(dictionary.meant(schema)), name.as_str()),
+        [schema, name] => (Some(catalog_view.meant(schema)), name.as_str()),
         [_, _, _] => return Err(Error::unsupported(format!("a database in the name \"{shown}\""))),
         _ => {
             let message = format!("improper qualified name (too many dotted names): {shown}");
@@ -40,21 +41,21 @@ pub(crate) fn read(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u3
         }
     };
     if let Some(schema) = schema
-        && dictionary.schema(schema).is_none()
+        && catalog_view.schema(schema).is_none()
     {
         return Err(missing(sqlstate::INVALID_SCHEMA_NAME, "schema", schema));
     }
     match ty {
-        TypeId::REGCLASS => dictionary
+        TypeId::REGCLASS => catalog_view
             .relation(schema, name)
             .ok_or_else(|| missing(sqlstate::UNDEFINED_TABLE, "relation", &shown)),
-        TypeId::REGPROC => function(name, &shown, dictionary.procedures),
-        TypeId::REGNAMESPACE => dictionary
+        TypeId::REGPROC => function(name, &shown, catalog_view.procedures),
+        TypeId::REGNAMESPACE => catalog_view
             .schema(name)
             .ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &shown)),
-        _ => {
-            dictionary.role(name).ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "role", &shown))
-        }
+        _ => catalog_view
+            .role(name)
+            .ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "role", &shown)),
     }
 }
 

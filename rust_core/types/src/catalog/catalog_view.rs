@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{procedure, procedures_named};
-use crate::context::dictionary::ProcedureNames;
+use crate::context::catalog_view::ProcedureNames;
 use crate::vector::SearchSettings;
 use crate::{
-    BytesOutput, DateOrder, DateOutput, Dictionary, IntervalOutput, Relations, SessionFormat,
+    BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, SessionFormat,
     TimeZone,
 };
 
@@ -22,14 +22,14 @@ impl ProcedureNames for BuiltIn {
     }
 }
 
-impl Dictionary {
+impl CatalogView {
     /// A view of this catalog.
     pub fn of(relations: Arc<dyn Relations>) -> Self {
         Self::new(&BuiltIn, Some(relations))
     }
 }
 
-impl Default for Dictionary {
+impl Default for CatalogView {
     fn default() -> Self {
         Self::new(&BuiltIn, None)
     }
@@ -45,7 +45,7 @@ impl Default for SessionFormat {
             interval_output: IntervalOutput::Postgres,
             bytea_output: BytesOutput::Hex,
             hnsw: SearchSettings::default(),
-            names: Dictionary::default(),
+            names: CatalogView::default(),
         }
     }
 }

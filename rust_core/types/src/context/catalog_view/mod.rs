@@ -137,7 +137,7 @@ pub trait Relations: Send + Sync {
     fn kind(&self, oid: u32) -> &'static str;
 
     /// An object's SQL definition, with names qualified for the search path of `names`.
-    fn definition(&self, of: Definition, names: &Dictionary) -> Option<String>;
+    fn definition(&self, of: Definition, names: &CatalogView) -> Option<String>;
 
     /// Whether a relation has a column of that name.
     fn has_column(&self, table: u32, column: &str) -> bool;
@@ -212,7 +212,7 @@ pub(crate) trait ProcedureNames: Sync {
 
 /// A session's view of the catalog. The default has no catalog and resolves no relations.
 #[derive(Clone)]
-pub struct Dictionary {
+pub struct CatalogView {
     procedures: &'static dyn ProcedureNames,
     relations: Option<Arc<dyn Relations>>,
     /// The search path, after the system schemas; `None` means just `public`.
@@ -227,7 +227,7 @@ pub struct Dictionary {
     database: Option<u32>,
 }
 
-impl Dictionary {
+impl CatalogView {
     /// A view with the default search path, role and database.
     pub(crate) fn new(
         procedures: &'static dyn ProcedureNames,
@@ -508,13 +508,13 @@ impl Dictionary {
     }
 }
 
-impl std::fmt::Debug for Dictionary {
+impl std::fmt::Debug for CatalogView {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(if self.relations.is_some() { "relations" } else { "no relations" })
     }
 }
 
-impl PartialEq for Dictionary {
+impl PartialEq for CatalogView {
     /// Always equal: sessions are compared by their settings, not by the shared catalog.
     fn eq(&self, _: &Self) -> bool {
         true
@@ -522,21 +522,21 @@ impl PartialEq for Dictionary {
 }
 
 /// Appends the name of an OID or of an enum label.
-pub(crate) fn write((ty, oid): (TypeId, u32), dictionary: &Dictionary, out: &mut String) {
+pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &mut String) {
     let name = match ty {
-        _ if ty.is_enum() => labels::label(ty, oid, dictionary),
+        _ if ty.is_enum() => labels::label(ty, oid, catalog_view),
         _ if oid == 0 => Some("-".to_owned()),
-        TypeId::REGCLASS => dictionary.relation_name(oid),
+        TypeId::REGCLASS => catalog_view.relation_name(oid),
         TypeId::REGTYPE => {
-            TypeId::from_oid(oid).and_then(|ty| dictionary.type_name(ty, -1)).or_else(|| {
+            TypeId::from_oid(oid).and_then(|ty| catalog_view.type_name(ty, -1)).or_else(|| {
                 numbered(ABSENT_TYPES)
                     .find(|(_, known)| *known == oid)
                     .map(|(name, _)| name.replace('~', " "))
             })
         }
-        TypeId::REGPROC => function_name(oid, dictionary.procedures),
-        TypeId::REGNAMESPACE => dictionary.schema_name(oid).map(|name| quoted(&name)),
-        _ => dictionary.role_name(oid).map(|name| quoted(&name)),
+        TypeId::REGPROC => function_name(oid, catalog_view.procedures),
+        TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),
+        _ => catalog_view.role_name(oid).map(|name| quoted(&name)),
     };
     out.push_str(&name.unwrap_or_else(|| oid.to_string()));
 }

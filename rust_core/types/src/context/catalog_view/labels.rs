@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{Dictionary, Relations};
+use super::{CatalogView, Relations};
 use crate::quoting::quoted;
 use crate::{KEPT_SCHEMA, TypeId, vector};
 
@@ -26,7 +26,7 @@ pub struct Label {
     pub text: String,
 }
 
-impl Dictionary {
+impl CatalogView {
     /// All labels of an enumerated type, in their order; none for any other type.
     pub fn labels(&self, ty: TypeId) -> Arc<[Label]> {
         let relations = self.relations.as_ref();
@@ -79,7 +79,7 @@ impl Dictionary {
 }
 
 /// The type that a text names, as `regtype` reads it.
-pub(super) fn read_type(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
+pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
     let built_in = TypeId::from_sql_name(text);
     // A user's type named `vector` may be older than the built-in one, so it comes first.
     if built_in.is_some_and(|ty| !ty.has_vectors()) {
@@ -87,15 +87,15 @@ pub(super) fn read_type(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
     }
     let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
     let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.has_vectors());
-    read_type_of_user(text, dictionary).or_else(of_extension)
+    read_type_of_user(text, catalog_view).or_else(of_extension)
 }
 
-fn read_type_of_user(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
+fn read_type_of_user(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
     let element = text.trim_end().strip_suffix("[]");
     let names = super::read::names(element.unwrap_or(text)).ok()?;
     let ty = match names.as_slice() {
-        [name] => dictionary.type_of_user(None, name)?,
-        [schema, name] => dictionary.type_of_user(Some(schema), name)?,
+        [name] => catalog_view.type_of_user(None, name)?,
+        [schema, name] => catalog_view.type_of_user(Some(schema), name)?,
         _ => return None,
     };
     if element.is_some() { ty.array() } else { Some(ty) }
@@ -105,19 +105,19 @@ fn read_type_of_user(text: &str, dictionary: &Dictionary) -> Option<TypeId> {
 ///
 /// # Errors
 /// `22P02` if the type has no such label.
-pub(super) fn read_label(ty: TypeId, text: &str, dictionary: &Dictionary) -> Result<u32> {
-    let labels = dictionary.labels(ty);
+pub(super) fn read_label(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
+    let labels = catalog_view.labels(ty);
     let found = labels.iter().find(|label| label.text == text);
     found.map(|label| label.position).ok_or_else(|| {
-        let name = dictionary.type_name(ty, -1).unwrap_or_else(|| ty.to_string());
+        let name = catalog_view.type_name(ty, -1).unwrap_or_else(|| ty.to_string());
         let message = format!("invalid input value for enum {name}: \"{text}\"");
         Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_routine(ENUM_IN)
     })
 }
 
 /// The text of a label; `None` if the catalog lacks it.
-pub(super) fn label(ty: TypeId, position: u32, dictionary: &Dictionary) -> Option<String> {
-    let labels = dictionary.labels(ty);
+pub(super) fn label(ty: TypeId, position: u32, catalog_view: &CatalogView) -> Option<String> {
+    let labels = catalog_view.labels(ty);
     let at = labels.binary_search_by_key(&position, |label| label.position).ok()?;
     labels.get(at).map(|label| label.text.clone())
 }
