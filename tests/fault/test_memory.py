@@ -163,7 +163,7 @@ def check_rows(node: NodeProcess, *, rows: int = ROWS, text: Callable[[int], str
             assert row == (text(key),), f"row {key} through {node.name}"
 
 
-@pytest.mark.slow
+@pytest.mark.timed  # A stopping node gives its last sync five seconds, so it needs the disk alone.
 @pytest.mark.timeout(600)
 def test_rows_of_three_times_the_memory_leave_a_small_process_and_a_short_log(
     tmp_path: Path,

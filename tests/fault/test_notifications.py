@@ -1,5 +1,6 @@
 """NOTIFY while nodes die: a notification implies a committed row, and a live sender loses none."""
 
+from contextlib import closing
 from pathlib import Path
 
 import psycopg
@@ -40,5 +41,9 @@ def test_notifications_follow_commits_through_a_failover(tmp_path: Path) -> None
             with session(leader) as returned:
                 returned.execute("LISTEN jobs")
                 sender.execute("NOTIFY jobs, 'again'")
-                [again] = returned.notifies(timeout=60, stop_after=1)
-                assert again.payload == "again"
+                # Notifications that waited for the link may arrive after the LISTEN.
+                late = []
+                with closing(returned.notifies(timeout=60)) as received:
+                    while (payload := next(received).payload) != "again":
+                        late.append(int(payload))
+                assert late == acknowledged[len(acknowledged) - len(late) :]
