@@ -1,4 +1,5 @@
-# Rules for Prometheus, which scrapes /metrics of each node as the job "phantomdb".
+# Rules for Prometheus, which scrapes /metrics of each node as the job "phantomdb", and
+# `phantomdb saga metrics` as the job "phantomdb-sagas".
 groups:
   - name: phantomdb
     rules:
@@ -150,3 +151,64 @@ groups:
         annotations:
           summary: "A backup, feed or link is {{ $value | humanizeDuration }} behind"
           runbook: runbooks.md#a-backup-feed-or-link-is-behind
+      - alert: PhantomDBBackupOld
+        # The bound suits a nightly backup. A cluster without any backup has the age +Inf.
+        expr: min by (job) (phantomdb_backup_age_seconds{kind="full"}) > 26 * 3600
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "No full backup has finished in the last 26 hours"
+          runbook: runbooks.md#backups-have-stopped
+      - alert: PhantomDBBackupNotFollowed
+        # Remove this rule if you have given up `backup follow`.
+        expr: min by (job) (phantomdb_backup_age_seconds{kind="changes"}) > 900
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The changes of the last {{ $value | humanizeDuration }} are not backed up"
+          runbook: runbooks.md#backups-have-stopped
+      - alert: PhantomDBLinkDown
+        # A node that is cut off has an old report, so one node with a good one is enough.
+        expr: >-
+          max by (job, link, database) (phantomdb_region_link_state{state!~"running|copying"})
+          unless max by (job, link, database) (phantomdb_region_link_state{state=~"running|copying"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Link {{ $labels.link }} is paused, stopped or waiting"
+          runbook: runbooks.md#a-link-is-not-running
+      - alert: PhantomDBLinkLag
+        expr: min by (job, link, database) (phantomdb_region_link_lag_seconds) > 60
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Link {{ $labels.link }} is {{ $value | humanizeDuration }} behind"
+          runbook: runbooks.md#a-link-is-not-running
+      - alert: PhantomDBCertificateExpires
+        expr: phantomdb_certificate_left_seconds < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within two weeks, or has expired"
+          runbook: security.md#certificates
+      - alert: PhantomDBSagasStuck
+        expr: phantomdb_sagas{state="stuck"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} sagas of {{ $labels.name }} are stuck"
+          runbook: runbooks.md#sagas-do-not-finish
+      - alert: PhantomDBSagasWait
+        expr: phantomdb_saga_wait_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Sagas of {{ $labels.name }} wait for a worker"
+          runbook: runbooks.md#sagas-do-not-finish
+      - alert: PhantomDBSagasUnwatched
+        expr: up{job="phantomdb-sagas"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "`phantomdb saga metrics` at {{ $labels.instance }} does not respond"
+          runbook: runbooks.md#sagas-do-not-finish

@@ -21,6 +21,7 @@ import click
 import trio
 
 from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome, UsageError
+from phantomdb.base.world import Address
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.sagas import loading
 from phantomdb.sagas.errors import NoSuchSaga
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
 LIST_ROWS = 50
 #: Characters of a value in a table; --json has all of it.
 CELL_CHARACTERS = 200
+#: The limit for the query of one scrape, in seconds.
+SCRAPE_S = 30.0
 
 _EXIT_CODES = ((NoSuchSaga, 1), (UsageError, 2), (UnknownOutcome, 4))
 _REFUSED, _INTERRUPTED = 3, 130
@@ -268,6 +271,27 @@ def prune(*, dsn: str, as_json: bool, days: float, name: str | None) -> None:
 
         count = operations.prune(client, days * 86_400, name)
     click.echo(json.dumps({"deleted": count}) if as_json else f"Finished sagas deleted: {count:,}")
+
+
+@saga.command(epilog="Example: phantomdb saga metrics --listen 0.0.0.0:9464")
+@_DSN
+@click.option(
+    "--listen",
+    type=Address.parse,
+    metavar="HOST:PORT",
+    help="Serve them over HTTP until stopped, without a login.",
+)
+def metrics(*, dsn: str, listen: Address | None) -> None:
+    """Print metrics of the unfinished sagas for Prometheus."""
+    with _errors(), _connect(dsn) as client:
+        from phantomdb.sagas.metrics import QUERY, Exporter
+
+        exporter = Exporter(lambda: client.read(QUERY, deadline_s=SCRAPE_S))
+        if listen is None:
+            click.echo(exporter.text(), nl=False)
+        else:
+            signal.signal(signal.SIGTERM, lambda *_: _exit_now())
+            exporter.serve(listen)
 
 
 def _operate(dsn: str, id_or_key: str, decide: "Decision", *, as_json: bool) -> None:

@@ -375,6 +375,18 @@ def test_abort_takes_effect_when_the_running_step_returns(db, command, steps, ex
     assert (handle.error(), effects(db)) == ("aborted by an operator", expected)
 
 
+def test_metrics_count_stuck_sagas_and_the_wait_for_a_worker(db, command):
+    finish(db, make("ap b", {"b": [NO]}))
+    db.sagas.start(make("a"))
+    wait = "UPDATE phantom_saga.saga SET wake_at = now() - interval '1 hour' WHERE key IS NULL"
+    db.run(lambda it: it.execute(wait))
+    found = dict(it.split() for it in command("metrics").splitlines() if not it.startswith("#"))
+    assert float(found.pop('phantomdb_saga_wait_seconds{name="test",state="running"}')) > 3_000
+    assert found == {
+        f'phantomdb_sagas{{name="test",state="{it}"}}': "1.0" for it in ("running", "stuck")
+    }
+
+
 def test_tables_show_keys_as_text(db, command):
     key = "[red]it's\x1b[2J"
     db.sagas.start(make("a"), {"card": "4242"}, key=key)

@@ -21,6 +21,19 @@ ALERTS = [
     ("phantomdb_usage_cpu_ratio", "0.95+0x20", "PhantomDBBusy", "0.5+0x20"),
     ("phantomdb_scaling_paused_policies", "1+0x20", "PhantomDBScalingPaused", "0+0x20"),
     ("phantomdb_hold_age_seconds", "3000+60x20", "PhantomDBChangesUnread", "15+0x20"),
+    ('phantomdb_backup_age_seconds{kind="full"}', "Inf " * 21, "PhantomDBBackupOld", "86400+60x20"),
+    (
+        'phantomdb_backup_age_seconds{kind="changes"}',
+        "0+120x20",
+        "PhantomDBBackupNotFollowed",
+        "70+0x20",
+    ),
+    ('phantomdb_region_link_state{state="paused"}', "1+0x20", "PhantomDBLinkDown", "_x18 1 1"),
+    ("phantomdb_region_link_lag_seconds", "0+60x20", "PhantomDBLinkLag", "1+0x20"),
+    ("phantomdb_certificate_left_seconds", "600-60x20", "PhantomDBCertificateExpires", "3e6+0x20"),
+    ('phantomdb_sagas{state="stuck"}', "1+0x20", "PhantomDBSagasStuck", "_x20 1"),
+    ("phantomdb_saga_wait_seconds", "0+60x20", "PhantomDBSagasWait", "2+0x20"),
+    ('up{job="phantomdb-sagas"}', "0+0x20", "PhantomDBSagasUnwatched", "1+0x20"),
 ]
 
 
@@ -56,9 +69,10 @@ def test_alerts_fire_on_trouble_and_not_otherwise(tmp_path):
     def case(metric, values, alert, *, fires):
         firing = f'count(ALERTS{{alertname="{alert}", alertstate="firing"}})'
         expected = [{"labels": "{}", "value": 1}] * fires
+        series = metric if "{" in metric else f'{metric}{{job="phantomdb"}}'
         return {
             "interval": "1m",
-            "input_series": [{"series": f'{metric}{{job="phantomdb"}}', "values": values}],
+            "input_series": [{"series": series, "values": values.strip()}],
             "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],
         }
 

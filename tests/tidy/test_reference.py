@@ -21,7 +21,9 @@ from phantomdb.base.world import Address
 from phantomdb.cli import main
 from phantomdb.cli.operate.remote import remote
 from phantomdb.core.distributions import Distributions, Histogram
+from phantomdb.sagas.metrics import Exporter
 from phantomdb.server.admin import metrics
+from phantomdb.server.admin.reported import Reported
 from phantomdb.server.node.health import Starting
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
@@ -100,11 +102,18 @@ def metrics_page() -> list[str]:
     empty = Histogram({math.inf: 0}, 0)
     # A labelled family shows its label only if it has a sample.
     counts = defaultdict(int, {f"{prefix}any": 0 for *_, prefix in metrics._LABELLED.values()})
+    link = {"name": "shop", "database": "shop", "state": "running", "lag_s": 0}
     exposed, _ = metrics.exposition(
-        counts, Distributions(empty, empty, {}), [a_group(1, leader=1)], health.cluster()
+        counts,
+        Distributions(empty, empty, {}),
+        [a_group(1, leader=1)],
+        health.cluster(),
+        reported=Reported(links=[link]),
+        certificate_left_s=0,
     )
+    sagas = Exporter(lambda: [("order", "running", 1, 0)]).text()
     rows = []
-    for family in text_string_to_metric_families(exposed.decode()):
+    for family in text_string_to_metric_families(exposed.decode() + sagas):
         name = family.name + ("_total" if family.type == "counter" else "")
         labels = ", ".join(f"`{label}`" for label in family.samples[0].labels if label != "le")
         rows.append(f"| `{name}` | {family.type} | {labels} | {family.documentation} |")

@@ -36,6 +36,8 @@ HOLDS = FIRST_SET << 32 | 31
 LINK_REPORTS = 35
 #: The scaling policies and their action, in one row.
 SCALING = 38
+#: The time of the newest backup, by kind: `full` or `changes`.
+BACKUP_REPORTS = 39
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

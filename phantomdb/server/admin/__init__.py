@@ -13,5 +13,6 @@ rebalancing  /v1/rebalance, and draining and removing nodes
 scaling   /v1/scale
 changes   the routes of the feed and of backups
 metrics   /metrics
+reported  the reports of backups and links, for /metrics
 ```
 """

@@ -1,4 +1,4 @@
-"""Exports the core's counters as Prometheus text. Only this module imports prometheus-client."""
+"""Exports the core's counters as Prometheus text."""
 
 import math
 import re
@@ -18,6 +18,7 @@ from phantomdb.core import GroupStatus
 from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.core.profile import SERVER_VERSION
 from phantomdb.server.admin.health import ClusterHealth
+from phantomdb.server.admin.reported import Reported
 from phantomdb.server.admin.search_metrics import COUNTERS, HISTOGRAMS, SearchMetrics
 
 _OPENMETRICS = "application/openmetrics-text"
@@ -163,6 +164,8 @@ def exposition(
     search: SearchMetrics | None = None,
     *,
     accept: str = "",
+    reported: Reported | None = None,
+    certificate_left_s: float = math.inf,
 ) -> tuple[bytes, str]:
     """Return the text of `/metrics` and its content type, as the header `accept` asks."""
     metrics = [
@@ -172,7 +175,12 @@ def exposition(
         *_of_groups(groups),
         *_of_cluster(cluster),
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
+        *(_of_reported(reported) if reported else ()),
     ]
+    if math.isfinite(certificate_left_s):
+        help_ = "Seconds until the node's certificate expires; absent without one."
+        name = "phantomdb_certificate_left_seconds"
+        metrics.append(GaugeMetricFamily(name, help_, value=certificate_left_s))
     wanted = f"{_OPENMETRICS};version=1.0.0" if _prefers_openmetrics(accept) else "text/plain"
     encode, content_type = choose_encoder(wanted)
     return encode(_Collected(metrics)), content_type
@@ -304,6 +312,24 @@ def _of_scaling(cluster: ClusterHealth, paused: int) -> Iterator[Metric]:
         ("scaling_paused_policies", "Scaling policies that wait to be resumed.", paused),
     ):
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=value)
+
+
+def _of_reported(reported: Reported) -> Iterator[Metric]:
+    help_ = "Age of the newest backup: full (+Inf if there is none), or changes (absent if none)."
+    ages = GaugeMetricFamily("phantomdb_backup_age_seconds", help_, labels=["kind"])
+    for kind, age_s in {"full": math.inf, **reported.backup_ages_s}.items():
+        ages.add_metric([kind], age_s)
+    yield ages
+    labels = ["link", "database"]
+    help_ = "Always 1; the label has the state that `region status` shows for a link."
+    states = GaugeMetricFamily("phantomdb_region_link_state", help_, labels=[*labels, "state"])
+    help_ = "Age of the other cluster's oldest commit that may not have arrived; NaN at first."
+    lags = GaugeMetricFamily("phantomdb_region_link_lag_seconds", help_, labels=labels)
+    for link in reported.links:
+        states.add_metric([link["name"], link["database"], link["state"]], 1)
+        lag_s = math.nan if link["lag_s"] is None else link["lag_s"]
+        lags.add_metric([link["name"], link["database"]], lag_s)
+    yield from (states, lags)
 
 
 def _by(name: str, help_: str, label: str, counts: Mapping[str, int]) -> CounterMetricFamily:

@@ -14,7 +14,7 @@ from phantomdb.control.catalog.keys import LINK_REPORTS, Key
 from phantomdb.control.sharding.policy import Survive
 from phantomdb.control.sharding.rebalancing import display
 from phantomdb.core import Node
-from phantomdb.core.rows import RowSpan, RowWrite
+from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, Routes, taken
 from phantomdb.server.admin.login import Power
 
@@ -41,14 +41,18 @@ _REPORT: dict[str, object] = {
 async def list_links(node: Node) -> list[dict[str, Any]]:
     """Return the status of each link. Raises as `Node.read_rows` does."""
     [rows] = await node.read_rows(SYSTEM_GROUP, [RowSpan(LINK_REPORTS)])
-    links = [json.loads(row.value) for row in rows]
-    for link in links:
-        age_s, lag_ms = max(0.0, node.now().timestamp() - link.pop("at")), link.pop("lag_ms")
-        lag_s = lag_ms / 1_000 + (age_s if age_s > OVERDUE_S else 0)
-        link |= {"lag_s": None if lag_ms < 0 else round(lag_s, 3), "reported_s": round(age_s, 1)}
-        if age_s > SILENT_S and link["state"] not in ("paused", "stopped"):
-            link |= {"state": "stopped", "reason": "its process has ended, or is cut off"}
-    return links
+    return [link_status(row, node.now().timestamp()) for row in rows]
+
+
+def link_status(row: Row, now_s: float) -> dict[str, Any]:
+    """Return a link's status at a Unix time, from its last report."""
+    link: dict[str, Any] = json.loads(row.value)
+    age_s, lag_ms = max(0.0, now_s - link.pop("at")), link.pop("lag_ms")
+    lag_s = lag_ms / 1_000 + (age_s if age_s > OVERDUE_S else 0)
+    link |= {"lag_s": None if lag_ms < 0 else round(lag_s, 3), "reported_s": round(age_s, 1)}
+    if age_s > SILENT_S and link["state"] not in ("paused", "stopped"):
+        link |= {"state": "stopped", "reason": "its process has ended, or is cut off"}
+    return link
 
 
 async def _status(call: Call) -> Response:

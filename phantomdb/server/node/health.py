@@ -1,6 +1,7 @@
 """Builds the health information that the admin API reports about this node and its cluster."""
 
 import json
+import math
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -27,6 +28,7 @@ from phantomdb.server.admin.health import (
     SqlMemory,
 )
 from phantomdb.server.admin.metrics import exposition
+from phantomdb.server.admin.reported import ReportedCopy
 from phantomdb.server.admin.search_metrics import SearchMetrics
 
 #: The version of Patroni whose API is emulated.
@@ -110,6 +112,9 @@ class NodeHealth:
         self.search_metrics = SearchMetrics()
         #: Returns the number of scaling policies that are paused.
         self.paused_policies: Callable[[], int] = int
+        #: Returns the seconds until the node's certificate expires.
+        self.certificate_left_s: Callable[[], float] = lambda: math.inf
+        self.reported = ReportedCopy(node)
 
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
@@ -191,6 +196,8 @@ class NodeHealth:
             self.cluster(),
             self.search_metrics,
             accept=accept,
+            reported=self.reported.now(),
+            certificate_left_s=self.certificate_left_s(),
         )
 
     def cluster(self) -> ClusterHealth:

@@ -168,6 +168,7 @@ class Launcher:
             stopping=self._stopping,
         )
         self._health = parts.health
+        parts.health.certificate_left_s = lambda: self._certificates.security.left_s
         self._certificates.check_member(parts.membership.own.name)
         parts.membership.check_not_removed()
         self._open_admin(admin, parts, nursery)

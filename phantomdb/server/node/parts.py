@@ -210,6 +210,7 @@ class Parts:
         await house.see_to(reading, self.configured.follow)
         await self.shards.start(nursery, house)
         nursery.start_soon(house.keep, reading, self.configured.follow)
+        nursery.start_soon(house.keep, "read the reports of backups", self.health.reported.follow)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)

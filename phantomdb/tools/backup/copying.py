@@ -192,4 +192,8 @@ class Copier:
             with suppress(PhantomError):  # The next attempt tries again.
                 folder.discard_unfinished(kind)
             raise
+        # Only a metric depends on the report, and a node of an earlier release refuses it.
+        with suppress(PhantomError):
+            report = {"kind": kind, "time_us": end.time_us}
+            self._source.connection.json("PUT", "/v1/backup/done", report)
         return piece

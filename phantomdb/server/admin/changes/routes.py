@@ -13,6 +13,7 @@ from phantomdb.server.admin.calls import Call, Response, Routes
 from phantomdb.server.admin.changes import holds, stored, tables
 from phantomdb.server.admin.changes.timestamps import now_from
 from phantomdb.server.admin.login import Power
+from phantomdb.server.admin.reported import report_backup
 
 #: The statuses of SQL's errors, by SQLSTATE or its class.
 _STATUSES = {"72000": 410, "42": 400, "3D": 400, "3F": 400, "22": 400}
@@ -47,4 +48,5 @@ ROUTES: Routes = {
     ("POST", "/v1/changes"): (Power.ADMIN, partial(_serve, tables.read_changes)),
     ("POST", "/v1/backup/plan"): (Power.ADMIN, partial(_serve, stored.plan)),
     ("POST", "/v1/backup/page"): (Power.ADMIN, partial(_serve, stored.read_page)),
+    ("PUT", "/v1/backup/done"): (Power.ADMIN, partial(_serve, report_backup)),
 }
