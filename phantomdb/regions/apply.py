@@ -55,6 +55,8 @@ class Applier:
     resolver: Resolver | None
     #: Called with the number of changes done so far.
     on_progress: Callable[[int], None]
+    #: True if the previous attempt failed because a cluster rejected a row.
+    follows_rejection: bool = False
     #: Why the resolver has failed, for each conflict that the later write won instead.
     failures: list[str] = field(default_factory=list)
     _locked: list[str] = field(default_factory=list)
@@ -111,7 +113,7 @@ class Applier:
             rows.append(_Row(change, found, pending, action, change.after))
         echoes = [it for it in rows if it.action in (Action.APPLY, Action.KEEP_REMOTE)]
         merges = [it for it in rows if it.action is Action.MERGE]
-        _write(site.sql, table, echoes)
+        echoes = self._write_echoes(table, echoes)
         self._merge(table, merges)
         deletions = [it.remote.key for it in merges if it.current is None and it.result is None]
         if echoes or deletions:
@@ -125,6 +127,29 @@ class Applier:
             row_count=self.position.row_count + len(echoes) + len(merges),
             conflict_count=self.position.conflict_count + len(conflicts),
         )
+
+    def _write_echoes(self, table: Table, rows: list[_Row]) -> list[_Row]:
+        """Write the other cluster's versions, and return the rows that got them.
+
+        A half-committed round cannot change its windows, so it would repeat a rejected version for
+        good. That version is left out once the source has a later one, which a later round sends.
+        """
+        # A resolver would merge the later change against a base that this cluster never had.
+        may_skip = self.follows_rejection and not (self.is_first and self.position.merges)
+        if not may_skip:
+            _write(self.site.sql, table, rows)
+            return rows
+        settled, superseded = list[_Row](), list[_Row]()
+        for row in rows:
+            last = self.source.spool.last(table.name, row.remote.key)
+            is_superseded = last is not None and last.ts > self.position.remote_ts
+            (superseded if is_superseded else settled).append(row)
+        _write(self.site.sql, table, settled)
+        if superseded and self._rejection(table, superseded):
+            for row in superseded:
+                if reason := self._rejection(table, [row]):
+                    row.action, row.error = Action.KEEP_LOCAL, reason
+        return [it for it in rows if it.error is None]
 
     def _was_equal(self, table: Table, change: Change) -> bool:
         """Whether both clusters had the same row when the link began. That is no conflict."""
@@ -167,10 +192,17 @@ class Applier:
             with self.site.sql.transaction():
                 _write(self.site.sql, table, rows)
         except SqlError as error:
-            if error.is_transient or not error.sqlstate.startswith(_REJECTIONS):
+            if not is_rejection(error):
                 raise
             return error.message
         return None
+
+
+def is_rejection(error: Exception) -> bool:
+    """Whether a cluster has rejected a row, and would do so again."""
+    if not isinstance(error, SqlError) or error.is_transient:
+        return False
+    return error.sqlstate.startswith(_REJECTIONS)
 
 
 def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:

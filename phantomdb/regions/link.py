@@ -22,7 +22,7 @@ from phantomdb.base.errors import (
 from phantomdb.base.retries import CONNECTION_FAILED, UNAVAILABLE, WRITE_RACE, backoff
 from phantomdb.feed import Gap, timestamp_ms
 from phantomdb.regions import pairing, recopy, reports, setup, store
-from phantomdb.regions.apply import Applier
+from phantomdb.regions.apply import Applier, is_rejection
 from phantomdb.regions.reports import Reporter
 from phantomdb.regions.resolution import Resolver
 from phantomdb.regions.session import SqlError
@@ -80,6 +80,8 @@ class Link:
         self._state = ("", "")
         self._upkeep_at = self._progress_at = 0.0
         self._conflict_pauses = backoff(random)
+        #: True from the rejection of a row until a round has committed.
+        self._follows_rejection = False
 
     def run(self, *, recopies: bool = False, prefer: str = "") -> None:
         """Run until interrupted. Raises `PhantomError` if the link cannot start or go on.
@@ -145,6 +147,7 @@ class Link:
                 raise
             except (PhantomError, sqlite3.Error) as error:
                 self._positions, failing_since = [], failing_since or began
+                self._follows_rejection |= is_rejection(error)
                 is_lasting = time.monotonic() - failing_since > QUIET_S
                 self._on_failure(error, is_lasting=is_lasting)
             else:
@@ -282,13 +285,16 @@ class Link:
             )
             new = replace(new, pairing=pairing.describe(self._sites))
             progress = self._copy_progress(site, source, new) if number == 1 else lambda _: None
-            applier = Applier(site, source, new, own == 0, self._resolver, progress)
+            applier = Applier(
+                site, source, new, own == 0, self._resolver, progress, self._follows_rejection
+            )
             self._positions[own] = applier.run()
             if applier.failures:
                 what = (
                     f"the resolver failed on {len(applier.failures)} rows, so the later write won"
                 )
                 self._announce("running", f"{what}: {applier.failures[0]}")
+        self._follows_rejection = False
         self._on_committed()
 
     def _copy_progress(self, site: Site, source: Site, new: Position) -> Callable[[int], None]:

@@ -38,7 +38,7 @@ _CONSTRAINTS = """
     FROM pg_constraint WHERE conrelid = $1 OR confrelid = $1
 """
 _UNIQUE = """
-    SELECT indexrelid::regclass::text FROM pg_index
+    SELECT indexrelid::regclass::text, indkey::text, indnkeyatts FROM pg_index
     WHERE indrelid = $1 AND indisunique AND NOT indisprimary
 """
 _LABELS = """
@@ -197,11 +197,13 @@ def _obstacles(
                 f'one cluster could delete a row that the foreign key "{name}" needs in the other',
                 f"Drop that constraint of {table} in both clusters.",
             )
-    for (index,) in sql.run(_UNIQUE, oid):
-        yield (
-            f"each cluster could give another row the same value in the unique index {index}",
-            "Only the primary key may be unique. Use an ordinary index instead.",
-        )
+    for index, numbers, count in sql.run(_UNIQUE, oid):
+        # Rows with different keys cannot collide in an index that has the whole key.
+        if not {str(it[6]) for it in key} <= set(numbers.split()[:count]):
+            yield (
+                f"each cluster could give another row the same value in the unique index {index}",
+                "A unique index must contain the primary key. Use an ordinary index instead.",
+            )
 
 
 def _series(sql: Session, sequence: str) -> Series:

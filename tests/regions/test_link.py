@@ -168,6 +168,8 @@ def test_a_resolver_merges_rows_and_its_failures_fall_back_to_the_later_write(pa
     [
         ("(k int)", None, "no primary key"),
         ("(k int PRIMARY KEY, v int UNIQUE)", None, "unique index t_v_key"),
+        ("(k int PRIMARY KEY, v int); CREATE UNIQUE INDEX wide ON t (v) INCLUDE (k)", None, "wide"),
+        ("(j int, k int, v int, PRIMARY KEY (j, k), UNIQUE (k, v))", None, "t_k_v_key"),
         ("(k int PRIMARY KEY, up int REFERENCES t)", None, "foreign key"),
         ("(k int PRIMARY KEY); CREATE TABLE child (k int REFERENCES t)", None, "child_k_fkey"),
         ("(k serial PRIMARY KEY)", None, "INCREMENT 2 RESTART 3"),

@@ -104,6 +104,30 @@ def test_a_new_foreign_key_pauses_the_link_before_anything_cascades(shop, change
     assert {n for _, n in shop.equal()} <= {0}
 
 
+def test_a_unique_index_that_contains_the_key_is_carried(pair, tmp_path):
+    with opened(pair, tmp_path, "k int PRIMARY KEY, n int, UNIQUE (n, k)") as shop:
+        shop.run([shop.eu], "UPDATE {t} SET n = 0 WHERE k = 1")
+        shop.run([shop.us], "UPDATE {t} SET n = 0 WHERE k = 2")
+        assert shop.equal()[:3] == [(1, 0), (2, 0), (3, 100)]
+
+
+@pytest.mark.parametrize("writer", [0, 1])
+@pytest.mark.parametrize("resolves", [False, True])
+def test_a_paused_link_goes_on_once_the_rejected_rows_are_mended(pair, tmp_path, writer, resolves):
+    # The tables look alike, but one cluster cannot index a 0.
+    here, there = [pair[writer]], [pair[1 - writer]]
+    with opened(pair, tmp_path) as shop:
+        shop.link.stop()
+        shop.run(there, "CREATE INDEX ON {t} ((1 / n))")
+        shop.restart(*("--resolver", f"{resolvers.__file__}:add") * resolves)
+        shop.run(here, "UPDATE {t} SET n = k / 3 WHERE k <= 3; INSERT INTO {t} VALUES (7, 0)")
+        shop.wait_paused("division by zero")
+        shop.run(here, "UPDATE {t} SET n = 5 WHERE k = 1; DELETE FROM {t} WHERE k = 7")
+        assert rows(there[0], f"SELECT min(n) FROM {shop.name}") == [(100,)]
+        shop.run(here, "DELETE FROM {t} WHERE k = 2")
+        assert shop.equal() == [(1, 5), (3, 1), (4, 100), (5, 100), (6, 100)]
+
+
 def test_identity_columns_and_values_with_lengths_are_updated(pair, tmp_path):
     columns = (
         "k int PRIMARY KEY, n int, id int GENERATED ALWAYS AS IDENTITY, c char(3)[], c1 char(2)"
