@@ -145,7 +145,8 @@ def test_the_deadline_interrupts_a_statement_that_waits(db):
     assert tally(db) == 1
 
 
-def test_the_deadline_cancels_the_statement_on_the_server(db):
+def test_the_deadline_cancels_the_statement_on_the_server(db, monkeypatch):
+    monkeypatch.setattr("phantomdb.client.pool.CANCEL_S", 60)
     with db.pool.borrow(math.inf) as watcher, psycopg.connect(watcher.info.dsn) as other:
         with db.pool.borrow(math.inf) as connection, ThreadPoolExecutor(1) as threads:
             connection.execute("BEGIN")
