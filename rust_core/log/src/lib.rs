@@ -8,8 +8,8 @@
 //!   log that contains every acknowledged record.
 //! - The first failed write or sync poisons the log: no later success is reported. After a failed
 //!   sync the kernel marks the lost pages clean, so a retry would falsely succeed.
-//! - Each frame records the durable address, which lets recovery tell a torn write from corruption
-//!   (`recover.rs`).
+//! - Each frame records the durable address, which lets recovery distinguish a torn write from
+//!   corruption (`recover.rs`).
 //! - A segment is removed only when no batch, entry or slot needs it (`reclaim.rs`).
 //!
 //! The log performs I/O only in `open`, `Work::run`, `read`, `reclaim` and `prepare_segment`. It
@@ -62,7 +62,7 @@ impl LogOptions {
     }
 }
 
-/// What recovery found.
+/// The results of recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// Bytes of segments read.

@@ -123,7 +123,7 @@ impl Log {
         })
     }
 
-    /// What recovery found when the log was opened.
+    /// The results of the recovery that ran when the log was opened.
     pub fn recovered(&self) -> Recovered {
         self.recovered
     }

@@ -23,7 +23,7 @@ pub(crate) enum Oldest {
     Free(Lsn, Segment),
     /// Only slots retain it: rewrite those in this address range.
     Slots(Lsn, Lsn),
-    /// It is still being written, or a record that freed it is not durable yet.
+    /// The segment is still being written, or a record that freed it is not durable yet.
     Busy,
     Batches,
     Entries,

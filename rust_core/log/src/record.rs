@@ -138,7 +138,7 @@ pub enum Level {
 /// An id that the caller chooses for a `Log::notify` request.
 pub type Ticket = u64;
 
-/// What `reclaim` did.
+/// The results of `reclaim`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reclaimed {
     /// Bytes of removed segments.

@@ -6,8 +6,9 @@
 //!
 //! - A file is built as `N.tmp` and renamed once its header is durable, so a crash never leaves an
 //!   `N.log` without a header.
-//! - Its blocks are reserved before any record is written. Without enough free space, preallocation
-//!   fails; a file created on demand then grows with each write for as long as it can.
+//! - A file's blocks are reserved before any record is written. Without enough free space,
+//!   preallocation fails; a file created on demand then grows with each write for as long as it
+//!   can.
 //! - A reclaimed segment's file is reused, because overwriting existing blocks is fastest. The old
 //!   data remains past the new segment's end, but it carries old addresses and so never verifies.
 //! - A failed sync poisons the log here too. Any other failure leaves the log unchanged.

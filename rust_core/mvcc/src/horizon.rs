@@ -294,8 +294,8 @@ impl Horizon {
 
     /// The timestamp up to which a group's versions can be collected.
     ///
-    /// It never exceeds the applied version: later entries may be intents that get aborted, and a
-    /// lagging replica then needs the versions beneath them.
+    /// The result never exceeds the applied version: later entries may be intents that get aborted,
+    /// and a lagging replica then needs the versions beneath them.
     pub fn collectable(&self, group: GroupId) -> Timestamp {
         let state = self.0.lock();
         let below = state.applied.get(&group).copied().unwrap_or_default().min(state.oldest(group));

@@ -3,7 +3,7 @@
 /// Why a replica began to campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionCause {
-    /// No leader was heard for an election timeout.
+    /// No message from a leader arrived within an election timeout.
     Silence,
     /// This node withdrew its support from the leader's node, and the leader was silent
     /// too.

@@ -65,7 +65,7 @@ pub enum Refused {
     /// The leader itself was asked to campaign.
     #[error("this node leads the group already")]
     Leads,
-    /// This replica cannot campaign while it hears or supports a leader.
+    /// This replica cannot campaign while it is in contact with a leader or supports one.
     #[error("this node hears the leader of the group")]
     SupportsLeader,
     /// A leadership transfer has no eligible target.

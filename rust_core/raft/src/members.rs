@@ -62,10 +62,10 @@ pub enum Step {
 /// The reason why bytes are no member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedMembers {
-    /// They end too early.
+    /// The bytes end too early.
     #[error(transparent)]
     Truncated(#[from] Truncated),
-    /// They break a rule of member lists.
+    /// The bytes describe an invalid member list.
     #[error("a member list {0}")]
     Invalid(&'static str),
 }

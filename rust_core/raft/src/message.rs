@@ -15,7 +15,7 @@ pub enum Parcel {
     Group(Message),
     /// About all groups that the sender leads and the receiver has.
     Heartbeat(Heartbeat),
-    /// Its answer.
+    /// The answer to a heartbeat.
     HeartbeatAnswer(HeartbeatAnswer),
     /// A request for support, for all groups that the sender leads or will lead.
     SupportAsked(Promise),
@@ -181,7 +181,7 @@ pub struct Line {
     pub to: ReplicaId,
     /// The leader's term.
     pub term: Term,
-    /// Its commit index, at most what the receiver has matched.
+    /// The leader's commit index, capped at the receiver's match index.
     pub commit: LogIndex,
     /// All members hold entries up to here durably: they may be released.
     pub all_have: LogIndex,
@@ -217,7 +217,7 @@ pub struct LineAnswer {
     pub to: ReplicaId,
     /// The answerer's term; above the leader's, it ends the leadership.
     pub term: Term,
-    /// What the answerer has applied.
+    /// The responder's applied index.
     pub applied: LogIndex,
     /// The epoch in which the sender has durably fortified this leader; 0 is none.
     pub epoch: u64,

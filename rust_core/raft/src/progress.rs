@@ -26,7 +26,7 @@ pub enum State {
     Probe { again: Option<Nanos> },
     /// Appends follow each other.
     Replicate(Window),
-    /// It needs entries that are gone.
+    /// The follower needs entries that have been released.
     TooFarBehind,
 }
 
@@ -84,24 +84,24 @@ pub struct Progress {
     pub member: Member,
     /// Whether it has a vote in the list in force.
     pub is_voter: bool,
-    /// Its log equals ours up to here, durably.
+    /// The follower's log durably matches the leader's up to this index.
     pub matched: LogIndex,
     /// The next index to send.
     pub next: LogIndex,
     pub state: State,
-    /// When it was last heard in this term.
+    /// When the follower's last message in this term arrived.
     pub heard_at: Nanos,
     /// The epoch in which it has fortified this leader; 0 until it reports one.
     pub epoch: u64,
-    /// What it said that it has applied.
+    /// The applied index that the follower reported.
     pub applied: LogIndex,
-    /// It knows that all members hold entries up to here.
+    /// The follower knows that all members hold entries up to this index.
     pub all_have: LogIndex,
     /// The free space level that it last reported in this term.
     pub free_space: Option<FreeSpace>,
-    /// The newest commit index that it was told, unless the message was lost.
+    /// The newest commit index sent to the follower; the message may have been lost.
     pub commit_told: LogIndex,
-    /// When it was last told that it is too far behind.
+    /// When the follower was last notified that it is too far behind.
     pub told_at: Nanos,
 }
 
@@ -125,12 +125,13 @@ impl Progress {
         }
     }
 
-    /// Whether it was heard within an election timeout. A new leader counts all as just heard.
+    /// Whether the follower has been in contact within an election timeout. A new leader treats all
+    /// followers as just contacted.
     pub fn is_heard(&self, now: Nanos, limits: &Limits) -> bool {
         now.saturating_sub(self.heard_at) < limits.election_min_ns
     }
 
-    /// Whether it is heard and accepts entries.
+    /// Whether the follower is in contact and accepts entries.
     pub fn is_active(&self, now: Nanos, limits: &Limits) -> bool {
         self.is_heard(now, limits) && matches!(self.state, State::Replicate(_))
     }
@@ -213,7 +214,7 @@ impl Progress {
             return false;
         }
         self.next = match &self.state {
-            // What is known to match need not be searched.
+            // Entries that are known to match need no probing.
             State::Replicate(_) => self.matched.next(),
             _ => meet.min(prev.previous()).max(self.matched).next(),
         };

@@ -20,14 +20,14 @@ pub struct Identity {
     pub incarnation: u32,
 }
 
-/// What a replica must remember over a restart, besides its entries.
+/// The state that a replica must persist across a restart, besides its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     /// The newest term that it has seen.
     pub term: Term,
-    /// For whom it voted in that term; replica 0 is nobody.
+    /// The replica that it voted for in that term; replica 0 means no vote.
     pub vote: ReplicaId,
-    /// What it knew to be committed; may be behind, and ahead of the entries that survived.
+    /// The last known commit index. It may be stale, and may be ahead of the entries that survived.
     pub commit: LogIndex,
     /// The leader that it followed in that term; with an epoch, the leader that it fortified,
     /// perhaps in an earlier term. Replica 0 means none.
@@ -188,10 +188,10 @@ pub struct Committed {
     pub last: LogIndex,
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is committed and applied here.
+    /// The proposal is committed, and applied on this replica.
     Committed,
     /// Another entry was committed at its index: it is lost for certain.
     Superseded,
@@ -208,7 +208,7 @@ pub struct Done {
     pub gid: GroupId,
     /// Where the entry was put.
     pub index: LogIndex,
-    /// What became of it.
+    /// The outcome of the proposal.
     pub outcome: Outcome,
 }
 
@@ -254,7 +254,8 @@ pub enum LostWhy {
 /// An infrequent event for the control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// These groups heard of no leader for their timeout; repeated while it stays so.
+    /// These groups had no contact with a leader for their election timeout. Repeated while that
+    /// lasts.
     ElectionDue(Vec<GroupId>),
     /// This node leads the group now.
     BecameLeader {
@@ -310,7 +311,7 @@ pub struct Ready {
     pub done: Vec<Done>,
     /// Barriers that ended.
     pub barriers: Vec<BarrierAnswer>,
-    /// What happened.
+    /// The events that occurred.
     pub events: Vec<Event>,
 }
 

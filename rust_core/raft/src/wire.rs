@@ -28,7 +28,7 @@ use crate::{FreeSpace, Position, Promise};
 /// The reason why a peer's bytes do not decode as a parcel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedParcel {
-    /// They end too early.
+    /// The bytes end too early.
     #[error(transparent)]
     Truncated(#[from] Truncated),
     /// No such kind.

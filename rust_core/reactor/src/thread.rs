@@ -242,7 +242,7 @@ struct Thread {
     idle: IdlePoll,
 }
 
-/// What turns have taken so far.
+/// The number and duration of the turns so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turns {
     count: u64,

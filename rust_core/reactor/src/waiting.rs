@@ -30,7 +30,7 @@ const AGAIN_NS: Nanos = 1_000_000_000;
 /// A session's event that will get no answer: the session and the event's number.
 pub type Unanswered = (SessionId, u64);
 
-/// What is to be done without the control plane.
+/// The actions to take without the control plane.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Overdue {
     /// Groups to campaign for.
@@ -79,7 +79,7 @@ impl Waiting {
             Event::Session(session, number, ..) if is_in_vain => Err((session, number)),
             // The event recurs when those groups' timers next expire.
             Event::ElectionDue(_) if self.events.len() >= EVENTS_MAX => Ok(()),
-            // Its connection ends at its deadline.
+            // The request's connection is closed at its deadline.
             Event::Http { .. } if is_in_vain => Ok(()),
             event => {
                 let due = now + ELECTION_NS + random.below(ELECTION_NS);

@@ -24,8 +24,8 @@ pub type Name = [u8; 16];
 /// Returns the name stored in a directory, or durably stores and returns `fresh`.
 ///
 /// # Errors
-/// Those of the file layer; `InvalidData` for a file that is damaged, `PermissionDenied` for a
-/// directory that others own or may write to, `DirectoryNotEmpty` for one with files of theirs.
+/// Any file layer error; `InvalidData` for a damaged file, `PermissionDenied` for a directory that
+/// other users own or may write to, `DirectoryNotEmpty` for one with foreign files.
 pub fn claim(fs: &Arc<dyn Vfs>, dir: &Path, fresh: Name) -> io::Result<Name> {
     if guard(fs, dir)? {
         refuse_strangers(fs, dir)?;

@@ -28,7 +28,7 @@ const OPS_CAPACITY: usize = 256;
 /// The epoch of a group that was never split nor merged.
 const FIRST_EPOCH: u32 = 0;
 
-/// What an entry does.
+/// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
     /// Nothing; a leader begins its term with one.
@@ -89,7 +89,7 @@ pub enum Decoded<'a> {
 /// The reason why an entry does not decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedEntry {
-    /// They end too early.
+    /// The bytes end too early.
     #[error(transparent)]
     Truncated(#[from] Truncated),
     /// A kind, flag or epoch of a newer release.
@@ -123,7 +123,7 @@ pub struct NewEntry {
 }
 
 impl NewEntry {
-    /// One that does nothing.
+    /// A no-op entry.
     pub fn noop() -> Self {
         Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into(), is_removal: false }
     }

@@ -2,7 +2,7 @@
 
 /// The feature bits that this release supports beyond the first release.
 ///
-/// They are sent in every handshake. An entry that needs a feature is proposed only after all
+/// The bits are sent in every handshake. An entry that needs a feature is proposed only after all
 /// members have announced it.
 ///
 /// ```text

@@ -14,7 +14,7 @@ use crate::work::SQL_STACK_BYTES;
 enum State {
     Running,
     Paused,
-    /// It runs to its end, and can no longer pause.
+    /// The coroutine runs to completion and can no longer pause.
     Abandoned,
     Finished,
     Panicked,

@@ -79,7 +79,7 @@ impl Waker {
     /// Drains the descriptor. Call whenever it is readable, even after a spurious wakeup.
     pub fn empty(&self) {
         if let Some(fd) = &self.0.fd {
-            // It may be empty already.
+            // The descriptor may already be drained.
             let _ = rustix::io::read(fd, &mut [0_u8; 8]);
         }
     }

@@ -14,7 +14,8 @@ struct Waiting {
     closed: bool,
 }
 
-/// Jobs of one pool, first in, first out. One that has more steps to do goes to the end of the line.
+/// A FIFO queue of the jobs of one pool. A job with more steps to run goes to the back of the
+/// queue.
 #[derive(Default)]
 pub struct JobQueue {
     waiting: Mutex<Waiting>,

@@ -126,7 +126,7 @@ impl Threads {
                 loop {
                     while service.step() {}
                     if !service.wait(LOOK_AGAIN) {
-                        // What arrived before the end is still done.
+                        // Work that arrived before shutdown is still completed.
                         while service.step() {}
                         break;
                     }

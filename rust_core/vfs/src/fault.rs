@@ -95,7 +95,7 @@ pub enum SimErrno {
     Enospc,
 }
 
-/// What happens when a rule fires.
+/// The action taken when a rule fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The call fails. A failed sync also makes the pending pages clean, as kernels do.

@@ -281,7 +281,7 @@ impl Files {
         segment: &Segment<F::Body>,
     ) -> Result<Segment<F::Body>> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        // It usually exists; any other failure shows below.
+        // The directory usually exists already; any other failure is reported below.
         let _ = self.fs.make_dir(&self.dir);
         let file =
             self.fs.create(&self.path(number), FileClass::Derived).map_err(|it| io_error(&it))?;
@@ -289,7 +289,8 @@ impl Files {
         written.and_then(|()| self.open(format, number)).inspect_err(|_| self.remove(number))
     }
 
-    /// Removes a file. One that stays is removed at the next start, since none of its rows is needed.
+    /// Removes a file. A file that remains is removed at the next start, since none of its rows is
+    /// needed.
     pub(super) fn remove(&self, number: u64) {
         let _ = self.fs.remove(&self.path(number));
     }

@@ -62,7 +62,7 @@ impl Request {
 pub struct Pin {
     /// Its name.
     pub id: String,
-    /// What to do with it.
+    /// The action to apply to the pin.
     pub action: PinAction,
     /// How long it stays from now on.
     #[serde(default)]

@@ -216,7 +216,8 @@ impl<'a> Best<'a> {
         self.heap.push((ranks, doc, score.to_bits()));
     }
 
-    /// Its documents, with their values. `part` is the segment's position in the generation.
+    /// Returns the collected documents, with their values. `part` is the segment's position in the
+    /// generation.
     pub fn into_hits(self, part: usize) -> impl Iterator<Item = Hit> {
         self.heap.into_iter().map(move |(_, doc, score)| {
             let score = f32::from_bits(score);

@@ -195,7 +195,7 @@ impl Inner {
         self.counters.compactions.fetch_add(1, Ordering::Relaxed);
         if !choice.is_trivial() {
             for table in choice.inputs() {
-                // What cannot be removed now is an orphan, and the next open removes it.
+                // A file that cannot be removed now is an orphan, and the next open removes it.
                 let _ = self.fs.remove(&path_of(&self.tables_dir, table.file));
             }
         }
@@ -273,7 +273,7 @@ impl Inner {
 
     fn undo(&self, made: &[u64]) {
         for file in made {
-            // What cannot be removed now is an orphan, and the next open removes it.
+            // A file that cannot be removed now is an orphan, and the next open removes it.
             let _ = self.fs.remove(&path_of(&self.tables_dir, *file));
         }
     }

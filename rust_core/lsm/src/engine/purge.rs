@@ -23,7 +23,7 @@ pub struct Purge {
     seq: u64,
     /// By keyspace index.
     spans: Vec<(usize, KeySpan)>,
-    /// Whether jobs have been told of the spans.
+    /// Whether jobs have been notified of the spans.
     has_begun: bool,
 }
 

@@ -219,8 +219,8 @@ impl Engine {
         Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
     }
 
-    /// Scans the versions and tombstones in `start..end` forward, past the block cache. Those with
-    /// timestamps at or below `above` may be left out.
+    /// Scans the versions and tombstones in `start..end` forward, bypassing the block cache.
+    /// Versions and tombstones with timestamps at or below `above` may be left out.
     pub fn history(
         &self,
         at: &Snapshot,

@@ -1,10 +1,10 @@
 //! The lock table of one group: latches of single requests and row locks of transactions.
 //!
-//! It exists only in the leader's memory. Each key has a wait queue. A request joins all its queues
-//! at once, so two single requests cannot deadlock. Locks belong to an *owner*: either a request
-//! that is a transaction by itself, or a transaction, which sends one request at a time and keeps
-//! its locks until it ends. Transactions can deadlock; the request that would close the cycle is
-//! refused instead of queued. A session may have two owners, one for its transaction and one for
+//! The table exists only in the leader's memory. Each key has a wait queue. A request joins all its
+//! queues at once, so two single requests cannot deadlock. Locks belong to an *owner*: either a
+//! request that is a transaction by itself, or a transaction, which sends one request at a time and
+//! keeps its locks until it ends. Transactions can deadlock; the request that would close the cycle
+//! is refused instead of queued. A session may have two owners, one for its transaction and one for
 //! locks that outlast it. Such *companions* never block each other, and deadlock detection treats
 //! them as one.
 //!
@@ -116,13 +116,13 @@ struct Queue {
 /// The state of one owner.
 #[derive(Debug, Default)]
 struct Holding {
-    /// Its acquisitions and upgrades in order, each with the mode that it held before.
+    /// The owner's acquisitions and upgrades in order, each with the mode that it held before.
     taken: Vec<(Vec<u8>, Option<Mode>)>,
     /// Set when it is proposed.
     commit: Option<Timestamp>,
     /// Reads that wait for this owner to finish.
     readers: Vec<RequestId>,
-    /// Its request that waits for locks.
+    /// The owner's request that is waiting for locks.
     waiting: Option<RequestId>,
     /// Other owners of the same session.
     companions: Vec<Owner>,

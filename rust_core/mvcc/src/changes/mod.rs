@@ -21,7 +21,7 @@ pub const BEFORE: Keyspace = Keyspace(0);
 /// A page ends after this many keys even if few have changed, so that its worker is soon free.
 const KEYS_MAX: usize = 250_000;
 
-/// What to read.
+/// The parameters of a read of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeRead {
     /// The keys.
@@ -212,7 +212,7 @@ impl ChangeScan {
         self.intents_after(since).next().map_or(since, |first| since.min(first.saturating_sub(1)))
     }
 
-    /// What a read sees at a timestamp between `from` and `to`.
+    /// The visibility of a read at a timestamp between `from` and `to`.
     fn sight_at(&self, at: u64) -> Sight {
         let undecided = self.upper.sight().hidden.iter().copied();
         let mut hidden: Vec<u64> = undecided.chain(self.intents_after(at)).collect();

@@ -19,7 +19,7 @@ use phantom_wire::pg::Identity;
 use super::NodeCore;
 use crate::session::PID_NODES;
 
-/// Its tag among the messages of control planes, of which it was one in the first release.
+/// The message's tag among control plane messages. In the first release it was one of them.
 const TAG: u8 = 7;
 
 impl NodeCore {

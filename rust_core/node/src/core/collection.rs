@@ -1,6 +1,6 @@
 //! Garbage collection of old versions, dropped rows, expired idempotency keys and aborted intents.
 //!
-//! The node periodically tells the engine which of them compactions may discard, and forgets
+//! The node periodically notifies the engine which of them compactions may discard, and forgets
 //! aborted intents once they are gone.
 //!
 //! Old versions lie at or below the horizon. Dropped rows are those that no descriptor refers to at

@@ -89,14 +89,15 @@ impl Group {
         }
     }
 
-    /// Whether the leader of this term was heard within an election timeout, or is this replica.
+    /// Whether this replica is the leader of this term, or has had contact with it within an
+    /// election timeout.
     pub(super) fn hears_leader(&self, cx: &Context<'_>) -> bool {
         let heard = |at| cx.now.saturating_sub(at) < cx.limits.election_min_ns;
         self.is_leader() || (self.leader.is_some() && self.heard_at.is_some_and(heard))
     }
 
-    /// Whether to ignore a vote request for `term`, because this replica supports or hears another
-    /// leader.
+    /// Whether to ignore a vote request for `term`, because this replica supports another leader or
+    /// is in contact with one.
     pub(super) fn ignores(&self, candidate: ReplicaId, term: Term, cx: &Context<'_>) -> bool {
         let is_bound = self.bound_to(cx).is_some_and(|leader| leader != candidate);
         is_bound || (term > self.term && self.hears_leader(cx))
@@ -263,7 +264,7 @@ impl Group {
         self.deadline = cx.now + cx.limits.election_min_ns + cx.random.below(spread.max(1));
     }
 
-    /// Gives leadership up and tells the followers, who need not wait for their timers.
+    /// Gives up leadership and notifies the followers, so that they need not wait for their timers.
     pub fn step_down(&mut self, why: LostWhy, cx: &mut Context<'_>) -> Result<(), Refused> {
         if !self.is_leader() {
             return Err(self.not_leader());

@@ -20,7 +20,7 @@ impl Group {
         self.heard_of(cx).filter(|f| !f.is_short_of_space())
     }
 
-    /// The other voters that were heard within an election timeout.
+    /// The other voters that have been in contact within an election timeout.
     fn heard_of<'a>(&'a self, cx: &Context<'_>) -> impl Iterator<Item = &'a Progress> + use<'a> {
         let (now, limits) = (cx.now, *cx.limits);
         let counts = |f: &Progress| f.is_voter || mutant!("learner_stands_in_for_a_voter");

@@ -202,7 +202,7 @@ impl Group {
         matches!(&self.role, Role::Leader(leader) if self.commit >= leader.term_start)
     }
 
-    /// When followers are to be told of the commit index alone; `None` if they know it.
+    /// When to send followers a message with only the commit index; `None` if they already have it.
     pub fn notice_at(&self) -> Option<Nanos> {
         match &self.role {
             Role::Leader(leader) => leader.notice_at,

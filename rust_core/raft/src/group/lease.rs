@@ -144,8 +144,8 @@ impl Group {
     }
 
     /// Brings the election forward after this node withdrew its support from `node`, and returns
-    /// whether it did. It does not if the leader is still heard: then only the leader's disk is
-    /// slow.
+    /// whether it did. The election is not moved if the leader's messages still arrive, because
+    /// then only its disk is slow.
     pub fn support_lapsed(&mut self, node: NodeId, cx: &mut Context<'_>) -> bool {
         let is_of_node = self.promised().is_some_and(|(promised, _)| promised == node);
         let patience = BEATS * cx.limits.heartbeat_ns;

@@ -86,7 +86,7 @@ pub struct Group {
     lists: Lists,
     term: Term,
     vote: Option<ReplicaId>,
-    /// Who leads in this term, as far as this replica knows.
+    /// The leader of this term, if this replica knows it.
     leader: Option<ReplicaId>,
     role: Role,
     log: GroupLog,
@@ -102,7 +102,7 @@ pub struct Group {
     fortified: Option<Fortified>,
     /// The old leader's permit, if this replica is a transfer target.
     permit: LeadershipTransfer,
-    /// When the leader of this term was last heard.
+    /// When the last message from this term's leader arrived.
     heard_at: Option<Nanos>,
     /// When it voted in this term; not kept across restarts.
     voted_at: Option<Nanos>,
@@ -430,7 +430,7 @@ impl Group {
         self.log.release(upto);
     }
 
-    /// What all members are known to hold durably.
+    /// The index up to which all members are known to hold entries durably.
     pub fn all_have(&self) -> LogIndex {
         self.under_this_list(self.all_have.min(self.commit))
     }

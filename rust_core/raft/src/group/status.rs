@@ -30,13 +30,13 @@ pub struct GroupStatus {
     pub role: RoleName,
     /// Its term.
     pub term: Term,
-    /// Who leads in that term; `NodeId::NONE` if it does not know.
+    /// The leader of that term; `NodeId::NONE` if unknown.
     pub leader: NodeId,
     /// Its commit index.
     pub commit: LogIndex,
     /// The entry at the commit index.
     pub committed: Position,
-    /// What it has applied.
+    /// Its applied index.
     pub applied: LogIndex,
     /// The first index still in its log.
     pub first: LogIndex,
@@ -90,7 +90,7 @@ pub struct MemberStatus {
 }
 
 impl Group {
-    /// What it is doing now.
+    /// The current status of this replica.
     pub fn status(&self, now: Nanos, limits: &Limits) -> GroupStatus {
         let (role, members) = match &self.role {
             Role::Follower => (RoleName::Follower, Vec::new()),

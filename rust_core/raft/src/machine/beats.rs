@@ -29,7 +29,8 @@ pub(super) struct Pair {
     differs: bool,
 }
 
-/// What a group in a term adds to a sum: two rounds of `SplitMix64`'s mixing (Steele et al., 2014).
+/// The contribution of a group and its term to a sum: two rounds of `SplitMix64`'s mixing (Steele
+/// et al., 2014).
 fn share(gid: GroupId, term: Term) -> u64 {
     let mix = |number: u64| {
         let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

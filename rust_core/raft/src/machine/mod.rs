@@ -52,7 +52,7 @@ pub struct Machine {
     next_heartbeat: Nanos,
     free_space: FreeSpace,
     support: Support,
-    /// What each peer was told in heartbeats.
+    /// The state sent to each peer in heartbeats.
     pairs: Map<NodeId, Pair>,
     withdrawals: u64,
     uncertainty_ms: u64,
@@ -418,7 +418,7 @@ impl Machine {
             events: std::mem::take(&mut out.events),
         };
         if !ready.records.is_empty() {
-            // Its end is not known before `pushed`.
+            // The batch's end is not known before `pushed`.
             assert!(out.unpushed.is_none(), "the records of the Ready before were not pushed");
             out.unpushed = Some(out.batch);
             out.batch = out.batch.next();

@@ -44,17 +44,17 @@ pub struct SupportState {
     pub withdrawn: Vec<(NodeId, u64)>,
 }
 
-/// What this node has asked of a peer.
+/// The support that this node has requested from a peer.
 #[derive(Debug)]
 struct Asked {
     epoch: u64,
     /// The latest time that it asked for.
     until: Timestamp,
-    /// What the peer has promised in this epoch.
+    /// The time until which the peer has promised support in this epoch.
     held: Timestamp,
 }
 
-/// What this node has promised a peer.
+/// The support that this node has promised to a peer.
 #[derive(Debug, Default)]
 struct Given {
     epoch: u64,
@@ -276,7 +276,7 @@ impl Support {
         (holds && given.until > Timestamp::MIN).then_some(given.epoch)
     }
 
-    /// What `peer` has promised this node.
+    /// The promise that `peer` has given this node.
     pub fn held(&self, peer: NodeId) -> Promise {
         let asked = self.asked.get(&peer);
         asked.map_or_else(Promise::default, |a| Promise { epoch: a.epoch, until: a.held })

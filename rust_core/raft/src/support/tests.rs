@@ -152,7 +152,8 @@ impl Side {
     }
 }
 
-/// One asks, one promises. What the asker was told holds until the promiser's clock has passed it.
+/// One node requests support and the other promises it. A promise that the requester received holds
+/// until the promiser's clock has passed it.
 fn pair(seed: u64) -> u64 {
     let mut random = SeededRandom::new(seed);
     let (asker_id, promiser_id) = (NodeId(1), NodeId(2));

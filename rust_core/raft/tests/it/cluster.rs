@@ -67,7 +67,7 @@ impl FakeLog {
         self.records.len() - self.durable
     }
 
-    /// Loses all records but `kept` of those that are not durable.
+    /// Loses the records that are not durable, except for the first `kept`.
     fn crash(&mut self, kept: usize) {
         let records: Vec<_> = self.records.drain(..).take(self.durable + kept).collect();
         let released = self.released;
@@ -157,7 +157,7 @@ pub struct Seen {
     pub lines: Vec<String>,
     leaders: Map<Term, NodeId>,
     committed: Map<u64, Entry>,
-    /// Highest index that a proposer was told to be committed.
+    /// The highest index that was reported to a proposer as committed.
     pub acknowledged: u64,
     pub superseded: Vec<(u64, Arc<[u8]>)>,
     /// By token: what had been acknowledged when the barrier was asked for.
@@ -228,7 +228,7 @@ impl Cluster {
         self.node(n).machine.as_mut().expect("a running node")
     }
 
-    /// Folds physical time into a node's clock, and tells its machine.
+    /// Folds physical time into a node's clock, and notifies its machine.
     fn look(&mut self, n: u32) {
         if !self.has_clocks {
             return;
@@ -383,7 +383,8 @@ impl Cluster {
                 other.hlc
             );
             let before = self.seen.held.insert((n, other.id.0, incarnation), held);
-            // A withdrawal may be told and then lost in a crash: the time was over all the same.
+            // A withdrawal may be announced and then lost in a crash; the promise had expired
+            // anyway.
             let now_ms = self.nodes[n as usize - 1].hlc.ms() + OFFSET_MAX_MS;
             let holds = |before: Promise| before.epoch < held.epoch && before.until.ms() > now_ms;
             assert!(

@@ -57,7 +57,7 @@ impl Entries for Disk {
     }
 }
 
-/// What was sent in heartbeats and their answers.
+/// The traffic of heartbeats and their answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Sent {
     beats: usize,
@@ -101,7 +101,7 @@ fn machine(n: u32, incarnation: u32, disk: &Disk, now: Nanos, reads_sums: bool) 
 }
 
 impl Nodes {
-    /// Nodes of which each leads a third of the groups, and nothing is left to be told.
+    /// Creates nodes that each lead a third of the groups and have no updates left to send.
     fn quiet(reads_sums: bool) -> Self {
         let now = 1_000_000_000;
         let disks: Vec<_> = (0..NODES).map(|_| Disk::default()).collect();

@@ -15,7 +15,8 @@ pub struct Chaos {
     pub cluster: Cluster,
     pub random: SeededRandom,
     token: u64,
-    /// What each node has flushed: after a crash it is not applied again.
+    /// The index up to which each node has flushed. These entries are not applied again after a
+    /// crash.
     pub flushed: Vec<u64>,
     faults: Faults,
     crash: u64,

@@ -1,5 +1,5 @@
-//! What a node does around its machine when members change: making and dropping its replica, and
-//! copying the applied entries of another as a snapshot.
+//! A node's handling of membership changes outside its machine: creating and dropping its replica,
+//! and copying another replica's applied entries as a snapshot.
 
 use phantom_base::{LogIndex, NodeId};
 use phantom_raft::{Entries, GroupStatus, Members, Position, Refused, Step};

@@ -17,7 +17,7 @@ const TAKE_BYTES: usize = 256 << 10;
 /// The state of a client connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// It has not begun its session.
+    /// The client has not begun its session.
     Starting,
     Serving,
     /// The client has half-closed; the session answers the input that it has.

@@ -137,11 +137,11 @@ impl Part {
 struct Conn {
     socket: Socket,
     part: Part,
-    /// It is in a queue to be read.
+    /// The connection is queued for reading.
     is_queued: bool,
 }
 
-/// What becomes of a connection after a step.
+/// The outcome for a connection after a step.
 #[derive(Debug, PartialEq, Eq)]
 enum Disposition {
     Stays,
@@ -284,7 +284,7 @@ impl Connections {
         &self.endings
     }
 
-    /// How many health checks have told a load balancer to send clients here.
+    /// The number of health check responses that directed a load balancer to send clients here.
     pub fn invitations(&self) -> u64 {
         self.board.invitations
     }

@@ -22,7 +22,7 @@ use super::{Disposition, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::ConnId;
 use crate::traffic::Event;
 
-/// How much is read in a turn, in bytes: a hundred checks, if somebody sends them without waiting.
+/// The most bytes to read in a turn: enough for a hundred pipelined checks.
 const READ_BYTES: usize = 4 << 10;
 /// How long a later request may take, or an answer: a scraper comes back within a minute.
 const IDLE_NS: Nanos = 75_000_000_000;
@@ -41,7 +41,7 @@ pub struct Board {
     pub profile: Arc<Profile>,
     /// When `profile` was received.
     pub described_at: Nanos,
-    /// How many health checks have told a load balancer to send clients here.
+    /// The number of health check responses that directed a load balancer to send clients here.
     pub invitations: u64,
     /// The sum of `Operator::charged_bytes`.
     pub search_bytes: usize,
@@ -51,7 +51,7 @@ pub struct Board {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
-    /// It needs more bytes.
+    /// More bytes are needed.
     #[default]
     Reading,
     /// The control plane has its request.

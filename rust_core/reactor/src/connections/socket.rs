@@ -44,7 +44,7 @@ struct Unread {
     has_reported_eof: bool,
 }
 
-/// What waits for the wire.
+/// Output that has not been sent yet.
 #[derive(Debug, Default)]
 struct Unsent {
     bytes: Vec<u8>,
@@ -194,7 +194,7 @@ impl Socket {
     }
 
     /// Sends TLS `close_notify` if the socket accepts it now. Without it, the other side could not
-    /// tell a clean close from a truncation attack.
+    /// distinguish a clean close from a truncation attack.
     pub fn send_close_notify(&mut self, net: &mut dyn Net) {
         if self.filter.is_encrypted() {
             self.forget_sent();

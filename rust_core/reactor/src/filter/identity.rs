@@ -32,7 +32,7 @@ pub struct Identity {
     pub name: String,
     /// The cluster.
     pub cluster: String,
-    /// It may be a server: it is a node.
+    /// The identity is a node's, so it may act as a server.
     pub is_node: bool,
     /// The certificate's expiry time, since the Unix epoch.
     pub ends: Duration,

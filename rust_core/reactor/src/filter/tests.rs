@@ -123,7 +123,7 @@ fn an_end_is_known_from_a_cut() {
     }
     assert_eq!(right.plain, b"last words");
     assert!(right.filter.has_ended() && right.filter.end().is_ok());
-    // The other way is open still, and whatever follows the end was said by somebody else.
+    // The other direction is still open. Bytes that follow the close came from a third party.
     right.hear(b"from the street");
     right.say(b"an answer");
     transfer(&mut left, &mut right, 1 << 20);
@@ -205,7 +205,7 @@ fn plain_bytes_at_an_encrypted_listener_are_refused() {
     assert!(side.error.is_some() && side.plain.is_empty());
 }
 
-/// What is said of files.
+/// Returns the error message for invalid PEM files.
 fn complaint(pem: &Pem) -> String {
     let error = read(pem).unwrap_err();
     assert_eq!(error.sqlstate, sqlstate::CONFIG_FILE_ERROR);

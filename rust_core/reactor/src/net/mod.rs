@@ -71,7 +71,7 @@ impl AcceptError {
     ];
     const SHORTAGE: [Errno; 4] = [Errno::MFILE, Errno::NFILE, Errno::NOBUFS, Errno::NOMEM];
 
-    /// What an error of `Net::accept` means.
+    /// Classifies an error from `Net::accept`.
     pub fn of(error: &io::Error) -> Self {
         match Errno::from_io_error(error) {
             Some(code) if Self::OF_ONE_CLIENT.contains(&code) => Self::OneClient,

@@ -123,7 +123,7 @@ impl RealNet {
     /// need not be read.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any operating system error.
     pub fn watch(&self, waker: BorrowedFd<'_>) -> io::Result<()> {
         let fd: RawFd = waker.as_raw_fd();
         self.poll.registry().register(&mut SourceFd(&fd), WAKER, Interest::READABLE)
@@ -132,7 +132,7 @@ impl RealNet {
     /// Ends `wait` whenever a serving process writes to this socket, until the socket is closed.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any operating system error.
     pub fn watch_intake(&self, socket: BorrowedFd<'_>) -> io::Result<()> {
         let fd: RawFd = socket.as_raw_fd();
         self.poll.registry().register(&mut SourceFd(&fd), INTAKE, Interest::READABLE)
@@ -151,7 +151,7 @@ impl RealNet {
     /// Registers a listening TCP or Unix socket.
     ///
     /// # Errors
-    /// Those of the operating system; `InvalidInput` for any other kind of socket.
+    /// Any operating system error; `InvalidInput` for any other kind of socket.
     pub fn listen(&mut self, socket: OwnedFd) -> io::Result<ListenerId> {
         let id = ListenerId(u32::try_from(self.listeners.len()).expect("a handful of listeners"));
         rustix::io::ioctl_fionbio(&socket, true)?;
@@ -179,7 +179,7 @@ impl RealNet {
     /// Waits up to `at_most` for readiness events. A waker ends the wait without an event.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// Any operating system error.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
         let sleeps =
             at_most != Some(Duration::ZERO) && self.sender_thread.waker().prepare_to_sleep();

@@ -148,7 +148,7 @@ mod tests {
         (sender_thread, conns)
     }
 
-    /// What comes back of so many, once all of them have been sent.
+    /// Waits until `count` buffers have been sent, and returns them.
     fn wait(sender_thread: &SenderThread, count: usize) -> Vec<(ConnId, Vec<u8>)> {
         let mut sent = Vec::new();
         while sent.len() < count {

@@ -51,17 +51,17 @@ enum Packet {
     Bytes(Vec<u8>),
     /// A connection is wanted on a port.
     Open(u16),
-    /// It is there.
+    /// The connection is established.
     Opened,
     End,
     Reset,
 }
 
-/// What goes from one side of a connection to the other.
+/// One direction of a connection.
 #[derive(Debug, Default)]
 struct Way {
     packets: VecDeque<(Nanos, Packet)>,
-    /// What has arrived and was not read.
+    /// Bytes that have arrived but have not been read.
     arrived: VecDeque<u8>,
     /// Bytes that were sent and not read.
     held: usize,
@@ -89,11 +89,11 @@ struct Line {
 /// A connection's progress at the listener that it dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Entry {
-    /// It is under way.
+    /// The connection attempt is in flight.
     Coming,
-    /// It waits to be let in, and so do its bytes.
+    /// The connection and its bytes are waiting to be accepted.
     Waiting,
-    /// It is in, or was refused.
+    /// The connection was accepted or refused.
     Over,
 }
 
@@ -120,7 +120,7 @@ struct Host {
     /// Bytes handed to the simulated sender thread, and those that it returned.
     carried: Map<ConnId, Vec<u8>>,
     returned: Map<ConnId, Vec<u8>>,
-    /// It has power. What is sent to one without stays under way.
+    /// Whether the host is powered on. Packets sent to a host that is off stay in flight.
     is_up: bool,
 }
 
@@ -597,7 +597,7 @@ impl Net for SimSockets {
     fn close(&mut self, conn: ConnId) {
         let mut fabric = self.fabric.borrow_mut();
         let Some(End { line, side }) = fabric.hosts[self.host].ends.free(conn) else { return };
-        // It leaves before the connection ends.
+        // The sender thread's bytes go out before the connection ends.
         if let Some(bytes) = fabric.hosts[self.host].forget(conn) {
             let found = fabric.lines.get_mut(&line).expect("it had an end");
             found.ways[side].held += bytes.len();

@@ -141,7 +141,7 @@ impl Channel {
     pub fn close(&self) {
         self.outbox.lock().is_closed = true;
         self.changed.notify_one();
-        // It fails only if the other end is gone already.
+        // Shutdown fails only if the other end is gone already.
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 

@@ -97,7 +97,7 @@ impl Link {
     }
 }
 
-/// Puts a piece behind those that have come; the parcel once it is whole.
+/// Appends a piece to the pieces received so far, and returns the parcel once it is complete.
 fn assemble(slot: &mut Option<Assembly>, piece: &[u8]) -> Result<Option<Vec<u8>>, BadFrame> {
     let mut r = Reader::new(piece);
     let (number, offset, total) = (r.u64()?, r.u32()? as usize, r.u32()? as usize);

@@ -315,7 +315,7 @@ impl Replication {
             return 0;
         }
         let now = self.clock.monotonic_ns();
-        // One that is due waits for its link, which takes it when it can.
+        // A report that is already due needs no timer: its link takes it when it can.
         let reports = self.reports_due.values().filter(|at| **at > now);
         let report = reports.min().copied().unwrap_or(Nanos::MAX);
         let next = self.machine.next_tick().min(self.next_release).min(self.watch.next_look());

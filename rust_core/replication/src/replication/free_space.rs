@@ -158,7 +158,7 @@ impl SpaceWatch {
 }
 
 impl Replication {
-    /// What is known of the node's disk.
+    /// The current report on the node's disk.
     pub fn disk(&self) -> DiskReport {
         self.watch.report()
     }

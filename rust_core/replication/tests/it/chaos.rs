@@ -74,7 +74,7 @@ impl Run {
                 if asked {
                     return;
                 }
-                // It must serve, too: a write and a barrier from everywhere.
+                // The cluster must also serve requests: a write and a barrier from every node.
                 for n in 0..world.nodes.len() {
                     world.propose(n, GROUPS[1], 10);
                     world.barrier(n, GROUPS[0]);

@@ -65,7 +65,7 @@ fn opens_a_barrier(world: &mut World, n: usize) -> bool {
     world.common.judge.lock().barriers_opened > before
 }
 
-/// Who leads as soon as anybody does.
+/// Waits until any node leads, and returns that node.
 fn first_leader(world: &mut World) -> usize {
     let leads = |node: &Machine<Replica>| {
         let status = node.up.as_ref().and_then(|up| up.replication.status(ROWS));
@@ -225,7 +225,7 @@ fn a_disk_without_a_byte_ends_the_node_and_it_starts_again_with_a_few() {
     let full = (lead + 1) % 3;
     write(&mut world, lead, 30);
     world.leave_free(full, 0);
-    // It writes before it has looked: more than the log has reserved.
+    // The leader writes more than the log has reserved, before it has checked its free space.
     for _ in 0..64 {
         world.propose(lead, ROWS, 4_000);
     }
@@ -283,7 +283,7 @@ fn fill_and_empty(seed: u64) -> u64 {
         world.nodes[n].fs.set_faults(FaultScript::default());
         world.leave_free(n, PLENTY);
     }
-    // Whoever found its disk full may still go on until it applies the next entry.
+    // A node that found its disk full may keep running until it applies the next entry.
     settle(&mut world, 1_000);
     for n in 0..3 {
         if world.nodes[n].up.is_none() {

@@ -45,7 +45,7 @@ fn a_group_that_is_made_while_nodes_run_elects_commits_and_is_there_after_a_rest
         assert_eq!(replication.add_replica(NEW, others).unwrap(), Err(Refused::NoMember));
         assert_eq!(replication.add_replica(NEW, members()).unwrap(), Ok(true));
         assert_eq!(replication.add_replica(NEW, members()).unwrap(), Ok(false));
-        // The others hear of it later, and lose what is said until then.
+        // The other nodes learn of the change later, and lose the messages sent until then.
         settle(&mut world, 700);
     }
     settle(&mut world, 3_000);

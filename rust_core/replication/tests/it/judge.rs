@@ -15,7 +15,7 @@ struct Proposed {
     stamp: Timestamp,
 }
 
-/// What had been acknowledged when a barrier was asked for.
+/// The latest write that had been acknowledged when a barrier was requested.
 #[derive(Clone, Copy, Debug, Default)]
 struct Acknowledged {
     index: LogIndex,

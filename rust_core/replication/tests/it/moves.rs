@@ -109,7 +109,7 @@ impl Run {
         }
     }
 
-    /// What a node's control plane does for one group.
+    /// Simulates a node's control plane for one group.
     fn control(&mut self, n: usize, gid: GroupId) {
         if let Some(known) = self.status(n, gid).map(|it| it.group.committed_list) {
             let newest = self.lists.get_mut(&gid).unwrap();

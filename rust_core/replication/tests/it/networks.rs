@@ -28,7 +28,7 @@ fn all_take_the_slowest_network_and_give_it_up_with_the_last_that_was_started_wi
     restart(&mut world, 2, Network::Wan);
     settle(&mut world, 5_000);
     assert_eq!(networks(&mut world), [Network::Wan; 3]);
-    // What it was started with is known while it is away.
+    // The network setting that a node was started with is remembered while the node is down.
     world.crash(2, Crash::LoseAll);
     restart(&mut world, 1, Network::Lan);
     settle(&mut world, 5_000);

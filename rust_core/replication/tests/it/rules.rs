@@ -190,7 +190,7 @@ fn a_clock_too_far_ahead_closes_the_link() {
     let mut world = started(3);
     world.nodes[0].clock.run_ahead(300 * MS);
     world.pass(200 * MS);
-    // It may not show a stamp before a bound above it is durable.
+    // The node must not expose a timestamp before a bound above it is durable.
     for _ in 0..3 {
         world.run(0, 100);
     }
@@ -342,7 +342,7 @@ fn a_quiet_group_holds_no_segment_of_the_log() {
         let (bytes, end) = (engine.log().bytes(), engine.log().end().0);
         assert!(end > 2_000_000 && bytes < 700_000, "{}: {bytes} bytes of {end}", node.id);
     }
-    // What stays of the quiet group is enough to start from and to lead with.
+    // The state retained for the idle group is enough to restart and to lead.
     (0..3).for_each(|n| world.crash(n, Crash::LoseAll));
     (0..3).for_each(|n| world.start(n));
     settle(&mut world, 5_000);

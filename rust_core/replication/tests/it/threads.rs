@@ -70,7 +70,7 @@ fn wait(nodes: &[Node], effects: &[Effects]) {
     poll(&mut fds, Some(&sleep)).unwrap();
     for node in nodes {
         node.runtime.mark_awake();
-        // It may be empty already.
+        // The descriptor may already be drained.
         let _ = rustix::io::read(node.runtime.wakefd().unwrap(), &mut [0_u8; 8]);
     }
 }

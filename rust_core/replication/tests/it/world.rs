@@ -45,7 +45,7 @@ pub struct Replica {
     pub campaigns: Map<GroupId, Nanos>,
 }
 
-/// What all replicas of a world share.
+/// The state shared by all replicas of a world.
 pub struct Common {
     pub judge: Arc<Mutex<Judge>>,
     /// The events that nodes have reported.

@@ -13,7 +13,7 @@ use super::OwnObjects;
 #[derive(Default)]
 pub(super) struct FormerTables {
     stored: Map<u32, Object>,
-    /// The versions of those that the catalog shows, by OID.
+    /// The versions of the descriptors that the catalog shows, by OID.
     shown: Map<u32, u32>,
 }
 

@@ -71,7 +71,7 @@ impl Catalog {
     /// first database. The snapshot's version is meaningless.
     ///
     /// # Errors
-    /// Those of `own_objects`.
+    /// Any error from `own_objects`.
     pub fn seen_by(&self, own: &Overlay, database: Option<u32>) -> Result<Arc<CatalogSnapshot>> {
         let applied = self.of_database(database);
         let changed = seen_from(database.unwrap_or(FIRST_DATABASE), &own_objects(own)?);
@@ -81,7 +81,7 @@ impl Catalog {
     /// Like `seen_by`, across all databases.
     ///
     /// # Errors
-    /// Those of `own_objects`.
+    /// Any error from `own_objects`.
     pub fn all_seen_by(&self, own: &Overlay) -> Result<Arc<CatalogSnapshot>> {
         let (applied, changed) = (self.snapshot(), own_objects(own)?);
         Ok(with_own(applied, changed, own))

@@ -1,7 +1,7 @@
 //! Finds the key spans that no descriptor refers to, for garbage collection.
 //!
-//! They hold rows of dropped tables and indexes, or of ones whose creation failed. Relation numbers
-//! are never reused.
+//! These spans hold rows of dropped tables and indexes, or of tables and indexes whose creation
+//! failed. Relation numbers are never reused.
 
 use phantom_base::{Map, Result, Set};
 use phantom_lsm::KeySpan;

@@ -11,11 +11,11 @@ use crate::leader::work::PartState;
 /// answer of "never prepared" cannot mean "committed and forgotten".
 pub const OUTCOME_KEPT_MS: u64 = 60_000;
 
-/// What is known of one participant.
+/// The known state of one participant.
 #[derive(Clone, Copy, Debug, Default)]
 struct Participant {
     vote: Option<Timestamp>,
-    /// It holds no prepared part, and never will.
+    /// The participant holds no prepared part, and never will.
     is_finished: bool,
 }
 
@@ -88,7 +88,7 @@ impl Ledger {
         self.has_veto && self.commit_timestamp().is_none()
     }
 
-    /// Whether the client may be told that nothing was committed.
+    /// Whether it is safe to report to the client that nothing was committed.
     pub fn is_aborted(&self) -> bool {
         self.is_aborted && self.may_abort()
     }

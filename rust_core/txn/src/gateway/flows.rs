@@ -285,7 +285,7 @@ impl Gateway {
                     self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Rows(rows)));
                 }
                 Err(error) => {
-                    // Its leader would wait for credit that never comes.
+                    // Cancel the flow, or its leader would wait for credit forever.
                     self.send_to_leader(id, ToLeader::Cancel(id));
                     self.finish(id, FlowEvent::Failed(error));
                 }

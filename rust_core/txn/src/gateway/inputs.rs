@@ -211,7 +211,7 @@ pub enum FlowEvent {
 pub struct Spanned {
     /// The rows returned or written.
     pub count: u64,
-    /// What each leader has accepted, in order.
+    /// The writes that each leader has accepted, in order.
     pub kept: Vec<(GroupId, Kept)>,
 }
 

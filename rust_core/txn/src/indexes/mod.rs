@@ -41,7 +41,7 @@ const REFRESH_EVERY_NS: Nanos = 1_000_000_000;
 /// A merge that has failed, as on a full disk, is not tried again for this long.
 const RETRY_NS: Nanos = 30_000_000_000;
 
-/// What a job reports. It names its index by an `Arc` that ends the job when the index is closed.
+/// The result of a job. A job identifies its index by an `Arc`, so closing the index ends the job.
 enum Done {
     Refresh(Arc<RelationId>, Reader, Result<Generation<TextBody>>),
     Maintenance(Arc<RelationId>, Result<Replacement<TextBody>>),

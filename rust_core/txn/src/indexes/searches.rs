@@ -184,7 +184,7 @@ impl Indexes {
     }
 
     fn advance(&mut self, token: u64, replication: &Replication, now: Nanos) -> Result<()> {
-        // It may have started together with another.
+        // The search may already have started together with another.
         let Some(waiting) = self.searches.waiting.get_mut(&token) else { return Ok(()) };
         let (relation, group) = (waiting.relation, group_of_set(waiting.relation.set));
         if now >= waiting.deadline {

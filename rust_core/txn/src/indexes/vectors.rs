@@ -60,7 +60,7 @@ impl Published {
     }
 }
 
-/// What a job reports. It names its index by an `Arc` that ends the job when the index is closed.
+/// The result of a job. A job identifies its index by an `Arc`, so closing the index ends the job.
 enum Done {
     Refresh(Arc<Id>, Reader, Result<Generation<VectorBody>>),
     Maintenance(Arc<Id>, Result<Replacement<VectorBody>>),

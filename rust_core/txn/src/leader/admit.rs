@@ -349,8 +349,9 @@ impl GroupLeader {
         }
     }
 
-    /// Whether a request that would not wait for a lock meets a prepared part. It waits for that all the same: the
-    /// part's client may have been told of its commit, and expects its locks to be gone.
+    /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
+    /// request then waits anyway: the part's client may have seen the commit acknowledged, and
+    /// expects the locks to be released.
     fn awaits_prepared(&self, request: RequestId) -> bool {
         if self.shards.prepared.is_empty() {
             return false;

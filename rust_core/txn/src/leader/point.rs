@@ -49,7 +49,8 @@ pub struct PointJob {
     meets_newer_row: bool,
     /// For the same: the whole keys of parents that do not exist.
     missing_parents: Vec<Vec<u8>>,
-    /// Its foreign key violation, while the missing parents are looked up in the snapshot.
+    /// The statement's foreign key violation, while the missing parents are looked up in the
+    /// snapshot.
     violation: Option<Error>,
 }
 
@@ -232,7 +233,8 @@ pub(super) fn query_job(
         use_local_names(&context.shared.catalog, &mut eval, own)?;
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
-    // A statement that scans locks its rows afterwards, but must see the rows of whoever holds its table.
+    // A statement that scans locks its rows afterwards, but must see the rows of the transaction
+    // that holds its table.
     let scans_first = !is_point && planned.takes_locks();
     let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table.oid));
     let blocker = match closed {

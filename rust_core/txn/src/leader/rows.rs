@@ -302,7 +302,7 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
 /// Reads system rows, waiting for the disk.
 ///
 /// # Errors
-/// Those of storage.
+/// Any storage error.
 pub(super) fn scan(reader: &Reader, spans: &[RowSpan]) -> Result<SystemRows> {
     let mut all = Vec::with_capacity(spans.len());
     for span in spans {

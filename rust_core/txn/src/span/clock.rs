@@ -17,7 +17,7 @@ const RESEND_NS: Nanos = 20_000_000;
 /// A round does not wait for a node that has sent nothing for this long.
 const SILENCE_NS: Nanos = 2_000_000_000;
 
-/// What a finished round covers.
+/// The coverage of a finished clock round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Coverage {
     /// Every acknowledged commit.
@@ -91,7 +91,7 @@ impl ClockRounds {
         self.answered.get(&peer).is_some_and(|answered| *answered >= round)
     }
 
-    /// What a round covers; `None` while it must wait for more answers.
+    /// The coverage of a round; `None` while it must wait for more answers.
     pub fn coverage(&self, round: u64, replication: &Replication) -> Option<Coverage> {
         let (routes, catalog) = (replication.routes(), replication.voters(GroupId::ROWS));
         // A voter may have joined so recently that this node's list lacks it.

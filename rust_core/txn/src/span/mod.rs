@@ -71,7 +71,7 @@ pub struct Query {
     pub eval: EvalContext,
     /// Whether foreign keys may be left to the commit.
     pub defers: bool,
-    /// Its tables that others may have rewritten since the transaction's snapshot.
+    /// The statement's tables that other transactions may have rewritten since the snapshot.
     pub changed_tables: Vec<Arc<Table>>,
     /// Its distributed plan, of which `planned` is the gateway's part.
     pub pushdown: Option<Pushdown>,
@@ -135,7 +135,7 @@ pub struct Resources {
     pub repeats: u64,
 }
 
-/// What a step of a job works with.
+/// The resources available to one step of a job.
 struct Context<'a> {
     node: &'a mut Resources,
     gateway: &'a mut Gateway,
@@ -149,7 +149,7 @@ impl Context<'_> {
     }
 }
 
-/// What a job waits for, other than leaders and workers.
+/// An event that a job waits for, other than a reply from a leader or a worker.
 #[derive(Clone, Copy)]
 enum Wait {
     /// A clock round, until a deadline.
@@ -168,7 +168,7 @@ struct Flows<'a, 'c> {
     queues: &'a mut Queues,
 }
 
-/// What connects a job to its owner and its leaders.
+/// A job's connection to its owner and its leaders.
 struct Link {
     owner: Owner,
     caller: Caller,
@@ -178,7 +178,7 @@ struct Link {
     end: Option<FlowEvent>,
 }
 
-/// What jobs wait for, and what they have for their owners.
+/// The pending waits of jobs, and the results queued for their owners.
 struct Queues {
     rounds: ClockRounds,
     waiting: Map<u64, Wait>,

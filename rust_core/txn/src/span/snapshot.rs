@@ -117,7 +117,8 @@ impl Fences {
         taken.filter(|(group, taken)| is_closed(**group, taken)).map(|(group, _)| *group).collect()
     }
 
-    /// What to wait for until the local replicas have caught up; `None` once those that will be read have.
+    /// Returns the next wait for the local replicas to catch up; `None` once all replicas that will
+    /// be read have caught up.
     ///
     /// # Errors
     /// `57P03` for a replica that stays behind, and cannot be replaced by its leader.

@@ -34,7 +34,7 @@ use crate::leader::{
 /// After this many runs that were undone, a statement locks its tables.
 const UNDONE_MAX: u32 = 2;
 
-/// What a statement waits for.
+/// The stage at which a statement is waiting.
 enum Stage {
     /// Values of sequences.
     Values,
@@ -44,7 +44,7 @@ enum Stage {
     Fences(Fences),
     /// A worker.
     Working,
-    /// Its client, to take rows; or its fragments, to deliver some.
+    /// The client, to consume rows, or the fragments, to deliver some.
     Credit,
     /// The leaders of its writes. With the end of the run, if these writes are its last.
     Applying(Applying, Then, Option<Finished>),
@@ -62,7 +62,7 @@ struct Run {
     /// Rows that may not leave before the run is final.
     held: Vec<Delivery>,
     held_bytes: usize,
-    /// What the leaders have accepted.
+    /// The writes that the leaders have accepted.
     kept: Vec<(GroupId, Kept)>,
     has_intents: bool,
     /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
@@ -71,7 +71,7 @@ struct Run {
     writing: Share,
 }
 
-/// See the module.
+/// The state of a statement that spans groups and executes on this node.
 pub struct Statement {
     query: Query,
     stage: Stage,
@@ -185,7 +185,7 @@ impl Statement {
         let tables = &self.query.planned.tables;
         let closed = fences.closed_groups(tables);
         if !closed.is_empty() {
-            // It must see what the holder of the table commits.
+            // The statement must see the commit of the transaction that holds the table.
             let applies = closed.into_iter().map(|group| (group, empty(tables, group, Then::Hold)));
             self.apply(applies.collect(), Then::Hold, None, flows);
             return Ok(());
@@ -373,7 +373,7 @@ impl Statement {
         Ok(())
     }
 
-    /// Its client has taken this many bytes of rows.
+    /// Adds credit after the client has consumed this many bytes of rows.
     pub fn add_credit(&mut self, bytes: usize, flows: &mut Flows<'_, '_>) {
         self.credit = self.credit.saturating_add_unsigned(bytes as u64);
         let is_starved = self.run.gather.as_mut().is_some_and(|gather| {

@@ -469,7 +469,7 @@ impl SimFile {
     }
 
     fn check_writable(&self) -> io::Result<()> {
-        // What Linux answers to a write through a descriptor opened for reading.
+        // Linux returns `EBADF` for a write through a descriptor opened for reading.
         if self.writes { Ok(()) } else { Err(rustix::io::Errno::BADF.into()) }
     }
 

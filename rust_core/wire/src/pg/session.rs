@@ -349,7 +349,7 @@ impl PgSession {
             message if self.incoming.is_some() => self.copy_message(message),
             Frontend::Sync if self.deferred.is_some() => self.run_deferred(message),
             Frontend::Sync => self.sync(),
-            // It ends the skipping like any Sync.
+            // This message ends the skipping, like any Sync.
             Frontend::Wrong { error, is_sync: true, .. } => self.wrong(&error, false),
             _ if self.skipping => {}
             Frontend::Wrong { error, is_extended, .. } => self.wrong(&error, is_extended),

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The driver holds the transaction's writes. It learns of a transaction with the first statement
-//! that does not autocommit, and is told how it ends.
+//! that does not autocommit, and is notified of how it ends.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
@@ -111,7 +111,8 @@ impl PgSession {
         }
     }
 
-    /// A transaction begins: `in_hot_standby` is what the node is now, and the client is told.
+    /// At the start of a transaction, updates `in_hot_standby` to the node's current role and
+    /// reports the change to the client.
     fn follow_node(&mut self) {
         if self.standby.is_shown != self.standby.is_so {
             self.standby.is_shown = self.standby.is_so;
@@ -185,7 +186,7 @@ impl PgSession {
         let goes_on = self.note_steps(&statement);
         let is_cleared = self.note_clearing(&statement);
         let is_write = statement.is_write();
-        // Its idempotency key commits with it.
+        // A write's idempotency key commits together with the write.
         let has_key = is_write && self.settings.idempotency_key().is_some();
         // A returned row that the client's encoding cannot hold must undo the write.
         let may_fail_late =

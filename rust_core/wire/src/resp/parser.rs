@@ -1,7 +1,7 @@
 //! The parser of commands: arrays of bulk strings, and inline commands. Error texts are Redis's.
 //!
-//! It consumes each argument once it is whole, so a large command is not scanned again as it
-//! arrives. No memory is reserved for a length that a client merely announces.
+//! The parser consumes each argument once it is whole, so a large command is not scanned again as
+//! it arrives. No memory is reserved for a length that a client merely announces.
 
 use phantom_types::functions::cache::integer;
 

@@ -24,7 +24,7 @@ struct Splitter {
 
 struct Stream<'a> {
     words: Words<'a>,
-    /// What remains of a long word.
+    /// The remainder of a long word.
     rest: &'a str,
     token: &'a mut Token,
 }

@@ -87,7 +87,7 @@ impl Values {
         self.values.push(value);
     }
 
-    /// Reads the values of documents. Those without any get `missing`.
+    /// Reads the values of documents. Documents without a value get `missing`.
     pub fn read(&mut self, column: Option<&Column>, docs: &[u32], missing: Option<u64>) {
         self.clear();
         if let Some(full) = column.filter(|it| it.values.get_cardinality() == Cardinality::Full) {

@@ -206,7 +206,8 @@ impl NodeCore {
             Ok(Some(whole)) => whole,
             Ok(None) => return,
             Err(_) => {
-                // Its next bytes find the link closed; flows to it are settled now.
+                // The peer's next bytes will find the link closed. Flows to the peer are settled
+                // now.
                 phantom_base::mark!("parts_of_a_message_did_not_fit");
                 self.disconnected(from);
                 return;

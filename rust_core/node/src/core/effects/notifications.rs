@@ -1,6 +1,7 @@
 //! Carries the notifications of LISTEN and NOTIFY between nodes: at most once, and in each sender's order.
 //!
-//! They travel as control messages, like the cache's pub/sub, but never reach the control plane:
+//! Notifications travel as control messages, like the cache's pub/sub, but never reach the control
+//! plane:
 //!
 //! ```text
 //! [75, incarnation, number, database, pid, [[channel, payload]..]]
@@ -70,7 +71,8 @@ impl Outbox {
 }
 
 impl NodeCore {
-    /// Sends the sessions' new notifications, and those that wait. Returns whether there were new ones.
+    /// Sends the sessions' new notifications and the queued ones. Returns whether there were new
+    /// ones.
     pub(in crate::core) fn send_notifications(&mut self, now: Nanos) -> bool {
         let new = self.sessions.take_notifications();
         let Self { replication, relay, .. } = self;

@@ -1,7 +1,7 @@
 //! A session's advisory locks, and how often it has taken each.
 //!
-//! - Session-level locks belong to a separate transaction at the leader. The leader knows who holds a lock;
-//!   only the session counts repeated acquisitions.
+//! - Session-level locks belong to a separate transaction at the leader. The leader knows which
+//!   owner holds a lock; only the session counts repeated acquisitions.
 //! - Transaction-level locks are released when the transaction ends, or rolls back to an earlier savepoint.
 
 use phantom_base::{Error, GroupId, Map};

@@ -14,8 +14,8 @@ use crate::session::state::{Procedure, Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Transaction {
-    /// The groups where it has written or locked. If there are any, also those that must check its
-    /// serializable reads or its session's advisory locks.
+    /// The groups where the transaction has written or locked. If there are any, also the groups
+    /// that must check its serializable reads or its session's advisory locks.
     fn participants(&self, gateway: &Gateway, has_session_locks: bool) -> Vec<GroupId> {
         let groups = self.state.groups.iter();
         let locked = groups.filter(|(_, written)| written.has_rows() || written.grant.is_some());
@@ -35,7 +35,8 @@ impl Transaction {
 }
 
 impl Sessions {
-    /// Commits a session's transaction. One that has written and locked nothing just ends.
+    /// Commits a session's transaction. A transaction that has written and locked nothing just
+    /// ends.
     pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };

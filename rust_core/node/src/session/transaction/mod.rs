@@ -1,7 +1,8 @@
 //! A session's open transaction.
 //!
-//! Its writes are buffered here. Leaders hold the row locks, and receive the buffered writes with each
-//! statement. A leader may lose its state at any time; the commit then detects whether the loss matters.
+//! The transaction's writes are buffered here. Leaders hold the row locks, and receive the buffered
+//! writes with each statement. A leader may lose its state at any time; the commit then detects
+//! whether the loss matters.
 //!
 //! ```text
 //! writes  buffered writes by group, and savepoints     commit  COMMIT

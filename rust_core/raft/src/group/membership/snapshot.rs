@@ -1,9 +1,9 @@
 //! Raft's side of snapshots (Raft thesis 5.1). The caller moves the data.
 //!
-//! A leader tells a member that lacks released entries the last of them. The member's caller then
-//! begins an *installation*, which is logged. Until it ends, the replica keeps its term, vote,
-//! promises, member list and log. It votes and answers heartbeats, but does not campaign, append,
-//! apply or open barriers.
+//! If a member lacks released entries, the leader reports the last released entry to it. The
+//! member's caller then begins an *installation*, which is logged. Until it ends, the replica keeps
+//! its term, vote, promises, member list and log. It votes and answers heartbeats, but does not
+//! campaign, append, apply or open barriers.
 //!
 //! A snapshot needs no quorum, since the quorum may depend on it. Any replica that is not installing
 //! may send one, once it has applied all that the receiver knows to be committed.

@@ -16,10 +16,10 @@
 //! - A node that is ahead of a majority by more than the maximum offset *waits*: it adopts the
 //!   majority's time and stays silent, as after a restart, until that passes its last timestamp.
 //! - A node without a stored bound starts at its wall clock, and issues no timestamp until it has
-//!   heard a majority and adopted its time.
+//!   received the time of a majority and adopted it.
 //! - New nodes that start together may adopt different times from different majorities. So the
 //!   first time is *unconfirmed* until a majority is seen to have reached it, and any node that
-//!   hears of it steps forward to it. No such time is later than a majority of wall clocks, so one
+//!   learns of it steps forward to it. No such time is later than a majority of wall clocks, so one
 //!   wrong wall clock misleads no node.
 
 mod peers;
@@ -97,7 +97,7 @@ pub struct Stamps {
     slew: Slew,
     peers: PeerClocks,
     next_judgement: Nanos,
-    /// No bound is stored, and no majority has been heard yet.
+    /// No bound is stored, and the time of a majority has not been received yet.
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
     is_unconfirmed: bool,
@@ -195,7 +195,7 @@ impl Stamps {
         self.peers.network(self.network)
     }
 
-    /// The sync latencies of this node and of all recently heard members.
+    /// The sync latencies of this node and of all members in recent contact.
     pub fn syncs(&self, now: Nanos) -> Vec<Nanos> {
         self.peers.syncs(self.sync_ns, now)
     }

@@ -10,7 +10,7 @@
 //! newer one.
 //!
 //! Majorities are those of the system group's voters. Other nodes follow that time and have no say
-//! in it. A node that knows no voter yet follows the settled peers that it hears.
+//! in it. A node that knows no voter yet follows the settled peers that it is in contact with.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Map, Nanos, NodeId, Set};
@@ -30,8 +30,8 @@ const SAMPLE_NS: Nanos = 2_000_000_000;
 pub struct ClockReport {
     /// The sender's physical time.
     pub physical_ns: Nanos,
-    /// A lower bound of the receiver's lead over the sender; `i64::MIN` until the sender has heard
-    /// it.
+    /// A lower bound of the receiver's lead over the sender; `i64::MIN` until the sender has
+    /// received the receiver's time.
     pub ahead_ns: i64,
     /// How long the sender's log takes to be durable.
     pub sync_ns: Nanos,
@@ -161,7 +161,7 @@ impl PeerClocks {
         self.clocks.iter().filter(counts).map(|(_, known)| known)
     }
 
-    /// How many clocks count, heard or not.
+    /// The number of clocks that count, whether or not they are in contact.
     fn members(&self, now: Nanos) -> usize {
         match self.voters.count() {
             0 => self.counted(now).count(),
@@ -223,7 +223,7 @@ impl PeerClocks {
         known.map_or(i64::MIN, |known| signed(known.at_least(now)) - signed(own))
     }
 
-    /// How far clocks of peers that were heard lately may be ahead of ours, at most.
+    /// An upper bound on how far the clocks of peers in recent contact are ahead of this node's.
     pub fn ahead_at_most(&self, now: Nanos) -> Nanos {
         let counts =
             |known: &&PeerClock| known.is_fresh(now) && known.newest.is_settled && known.knows_us();
@@ -290,7 +290,7 @@ impl PeerClocks {
         self.networks.values().copied().fold(own, Network::max)
     }
 
-    /// The sync latencies of recently heard members, and `own`.
+    /// The sync latencies of members in recent contact, and `own`.
     pub fn syncs(&self, own: Nanos, now: Nanos) -> Vec<Nanos> {
         let fresh = self.clocks.values().filter(|known| known.is_fresh(now));
         fresh.map(|known| known.newest.sync_ns).chain([own]).collect()
@@ -306,7 +306,7 @@ fn agreed(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
     times.get(place).copied()
 }
 
-/// The greatest time that a majority of members has, among those that are heard.
+/// The greatest time that a majority of the members has reached, judging by the reported `times`.
 fn of_majority(mut times: Vec<Nanos>, members: usize) -> Option<Nanos> {
     times.sort_unstable_by(|a, b| b.cmp(a));
     times.get(members / 2).copied()

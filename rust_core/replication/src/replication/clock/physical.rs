@@ -1,9 +1,9 @@
 //! Physical time: the time of day that feeds the hybrid clock.
 //!
-//! It advances with the monotonic clock and is slewed towards the wall clock by at most 5%, so a
-//! wall clock that is wrong for two seconds moves it by 0.1 s. It steps in two cases only: forward
-//! to the peers' time, which is safe because timestamps only grow, and backward while the clock
-//! issues no timestamps.
+//! Physical time advances with the monotonic clock and is slewed towards the wall clock by at most
+//! 5%, so a wall clock that is wrong for two seconds moves it by 0.1 s. It steps in two cases only:
+//! forward to the peers' time, which is safe because timestamps only grow, and backward while the
+//! clock issues no timestamps.
 
 use phantom_base::{Clock, Nanos};
 
@@ -13,7 +13,7 @@ const SLEW_PART: u64 = 20;
 /// Where physical time is slewed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slew {
-    /// It runs as the monotonic clock does.
+    /// Physical time advances at the rate of the monotonic clock.
     Hold,
     /// Towards the wall clock.
     ToWall,

@@ -228,7 +228,7 @@ fn a_new_node_with_a_wrong_clock_takes_the_others_time_before_it_stamps() {
     assert_eq!(bound.at, Timestamp::from_ms(20_000 + AHEAD_MS));
 }
 
-/// New nodes whose wall clocks are hours apart, which hear of each other in some order.
+/// Starts new nodes whose wall clocks are hours apart, and lets them make contact in some order.
 fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
     let mut random = SeededRandom::new(seed);
     let members = walls_h.len();

@@ -1,4 +1,4 @@
-//! The core's copy of the list of nodes, which decides whom this node may link to.
+//! The core's copy of the list of nodes, which decides which peers this node may link to.
 //!
 //! The control plane owns the list (`phantomdb/control/cluster/nodes.py`), and passes on each
 //! committed version. The newest one is kept in a slot of the log. A directory without that slot

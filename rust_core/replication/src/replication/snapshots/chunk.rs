@@ -53,7 +53,7 @@ impl<'a> Chunk<'a> {
     }
 }
 
-/// What a snapshot holds besides its operations.
+/// The metadata of a snapshot: everything but its operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     pub gid: GroupId,

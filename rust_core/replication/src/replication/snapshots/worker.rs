@@ -69,7 +69,7 @@ pub enum Report {
     },
 }
 
-/// What a group's task waits for.
+/// The operation that a group's task is waiting for.
 enum Wait {
     Purge { attempt: u64, purge: Purge, is_dropped: bool },
     Flush { attempt: u64, token: Token, header: Box<Header> },

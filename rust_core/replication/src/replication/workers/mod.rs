@@ -81,8 +81,8 @@ impl EngineWorker {
 impl Service for EngineWorker {
     fn step(&self) -> bool {
         let Some(job) = self.engine.next_job() else { return false };
-        // A failed job is undone and offered again; the next look comes after a wait. What
-        // poisons the engine surfaces where entries are applied.
+        // A failed job is undone and offered again after a wait. An error that poisons the engine
+        // is reported where entries are applied.
         let done = job.run().is_ok();
         if !done {
             mark!("background_job_failed");

@@ -16,7 +16,7 @@ use crate::rules::settle;
 
 const STEP_MS: u64 = 5;
 
-/// Who leads a group according to all nodes, and in which term; `None` if they do not agree.
+/// The leader and term of a group according to all nodes; `None` if they disagree.
 fn leadership(world: &World, gid: GroupId) -> Option<(usize, Term)> {
     let mut said = world.nodes.iter().map(|node| {
         let group = node.up.as_ref()?.replication.status(gid)?.group;
@@ -26,7 +26,8 @@ fn leadership(world: &World, gid: GroupId) -> Option<(usize, Term)> {
     said.all(|one| one == Some(first)).then_some(first)
 }
 
-/// Writes one entry after the other through whoever leads, for so long; how many were acknowledged.
+/// Writes entries one at a time through the current leader for `time`, and returns how many were
+/// acknowledged.
 fn write_for(world: &mut World, gid: GroupId, time: Nanos) -> u64 {
     let end = world.now() + time;
     let kept = |world: &World| {

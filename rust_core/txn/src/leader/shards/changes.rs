@@ -1,7 +1,7 @@
 //! Serves the read of changes, for backups and change feeds.
 //!
-//! It is admitted like a fence at its upper timestamp, so any leader gives the same page, and no
-//! commit at or below that timestamp can follow. If versions may be missing, the read fails.
+//! The read is admitted like a fence at its upper timestamp, so any leader gives the same page, and
+//! no commit at or below that timestamp can follow. If versions may be missing, the read fails.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};

@@ -31,7 +31,7 @@ const TIDY_EVERY_NS: Nanos = 250_000_000;
 /// can come to this group that long after its snapshot.
 const RECENT_MS: u64 = 10_000;
 
-/// What a leader keeps for work that spans groups.
+/// A leader's state for work that spans groups.
 #[derive(Default)]
 pub struct Shards {
     pub prepared: PreparedParts,

@@ -16,7 +16,7 @@ pub struct Prepared {
     /// The holder of its locks.
     pub owner: Owner,
     pub record: Arc<Record>,
-    /// What it has read; `None` after a change of leader, when that may be anything.
+    /// The part's read set; `None` after a change of leader, when it may have read anything.
     pub reads: Option<ReadSet>,
     /// Whether its record or its resolution is being logged.
     pub is_in_flight: bool,
@@ -28,7 +28,7 @@ impl Prepared {
     }
 }
 
-/// See the module.
+/// The prepared parts of one group, by transaction.
 #[derive(Default)]
 pub struct PreparedParts(Map<TxnId, Prepared>);
 

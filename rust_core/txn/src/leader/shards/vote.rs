@@ -154,7 +154,7 @@ impl GroupLeader {
             }
             _ => return false,
         };
-        // They are the part's now, or the next leader decides.
+        // The intents now belong to the prepared part, or the next leader decides their outcome.
         active.intents.clear();
         self.note_logged(request, outcome == Outcome::Committed);
         match outcome {

@@ -99,7 +99,7 @@ impl GroupLeader {
         held.map(|held| self.admissions.held_by(held.grant.owner)).unwrap_or_default()
     }
 
-    /// The pids of the sessions that hold or want locks, by owner.
+    /// The pids of the sessions that hold or request locks, by owner.
     pub(in crate::leader) fn pids(&self) -> Map<u64, u32> {
         let active = self.active.values().map(|active| (active.scope.owner, active.scope.pid));
         active.chain(self.transactions.values().map(|it| (it.owner, it.pid))).collect()

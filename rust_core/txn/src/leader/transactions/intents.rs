@@ -89,7 +89,8 @@ impl GroupLeader {
             && active.scope.has_snapshot()
             && !job.is_insert()
         {
-            // Its row versions must be validated at commit, which does not happen for intents.
+            // The statement's row versions must be validated at commit, which does not happen for
+            // intents.
             return false;
         }
         let before = active.overlay.size_bytes();

@@ -1,5 +1,5 @@
-//! Detects statements that fail, or would give a wrong answer, only because their snapshot is old. They get
-//! `40001`, which tells the client to retry the transaction.
+//! Detects statements that fail, or would give a wrong answer, only because their snapshot is old.
+//! They get `40001`, so that the client retries the transaction.
 //!
 //! - TRUNCATE and rewrites give a table new storage, in which an older snapshot would find no rows.
 //! - A constraint is checked against the newest rows. A violation that a concurrent commit has caused is a

@@ -61,11 +61,11 @@ pub struct ShardRead {
     pub intents: Arc<[u64]>,
     /// The keys to read.
     pub range: KeyRange,
-    /// What to return.
+    /// The kind of result to return.
     pub kind: ReadKind,
 }
 
-/// What a `ShardRead` returns.
+/// The kind of result that a `ShardRead` returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadKind {
     /// The first or last rows.
@@ -121,7 +121,7 @@ pub struct Apply {
     pub locks: Vec<RowLock>,
     /// The table that the error of NOWAIT names.
     pub nowait_table: String,
-    /// What happens once the rows are locked and unchanged.
+    /// The next step once the rows are locked and unchanged.
     pub then: Then,
     /// Whether the commit must fail if the locks are lost before it.
     pub needs_locks: bool,
@@ -136,7 +136,7 @@ pub struct RowLock {
     pub version: Option<Timestamp>,
     /// The mode of the lock.
     pub mode: Mode,
-    /// What happens if another transaction holds it.
+    /// The action to take if another transaction holds the lock.
     pub taken: WhenTaken,
 }
 
@@ -168,7 +168,7 @@ pub enum Verdict {
     Skipped,
     /// A row has changed. The locks are kept.
     Changed,
-    /// It would have had to wait, and has locked nothing.
+    /// The request would have had to wait, and has locked nothing.
     Busy,
 }
 
@@ -242,7 +242,7 @@ pub enum ShardReply {
 pub struct LockWait {
     /// The group in which it waits.
     pub group: GroupId,
-    /// Its number at the leader.
+    /// The request's number at the leader.
     pub request: u64,
     /// Its transaction; younger ones have greater ids.
     pub txn: TxnId,

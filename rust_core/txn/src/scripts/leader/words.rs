@@ -97,7 +97,7 @@ pub fn fragment(
     fragment
 }
 
-/// What is asked about an advisory lock.
+/// Parses an advisory lock request.
 fn advisory(text: &[&str]) -> AdvisoryAsk {
     let has = |word| text.contains(&word);
     let mode = if has("shared") { Mode::Share } else { Mode::Update };

@@ -1,8 +1,8 @@
 //! The tasks of one run of a statement: starts them, meters their rows, and replaces lost ones.
 //!
 //! A task whose node is lost before it has delivered a row starts again on another replica. After
-//! that its rows cannot be told from the others, so the fragment fails, and the statement runs
-//! again unless its client has received rows. Dropping a `Gather` stops all of its tasks.
+//! that its rows cannot be distinguished from the others, so the fragment fails, and the statement
+//! runs again unless its client has received rows. Dropping a `Gather` stops all of its tasks.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
@@ -43,7 +43,7 @@ struct Task {
     shards: Option<Arc<ShardedStorage>>,
 }
 
-/// See the module.
+/// The tasks of one run of a statement, as tracked by its gateway.
 pub struct Gather {
     job: u64,
     here: NodeId,

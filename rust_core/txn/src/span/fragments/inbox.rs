@@ -38,7 +38,7 @@ struct State {
     taken: Vec<(u64, usize)>,
 }
 
-/// See the module.
+/// Buffers the rows of a statement's fragments until the gateway's query reads them.
 pub struct Inbox {
     state: Mutex<State>,
     /// The plan with its measurements so far; empty unless the statement is an EXPLAIN.

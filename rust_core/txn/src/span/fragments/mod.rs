@@ -43,7 +43,7 @@ pub struct Pushdown {
     lost: Set<NodeId>,
 }
 
-/// What a peer's gateway has fixed for the tasks on this node.
+/// The parameters that a peer's gateway has set for the tasks on this node.
 #[derive(Clone, Copy)]
 struct Served {
     read_ts: Timestamp,
@@ -78,7 +78,7 @@ pub(super) enum TaskEvent {
 /// A message for a peer.
 pub type Outgoing = (NodeId, Section, Vec<u8>);
 
-/// What the fragments of all statements on a node share.
+/// The state shared by the fragments of all statements on a node.
 pub(super) struct Fragments {
     stepped: Mailbox<(TaskId, Stepped)>,
     outbox: Mailbox<Outgoing>,

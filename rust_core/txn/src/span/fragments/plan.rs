@@ -32,7 +32,7 @@ use crate::cbor::{Out, Read, WRITES, Written, expect_fields, list, maybe, write_
 
 /// A query, cut into fragments and the rest. It holds no descriptors.
 pub struct Plan {
-    /// What the gateway runs; `None` is the statement itself.
+    /// The query that the gateway runs; `None` means the statement itself.
     pub(super) gateway: Option<Arc<Query>>,
     /// Why the gateway reads distributed tables itself, if it does.
     pub(super) reason: String,

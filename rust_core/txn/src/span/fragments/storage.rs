@@ -23,7 +23,7 @@ pub struct KeyRange {
     pub end: Option<Vec<u8>>,
 }
 
-/// See the module.
+/// A view of a statement's snapshot, restricted to one task's share of the rows.
 pub struct TaskStorage {
     pub shards: Arc<ShardedStorage>,
     pub inbox: Arc<Inbox>,

@@ -60,7 +60,7 @@ pub struct Pages {
     at: Timestamp,
     snapshot: Timestamp,
     intents: Arc<[u64]>,
-    /// What the snapshot sees, known from the first page on.
+    /// The snapshot's visibility information, known from the first page on.
     sight: Arc<OnceLock<Sight>>,
     cache: JobMutex<Cache>,
 }
