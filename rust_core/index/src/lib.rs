@@ -1,6 +1,7 @@
 //! Indexes that each replica derives from its own rows, and full-text and vector search over them.
 //!
-//! An index holds the only copy of nothing: whatever is missing or damaged is built again from the rows.
+//! An index never holds the only copy of any data: missing or damaged parts are rebuilt from the
+//! rows.
 //!
 //! ```text
 //! derived  keeps immutable segments equal to the rows, whatever the segments contain

@@ -11,7 +11,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// An operating error of the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Durable bytes differ from what was written. Nothing was skipped or truncated.
+    /// Durable bytes differ from the bytes written. Nothing was skipped or truncated.
     #[error("{} is damaged at byte {offset}: {what}", file.display())]
     Corruption {
         /// The damaged file.

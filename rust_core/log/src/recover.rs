@@ -268,8 +268,8 @@ enum Stop {
     At { bad: u64, end: u64 },
 }
 
-/// Ends a segment at `at`; returns the offset behind the trailer. All before `at` must be durable, because
-/// the trailer says so.
+/// Ends a segment at `at`; returns the offset behind the trailer. All before `at` must be durable,
+/// because the trailer declares it durable.
 fn seal(file: &dyn VfsFile, framing: &Framing, at: u64) -> io::Result<u64> {
     let mut bytes = Vec::new();
     framing.encode(&mut bytes, at, Lsn(framing.base.0 + at), codec::TRAILER, &[]);

@@ -14,7 +14,7 @@ pub enum Error {
     /// An error of the log.
     #[error(transparent)]
     Log(#[from] phantom_log::Error),
-    /// Bytes on disk differ from what was written. Nothing was skipped or truncated.
+    /// Bytes on disk differ from the bytes written. Nothing was skipped or truncated.
     #[error("{} is damaged at byte {offset}: {what}", file.display())]
     Corruption {
         /// The damaged file.

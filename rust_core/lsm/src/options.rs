@@ -34,7 +34,7 @@ pub enum Source {
 pub struct KeyspaceOptions {
     /// Its number.
     pub id: Keyspace,
-    /// How it is written.
+    /// How the keyspace is written.
     pub source: Source,
     /// Whether its keys end in `be64(!timestamp)`.
     pub versioned: bool,

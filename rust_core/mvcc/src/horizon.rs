@@ -17,11 +17,11 @@
 //! timestamp at or above its vote. Collection stays below the votes, and such a replica is not read
 //! without its leader.
 //!
-//! A replica that was installed from a snapshot lacks what its sender had collected, so it is not
-//! read below its *floor*.
+//! A replica that was installed from a snapshot lacks the versions that its sender had collected,
+//! so it is not read below its *floor*.
 //!
-//! Nothing is read below what may have been collected before the last restart. Backups and change
-//! feeds read *history*, which also needs the commit timestamps of intents.
+//! No read goes below a timestamp that may have been collected before the last restart. Backups and
+//! change feeds read *history*, which also needs the commit timestamps of intents.
 //!
 //! The status of large transactions' writes (`intents`) is tracked here too. A read starts with the
 //! list of intents that it must skip, and collection keeps the versions beneath those.

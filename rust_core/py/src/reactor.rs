@@ -43,7 +43,7 @@ fn nanos(seconds: f64) -> Nanos {
 /// Takes a descriptor that its owner has given away.
 #[allow(unsafe_code, reason = "a number becomes an owner; see the SAFETY comment")]
 pub(crate) fn own(fd: RawFd) -> OwnedFd {
-    // SAFETY: the caller has detached it from its socket, so nobody else closes it.
+    // SAFETY: the caller has detached the descriptor from its socket, so nothing else closes it.
     unsafe { OwnedFd::from_raw_fd(fd) }
 }
 

@@ -133,8 +133,8 @@ impl GroupLog {
         self.durable
     }
 
-    /// The term at an index; `None` outside what is kept and the entry before it. Index 0 has
-    /// term 0.
+    /// The term at an index; `None` outside the retained entries and the entry before it. Index 0
+    /// has term 0.
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
         if index == self.before.index {
             return Some(self.before.term);
@@ -147,8 +147,8 @@ impl GroupLog {
         Some(*term)
     }
 
-    /// The last place at or before `index` whose term is at most `term`, for a hint after a
-    /// rejected append: what lies between cannot match. `None` if nothing known qualifies.
+    /// The last position at or before `index` whose term is at most `term`, for a hint after a
+    /// rejected append: the entries in between cannot match. `None` if nothing known qualifies.
     pub fn last_at_or_below(&self, index: LogIndex, term: Term) -> Option<Position> {
         let index = index.min(self.last);
         let runs = self.runs.iter().enumerate().rev();

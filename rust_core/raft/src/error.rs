@@ -9,7 +9,7 @@ use crate::ChangeRefused;
 /// durable state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Contradiction {
-    /// A second replica says that it leads a term.
+    /// A second replica claims to lead a term.
     #[error("{gid}: replica {other} and replica {leader} both lead term {term}")]
     TwoLeaders {
         /// The group.
@@ -38,7 +38,7 @@ pub enum Contradiction {
 /// The reason why a command was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Another node leads, or nobody.
+    /// Another node leads, or there is no leader.
     #[error("this node does not lead the group; leader: {leader}")]
     NotLeader {
         /// The last known leader; `NodeId::NONE` if there is none.
@@ -91,7 +91,7 @@ pub enum Refused {
     /// An installation was to begin on a replica that lacks nothing, or to end where none runs.
     #[error("this replica needs no snapshot")]
     NeedsNoSnapshot,
-    /// The snapshot would be, or is, older than what its receiver has committed.
+    /// The snapshot would be, or is, older than its receiver's commit index.
     #[error("the sender has not applied all that the receiver has committed")]
     NoSnapshot,
 }

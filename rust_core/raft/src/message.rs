@@ -100,7 +100,7 @@ pub enum Body {
     },
     /// The leader's commit index moved, as far as this follower has matched. Not answered.
     Commit {
-        /// At most what the follower has matched.
+        /// At most the follower's match index.
         index: LogIndex,
     },
     /// The leader steps down: elect another.

@@ -5,7 +5,7 @@ use phantom_base::{GroupId, Map, NodeId, Set, Term, Timestamp};
 
 use crate::{BarrierAnswer, Done, Elections, Event, LogRecord, Parcel, Position};
 
-/// The records of one `Ready`, by number. Batch 0 is what was in the log at the start.
+/// The records of one `Ready`, by number. Batch 0 stands for the log's contents at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Batch(pub u64);
 

@@ -11,13 +11,14 @@ use phantom_base::{LogIndex, Nanos};
 
 use crate::{FreeSpace, Limits, Member};
 
-/// A probe whose answer did not come is repeated after so many heartbeats.
+/// An unanswered probe is repeated after this many heartbeats.
 const PROBE_AGAIN_BEATS: u64 = 2;
 
 /// When a probe is repeated with an entry that travels in pieces: 20 MiB at 2 MiB/s.
 const PROBE_LARGE_AGAIN_NS: Nanos = 10_000_000_000;
 
-/// A learner has caught up if all that it lacks is in flight, and no more than so many bytes.
+/// A learner has caught up if all entries that it lacks are in flight and total at most this many
+/// bytes.
 const CAUGHT_UP_BYTES: usize = 1 << 20;
 
 #[derive(Debug, PartialEq, Eq)]

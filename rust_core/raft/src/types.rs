@@ -92,7 +92,7 @@ pub struct Limits {
     pub tokens_max: usize,
 }
 
-/// A vote takes so many syncs at most: one that is under way, and its own.
+/// A vote takes at most this many syncs: one already in progress, and its own.
 const SYNCS_A_VOTE: u64 = 2;
 
 impl Limits {
@@ -159,7 +159,7 @@ pub enum LogRecord {
         /// At least one entry, indexes rising by one.
         entries: Vec<Entry>,
     },
-    /// Replaces what the node must remember of its promises.
+    /// Replaces the node's durable record of its promises.
     Support(SupportState),
     /// A snapshot is being installed, so the group's applied state is not to be trusted.
     Installing {
@@ -215,8 +215,8 @@ pub struct Done {
 /// How a barrier ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BarrierOutcome {
-    /// Open: what this replica has applied holds everything that was acknowledged before the
-    /// barrier was asked for.
+    /// Open: this replica's applied state includes every write that was acknowledged before the
+    /// barrier was requested.
     Open {
         /// Applied here; at least the leader's commit index when the round began.
         applied: LogIndex,
@@ -236,7 +236,7 @@ pub struct BarrierAnswer {
     pub token: Token,
     /// The group.
     pub gid: GroupId,
-    /// How it ended.
+    /// The outcome of the barrier.
     pub outcome: BarrierOutcome,
 }
 
@@ -290,7 +290,7 @@ pub enum Event {
     MemberTooFarBehind {
         /// The group.
         gid: GroupId,
-        /// Whose replica it is; may be this node.
+        /// The node that has the replica; may be this node.
         node: NodeId,
         /// The first entry that the leader still keeps.
         first: LogIndex,
@@ -327,5 +327,5 @@ impl Ready {
     }
 }
 
-/// The body of the entry that a new leader appends; what it means is the caller's business.
+/// The body of the entry that a new leader appends; the caller defines its meaning.
 pub(crate) type Noop = Arc<[u8]>;

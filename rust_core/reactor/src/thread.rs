@@ -413,7 +413,8 @@ impl Thread {
         let mut events = self.connections.take_events();
         events.extend(slow);
         events.extend(panics::take_reports().into_iter().map(Event::Panic));
-        // Events that come with every commit, Redis command, search or page say nothing of the status.
+        // Events that come with every commit, Redis command, search or page do not affect the
+        // status.
         let needs_status = |event: &Event| match event {
             Event::Core(event) => !commit::is_report(event),
             Event::Resp(_) | Event::Results(..) | Event::Search { .. } | Event::Page(..) => false,

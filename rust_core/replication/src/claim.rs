@@ -51,7 +51,7 @@ pub fn claim(fs: &Arc<dyn Vfs>, dir: &Path, fresh: Name) -> io::Result<Name> {
 /// Restricts a node's directory to its owner, and returns whether it exists.
 ///
 /// # Errors
-/// `PermissionDenied` for one that others own or may write to.
+/// `PermissionDenied` for a directory that other users own or may write to.
 pub fn guard(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<bool> {
     match fs.keep_private(dir) {
         Ok(()) => Ok(true),

@@ -204,7 +204,7 @@ impl Runtime {
         }
     }
 
-    /// Waits until all services have ended (their `wait` said so) and all jobs are done.
+    /// Waits until all services have ended (as reported by their `wait`) and all jobs are done.
     pub fn close(&self) {
         match &self.mode {
             Mode::Threads(threads) => threads.close(),

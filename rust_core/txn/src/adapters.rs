@@ -87,7 +87,7 @@ impl gateway::Leaders for Replication {
     }
 }
 
-/// Translates a refusal of replication into the one that a group's request receives.
+/// Translates a replication refusal into the refusal that a group's request receives.
 pub fn refusal(replication: &mut Replication, group: GroupId, refused: Refused) -> Refusal {
     match refused {
         Refused::Starting

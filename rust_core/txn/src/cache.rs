@@ -1,7 +1,8 @@
 //! A cache bounded by number of entries and bytes, for plans and routes.
 //!
-//! Eviction is `quick_cache`'s: entries in use survive a flood of entries that are used once. It reads no clock,
-//! and the hasher is fixed, so a simulation evicts the same entries in every run of a seed.
+//! Eviction is `quick_cache`'s: entries in use survive a flood of entries that are used once. The
+//! cache reads no clock, and the hasher is fixed, so a simulation evicts the same entries in every
+//! run of a seed.
 
 use std::hash::{BuildHasherDefault, Hash};
 

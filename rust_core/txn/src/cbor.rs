@@ -91,7 +91,7 @@ pub fn write_notifications(all: &[Notification], out: &mut Out<'_>) -> Written {
     all.iter().try_for_each(|it| out.array(2)?.str(&it.channel)?.str(&it.payload).map(drop))
 }
 
-/// Reads what `write_notifications` writes.
+/// Reads the output of `write_notifications`.
 pub fn read_notifications(input: &mut Decoder<'_>) -> Read<Vec<Notification>> {
     list(input, |input| {
         expect_fields(input, 2)?;

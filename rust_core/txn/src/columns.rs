@@ -80,7 +80,7 @@ fn put<T: Copy, const N: usize>(
     }
 }
 
-/// Reads so many rows of these types.
+/// Reads `count` rows of these types.
 ///
 /// # Errors
 /// `XX000` for bytes that are no such rows.

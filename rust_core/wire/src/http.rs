@@ -11,7 +11,8 @@ use std::fmt::{self, Write};
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// Headers of a request: a browser behind two proxies has thirty.
 const HEADERS_MAX: usize = 100;
-/// A body, in bytes: it is held before anybody has logged in, and the largest is a cluster's settings.
+/// The largest body, in bytes. A body is buffered before the client has logged in, and the largest
+/// one holds a cluster's settings.
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// A body of a session for large bodies, in bytes: Elasticsearch's limit.
 const LARGE_BODY_BYTES_MAX: usize = 100 << 20;

@@ -128,7 +128,8 @@ impl Verifier {
     }
 
     fn derived(password: &str, salt: &[u8], iterations: NonZeroU32) -> Self {
-        // As PostgreSQL has it: what cannot be prepared, or would become empty, is taken as it is.
+        // As in PostgreSQL, a password that cannot be normalized, or would become empty, is used
+        // unchanged.
         let prepared = stringprep::saslprep(password).ok().filter(|prepared| !prepared.is_empty());
         let prepared = prepared.unwrap_or(password.into());
         let mut salted = [0; KEY_BYTES];

@@ -67,7 +67,7 @@ pub trait Format: Send + Sync + 'static {
     fn add(&self, builder: &mut Self::Builder, row: &[u8]) -> Result<()>;
     /// The bytes of a finished body.
     fn finish(&self, builder: Self::Builder) -> Result<Vec<u8>>;
-    /// Opens a body whose checksum has passed. Fails for one that this format cannot use.
+    /// Opens a body whose checksum has passed. Fails for a body that this format cannot use.
     fn open(&self, bytes: Bytes) -> Result<Self::Body>;
 }
 

@@ -8,7 +8,7 @@ use phantom_mvcc::{Reader, RowIter};
 use super::segment::SegmentBuilder;
 use super::{Files, Format, Generation, Part, Replacement};
 
-/// One step looks at this many rows.
+/// One step examines this many rows.
 pub(super) const STEP_ROWS: usize = 1_024;
 /// A new segment of this size gets its file at once.
 pub(super) const SAVED_BYTES: usize = 1 << 20;

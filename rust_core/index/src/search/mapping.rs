@@ -182,7 +182,7 @@ impl Walk<'_> {
                 "object mapping for [{0}] tried to parse field [{0}] as object, but found a concrete value",
                 self.path
             )),
-            // One more than a mapping can take is enough to refuse the document.
+            // One field more than a mapping can take is enough to refuse the document.
             (None, _) if self.finding.unmapped.len() > FIELDS_MAX => {}
             (None, _) => {
                 self.finding.unmapped.entry(self.path.clone()).or_insert_with(|| value.to_string());

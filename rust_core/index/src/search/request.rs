@@ -64,7 +64,7 @@ pub struct Pin {
     pub id: String,
     /// The action to apply to the pin.
     pub action: PinAction,
-    /// How long it stays from now on.
+    /// How long the point in time is kept from now on.
     #[serde(default)]
     pub keep_ms: u64,
 }
@@ -140,7 +140,7 @@ pub struct Match {
     pub text: String,
     /// Whether all terms must match.
     pub all: bool,
-    /// A count or a percentage of the terms; negative ones say how many may be missing.
+    /// A count or a percentage of the terms; a negative value gives how many may be missing.
     pub minimum: Option<String>,
     pub slop: u32,
     pub analyzer: Option<Analyzer>,

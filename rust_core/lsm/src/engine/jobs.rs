@@ -165,7 +165,7 @@ impl Inner {
             }
             let cursor = MemCursor::new(memtable.clone(), keyspace);
             let sources = vec![Source::Mem(cursor)];
-            // Older tables may hold what a delete hides, so nothing here is at the bottom.
+            // Older tables may hold versions that a delete hides, so nothing here is at the bottom.
             let (built, epoch) =
                 self.write(keyspace, sources, boundaries.clone(), u64::MAX, |_| false, made)?;
             change.add(self, keyspace, 0, &built, epoch)?;

@@ -18,8 +18,8 @@ use crate::{KeySpan, Keyspace, Result};
 /// reads of them.
 pub struct Purge {
     inner: Arc<Inner>,
-    /// A sequence number without a write. It names the purge and parts the snapshots that it waits for
-    /// from later ones.
+    /// A sequence number without a write. It identifies the purge and separates the snapshots that
+    /// it waits for from later ones.
     seq: u64,
     /// By keyspace index.
     spans: Vec<(usize, KeySpan)>,

@@ -29,7 +29,7 @@ impl Heads {
         }
     }
 
-    /// Whether it takes no further keys.
+    /// Whether the table accepts no further keys.
     pub fn is_full(&self) -> bool {
         self.used.load(Ordering::Acquire) >= self.marks.len() / 4 * 3
     }

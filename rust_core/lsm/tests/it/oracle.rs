@@ -129,7 +129,7 @@ pub fn replicate(engine: &Engine, index: u64, batch: &Batch) -> Result<(), Error
     Ok(())
 }
 
-/// Applies again what the log holds above the durable position, as a node does at its start.
+/// Reapplies the log entries above the durable position, as a node does at startup.
 pub fn reapply(engine: &Engine) -> Result<(), Error> {
     let log = engine.log().clone();
     let bounds = log.bounds(Stream(GROUP));
@@ -227,7 +227,8 @@ fn compare_versions(
     }
 }
 
-/// The script's progress, for crash tests: the oracle after each write, and what was acknowledged.
+/// The script's progress, for crash tests: the oracle after each write, and the acknowledged
+/// writes.
 pub struct Run {
     /// After each write through the log, in its order: batches and entries.
     pub history: Vec<Oracle>,

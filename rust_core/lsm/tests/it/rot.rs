@@ -64,7 +64,8 @@ fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
             }
         }
     }
-    // The marks behind the last edit and the last group protect what is before them, not themselves.
+    // The marks behind the last edit and the last group protect the bytes before them, not
+    // themselves.
     assert!(refused > 1_000 && harmless < 150, "{refused} refused, {harmless} harmless");
 }
 

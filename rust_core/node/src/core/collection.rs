@@ -28,7 +28,7 @@ use phantom_txn::leader::expired_outcomes;
 use super::NodeCore;
 use super::barriers::Purpose;
 
-/// The horizon moves so many times while versions are kept.
+/// The horizon advances this many times within the retention period of versions.
 const MOVES: u64 = 8;
 const MS: Nanos = 1_000_000;
 const VERSIONED: &str = "the keyspace of versions has versions";
@@ -45,7 +45,7 @@ enum HoldsState {
     Current,
 }
 
-/// When the horizon moves, and what is known to be garbage.
+/// The horizon's schedule, and the data known to be garbage.
 pub struct Collection {
     keep_ns: Nanos,
     next: Nanos,
@@ -221,8 +221,8 @@ impl NodeCore {
         true
     }
 
-    /// Forgets what was found in replicas whose state has been replaced. A running search may have
-    /// read them, so its results are ignored.
+    /// Forgets the garbage found in replicas whose state has been replaced. A running search may
+    /// have read them, so its results are ignored.
     pub(super) fn forget_garbage(&mut self, groups: &[GroupId]) {
         let Collection { search, dropped, void, .. } = &mut self.collection;
         *search = None;

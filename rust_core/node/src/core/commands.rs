@@ -289,7 +289,7 @@ impl NodeCore {
         sessions.cancel_by_key(&mut services, pid, secret)
     }
 
-    /// Forgets a session and what it runs.
+    /// Closes a session and drops its running work.
     pub fn close_session(&mut self, id: SessionId) {
         let now = self.clock.monotonic_ns();
         let (sessions, mut services) = self.split(now);

@@ -1,5 +1,5 @@
-//! The control plane's commands for this node's replicas, and what the core does when one of them
-//! is made, dropped, emptied or installed.
+//! The control plane's commands for this node's replicas, and the core's response when a replica is
+//! created, dropped, emptied or installed.
 //!
 //! ```text
 //! command   [name, ..]                                           result

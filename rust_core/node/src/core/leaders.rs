@@ -1,6 +1,6 @@
 //! The `GroupLeader` of each group that this node leads.
 //!
-//! One is created with leadership or for a follower read, and removed once it is idle.
+//! A `GroupLeader` is created with leadership or for a follower read, and removed once it is idle.
 
 use std::collections::VecDeque;
 

@@ -1,8 +1,8 @@
 //! Follower reads: reads of this node's replicas, whichever node leads their groups.
 //!
-//! Read barriers bound the staleness: whatever was committed when a barrier was requested is
-//! applied when it opens. So any number of reads with a staleness bound cost the leader one barrier
-//! per bound, and no data.
+//! Read barriers bound the staleness: every entry that was committed when a barrier was requested
+//! is applied when it opens. So any number of reads with a staleness bound cost the leader one
+//! barrier per bound, and no data.
 
 use phantom_base::{GroupId, Map, Nanos, Term, mark, mutant};
 use phantom_txn::leader::work::Staleness;

@@ -29,7 +29,7 @@ pub(crate) fn time_of(stamp: Timestamp) -> Option<i64> {
 /// The node's role status at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoleStatus {
-    /// Whether it has the lease of the system group at `hlc`.
+    /// Whether the node has the lease of the system group at `hlc`.
     pub is_primary: bool,
     /// That group's term.
     pub term: Term,

@@ -33,8 +33,8 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PlanKey {
     text: Arc<str>,
-    /// Whether the text is a shape. A client may send the same text with parameters of its own, which is another
-    /// statement: only shapes are checked to mean what their literals did.
+    /// Whether the text is a shape. A client may send the same text with parameters of its own,
+    /// which is another statement: only shapes are checked to keep the meaning of their literals.
     is_shape: bool,
     parameter_types: Vec<u32>,
     settings: String,

@@ -1,4 +1,4 @@
-//! Statement timing and the slow statement log: how long each statement takes, and what it waits for.
+//! Statement timing and the slow statement log: how long each statement takes, and its waits.
 //!
 //! Timing starts when the session begins a client's message, or the next statement of that message,
 //! and ends when the last byte of the response is produced. Time in which a suspended portal waits for
@@ -78,7 +78,7 @@ impl Timing {
         self.keeps_text = true;
     }
 
-    /// Ends the current wait and starts `what`, if any.
+    /// Ends the current wait and starts the wait `what`, if any.
     pub fn wait(&mut self, now: Nanos, what: Option<Wait>) {
         if self.since.is_none() {
             return;

@@ -186,7 +186,7 @@ impl Group {
         }
     }
 
-    /// Follows `leader` in `term`; ends whatever this replica was before.
+    /// Becomes a follower of `leader` in `term`, ending this replica's previous role.
     pub(super) fn become_follower(
         &mut self,
         term: Term,

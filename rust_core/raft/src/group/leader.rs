@@ -217,9 +217,9 @@ impl Group {
         }
     }
 
-    /// Sends each follower what its window allows. Called when all else of a step is done, so
-    /// that what was proposed together travels together. The commit index goes with it, or alone
-    /// if nothing follows soon.
+    /// Sends each follower the entries that its window allows. Called at the end of a step, so that
+    /// entries proposed together are sent together. The commit index goes with them, or alone if no
+    /// entries follow soon.
     pub fn send_appends(&mut self, entries: &dyn Entries, cx: &mut Context<'_>) {
         let now = cx.now;
         let needs_all = !(self.spares_full && self.can_spare_the_short(cx));

@@ -217,8 +217,8 @@ impl Group {
         sender.node == node && node != self.me.node && to == self.me.replica
     }
 
-    /// Handles a message. One for another replica id is dropped. An invalid one is refused and
-    /// changes no state.
+    /// Handles a message. A message for another replica id is dropped. An invalid message is
+    /// refused and changes no state.
     pub fn step(
         &mut self,
         from: NodeId,

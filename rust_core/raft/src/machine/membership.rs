@@ -45,7 +45,7 @@ impl Machine {
         self.with(now, gid, Group::begin_install)
     }
 
-    /// Succeeds if what this replica has applied may be sent as a snapshot to a replica with this
+    /// Succeeds if this replica's applied state may be sent as a snapshot to a replica with this
     /// term and last committed entry. Even a refusal adopts both, so that a later call may succeed.
     pub fn offer_snapshot(
         &mut self,

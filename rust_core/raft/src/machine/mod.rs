@@ -37,7 +37,7 @@ pub struct Machine {
     random: Box<dyn Random>,
     contexts: u64,
     groups: Map<GroupId, Group>,
-    /// Groups that the next `Ready` must look at: a node has thousands, and most are idle.
+    /// Groups that the next `Ready` must check: a node has thousands, and most are idle.
     touched: Set<GroupId>,
     /// Groups in which a round of reads waits for a stamp.
     unstamped: Set<GroupId>,

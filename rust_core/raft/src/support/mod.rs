@@ -29,9 +29,9 @@ const MS: u64 = 1_000_000;
 /// A request for support, or a promise of it: an epoch and an end time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Promise {
-    /// Which of the asker's epochs; 0 is none.
+    /// The requester's epoch; 0 means none.
     pub epoch: u64,
-    /// Until when; `MIN` says that the epoch is withdrawn.
+    /// The expiry time; `MIN` means that the epoch is withdrawn.
     pub until: Timestamp,
 }
 
@@ -166,7 +166,7 @@ impl Support {
         let Promise { epoch, until } = promise;
         if until > Timestamp::MIN {
             if epoch == asked.epoch {
-                // Nobody promises more than was asked for.
+                // A promise never extends beyond the requested time.
                 asked.held = asked.held.max(until.min(asked.until));
             }
             return;

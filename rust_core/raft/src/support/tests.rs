@@ -110,7 +110,7 @@ fn each_peer_has_epochs_of_its_own() {
     assert_eq!(support.held(NodeId(3)), wish(FIRST, 1_900));
 }
 
-/// A node, what of it is durable, and what it has logged since.
+/// A node, with its durable state and the records that it has logged since.
 struct Side {
     support: Support,
     durable: SupportState,
@@ -134,7 +134,8 @@ impl Side {
         }
     }
 
-    /// Loses what was not durable; the clock goes on above what it has shown.
+    /// Discards the state that was not durable. The clock resumes above every time that it has
+    /// issued.
     fn restart(&mut self, peer: NodeId, promised: Option<u64>) {
         self.pending.clear();
         self.incarnation += 1;

@@ -87,7 +87,7 @@ impl Run {
         }
     }
 
-    /// Releases all that is applied, as a node does whose log is over its limit.
+    /// Releases all applied entries, as a node does when its log is over its limit.
     fn release(&mut self, n: u32) {
         let cluster = &mut self.chaos.cluster;
         if cluster.status(n).is_some() && !cluster.node(n).log.may_be_installing() {
@@ -98,7 +98,7 @@ impl Run {
         }
     }
 
-    /// 50 ms without faults, in which the running nodes do what their control planes would.
+    /// 50 ms without faults, in which the running nodes act as their control planes would.
     fn calm(&mut self) {
         self.chaos.cluster.now += 50_000_000;
         for n in 1..=NODES {

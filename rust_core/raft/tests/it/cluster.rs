@@ -160,7 +160,7 @@ pub struct Seen {
     /// The highest index that was reported to a proposer as committed.
     pub acknowledged: u64,
     pub superseded: Vec<(u64, Arc<[u8]>)>,
-    /// By token: what had been acknowledged when the barrier was asked for.
+    /// By token: the acknowledged index when the barrier was requested.
     pub barriers: Map<u64, u64>,
     /// The first and the last stamp that was read by lease in each term, and how many were.
     leases: Map<Term, (Timestamp, Timestamp)>,
@@ -258,7 +258,7 @@ impl Cluster {
         self.nodes[n as usize - 1].machine.is_some()
     }
 
-    /// Starts a node with what its log holds; `flushed` entries need not be applied again.
+    /// Starts a node from its log; `flushed` entries need not be applied again.
     pub fn start(&mut self, n: u32, flushed: u64) {
         let (now, limits, seed) = (self.now, self.limits, self.seed);
         let reads_sums = self.reads_sums;
@@ -297,7 +297,7 @@ impl Cluster {
         node.log.crash(kept);
     }
 
-    /// Takes and carries out what a node has ready, but for syncing and applying.
+    /// Takes a node's `Ready` and performs it, except for syncing and applying.
     pub fn pump(&mut self, n: u32) {
         let (now, stamp) = (self.now, self.tick_stamp(n));
         let node = &mut self.nodes[n as usize - 1];
@@ -459,7 +459,7 @@ impl Cluster {
         answer.is_ok()
     }
 
-    /// A read by lease, if the node has one; whether it had.
+    /// Tries a lease read, and returns whether the node had a lease.
     pub fn lease(&mut self, n: u32) -> bool {
         if !self.has_clocks {
             return false;
@@ -652,7 +652,7 @@ fn show_numbers(epoch: u64) -> String {
     format!("{}.{}", epoch >> 32, epoch & u64::from(u32::MAX))
 }
 
-/// Nothing for none.
+/// An epoch, or an empty string if there is none.
 fn show_epoch(epoch: u64) -> String {
     if epoch == 0 { String::new() } else { format!(" epoch={}", show_numbers(epoch)) }
 }

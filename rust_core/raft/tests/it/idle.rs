@@ -237,7 +237,8 @@ fn a_group_that_is_led_no_more_is_missed_though_the_word_of_it_was_lost() {
 fn a_follower_that_has_forgotten_its_leaders_is_told_again() {
     let mut nodes = Nodes::quiet(true);
     nodes.machines[2] = machine(3, 2, &nodes.disks[2], nodes.now, true);
-    // Those whose leader it was are elected again; until then it looks at them with others.
+    // The groups that the restarted node led hold new elections; until then it checks them together
+    // with other groups.
     nodes.pass(5_000);
     let followed = (1..=GROUPS).filter(|gid| gid % u64::from(NODES) != 2);
     assert_eq!(followed.filter(|gid| nodes.leader(2, *gid) == NodeId::NONE).count(), 0);

@@ -35,7 +35,7 @@ impl Run {
         })
     }
 
-    /// Time passes for all nodes but one, and they do what there is to do.
+    /// Advances time for all nodes but one, and runs their pending work.
     fn step(&mut self, asleep: u32) {
         self.cluster.now += STEP_NS;
         for n in (1..=self.nodes).filter(|n| *n != asleep) {

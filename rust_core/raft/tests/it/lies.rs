@@ -62,7 +62,8 @@ fn entries_that_are_not_there_are_counted_by_nobody() {
     let mut cluster = led(3, Limits::default());
     let term = cluster.machine(1).status(GROUP).expect("a group").term.0;
     let far = LogIndex(1_000);
-    // To the leader by a follower, to a follower by its leader, and by one that would lead next.
+    // Sent to the leader by a follower, to a follower by its leader, and by a would-be leader of
+    // the next term.
     let lies = [
         (2, 1, message(2, 1, term, Body::Accepted { matched: far, epoch: 0 })),
         (1, 2, message(1, 2, term, Body::Commit { index: far })),

@@ -187,7 +187,7 @@ impl Chaos {
         self.cluster.node(n).log.release(upto);
     }
 
-    /// Faults end: everybody must agree and everything acknowledged must be there.
+    /// Ends the faults. All nodes must agree, and every acknowledged entry must be present.
     fn heal(&mut self) {
         let nodes = self.flushed.len() as u32;
         for n in 1..=nodes {
@@ -228,8 +228,9 @@ impl Chaos {
     }
 }
 
-/// One leader after another falls while it replicates to a few, one entry a message: figure 8 of
-/// the Raft paper, over and over. Some rounds begin with two rivals and a voter that crashes.
+/// One leader after another fails while it replicates to a few followers, one entry per message:
+/// figure 8 of the Raft paper, over and over. Some rounds begin with two rivals and a voter that
+/// crashes.
 fn falling_leaders(seed: u64) {
     let limits = Limits { append_bytes: 1, window_messages: 1, ..Limits::default() };
     let mut chaos = Chaos::new(seed);
@@ -238,7 +239,7 @@ fn falling_leaders(seed: u64) {
     (1..=nodes).for_each(|n| cluster.start(n, 0));
     (chaos.cluster, chaos.flushed) = (cluster, vec![0; nodes as usize]);
     for _ in 0..80 {
-        // Silence; what was under way is lost.
+        // Silence: the messages in flight are lost.
         chaos.cluster.net.links.clear();
         chaos.cluster.now += 2_100_000_000;
         (1..=nodes).for_each(|n| chaos.cluster.tick(n));

@@ -39,7 +39,7 @@ impl Cluster {
         true
     }
 
-    /// Installs what `from` has applied on `to`, whose installation has begun.
+    /// Installs the applied entries of `from` on `to`, whose installation has begun.
     pub fn snapshot(&mut self, from: u32, to: u32) -> Result<(), Refused> {
         self.sync(to);
         let (now, wanted) = (self.now, self.status(to).ok_or(Refused::NoGroup)?);

@@ -124,7 +124,7 @@ fn stopping_answers_everything_that_waits() {
     assert_eq!(ready.messages.iter().filter(|m| resignation(m)).count(), 2);
 }
 
-/// A campaign may begin before the node's own timer says that the leader is silent.
+/// A campaign may begin before the node's own timer detects that the leader is silent.
 #[test]
 fn a_campaign_refuses_the_barriers_that_its_former_leader_was_asked_for() {
     let mut cluster = led(3, Limits::default());
@@ -289,7 +289,7 @@ fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() 
         ([Enough, Short, None], true),
         ([Short, Scarce, None], false),
         ([Scarce, Short, Short], false),
-        // The third was spared, and does not hold yet what it has missed.
+        // The third node was spared, and does not yet hold the entries that it missed.
         ([Short, Scarce, Short], false),
     ] {
         let mut cluster = led(3, Limits::default());

@@ -1,4 +1,4 @@
-//! Scripts: blocks of commands, `----`, and what they print. The file's name is the claim.
+//! Scripts: blocks of commands, `----`, and their output. The file's name is the claim.
 //!
 //! `REWRITE=1 cargo test -p phantom_raft --test it scripts` writes the answers anew; the diff is
 //! read like code. Commands (n, a, b: node numbers):
@@ -252,7 +252,7 @@ impl Script {
         }
     }
 
-    /// Time passes in steps of 50 ms; what is sent stays on the links.
+    /// Advances time in steps of 50 ms; sent messages stay on the links.
     fn tick(&mut self, words: &[&str]) {
         let (ms, nodes): (u64, _) = (words[1].parse().expect("milliseconds"), &words[2..]);
         let before = self.cluster.seen.lines.len();
@@ -274,7 +274,7 @@ impl Script {
         }
     }
 
-    /// Of the lines since `before`, keeps those that the caller of a machine would act on.
+    /// Of the lines since `before`, keeps the ones that the caller of a machine would act on.
     fn keep_answers(&mut self, before: usize) {
         let lines = self.cluster.seen.lines.split_off(before);
         let is_answer = |line: &String| {

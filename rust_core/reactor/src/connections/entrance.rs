@@ -23,11 +23,11 @@ const SAY_NS: Nanos = 60_000_000_000;
 /// The protocol that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Clients that speak PostgreSQL's protocol.
+    /// Clients of the PostgreSQL protocol.
     Clients,
     /// PostgreSQL clients whose sessions start read-only.
     Readers,
-    /// Clients that speak Redis's protocol.
+    /// Clients of the Redis protocol.
     Resp,
     /// HTTP clients of the search API.
     Search,

@@ -44,7 +44,7 @@ impl Greeting {
         !self.is_asked && !self.is_transferring
     }
 
-    /// Reads no further than the message's end: what follows belongs to a link.
+    /// Reads no further than the message's end: the bytes after it belong to a link.
     pub fn read(
         &mut self,
         socket: &mut Socket,

@@ -376,7 +376,7 @@ impl Connections {
         (&mut self.conns, context)
     }
 
-    /// Does a step of a connection, and what follows from it.
+    /// Runs one step of a connection and handles its consequences.
     fn step(
         &mut self,
         net: &mut dyn Net,
@@ -512,7 +512,7 @@ impl Connections {
         });
     }
 
-    /// Sends what sockets take.
+    /// Sends as much output as the sockets accept.
     fn write(&mut self, net: &mut dyn Net, now: Nanos) -> bool {
         let ids = std::mem::take(&mut self.to_write);
         let moved = !ids.is_empty();
@@ -585,7 +585,7 @@ impl Connections {
         self.conns.ids().into_iter().filter(is_client).collect()
     }
 
-    /// Closes a connection, and lets go what it held.
+    /// Closes a connection and releases its resources.
     fn close(&mut self, net: &mut dyn Net, id: ConnId, why: &Ending, now: Nanos) {
         let Some(Conn { mut socket, part, .. }) = self.conns.remove(id) else { return };
         socket.send_close_notify(net);

@@ -267,7 +267,7 @@ impl Connections {
         }
     }
 
-    /// Releases what a closed connection held.
+    /// Releases the resources of a closed connection.
     pub(super) fn resp_closed(&mut self, id: ConnId, client: &RespClient) {
         if client.reported != Reported::Nothing {
             self.events.push_back(Event::Resp(RespEvent::Closed(id)));

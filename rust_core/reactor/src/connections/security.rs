@@ -86,7 +86,7 @@ fn is_loopback(address: &str) -> bool {
     address.parse().map_or(true, |it: SocketAddr| it.ip().to_canonical().is_loopback())
 }
 
-/// Whether it comes by a socket of the file system: it has no numeric address then.
+/// Whether a client came through a Unix socket, which has no numeric address.
 fn is_path(address: &str) -> bool {
     address.parse::<SocketAddr>().is_err()
 }

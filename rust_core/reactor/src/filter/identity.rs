@@ -1,8 +1,8 @@
 //! The identity in a certificate whose signature has been verified.
 //!
-//! Nodes and clients have certificates of one authority. A node's says that it may be a server
-//! (extended key usage), a client's does not; so a client cannot pose as a node. The subject's common
-//! name is the node's name or the client's role, its organization the cluster.
+//! Nodes and clients have certificates of one authority. A node's certificate permits use as a
+//! server (extended key usage) and a client's does not, so a client cannot pose as a node. The
+//! subject's common name is the node's name or the client's role, its organization the cluster.
 
 use std::io;
 use std::time::Duration;

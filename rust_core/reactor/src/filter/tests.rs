@@ -66,7 +66,7 @@ impl Side {
     }
 }
 
-/// Carries what one side has for the wire to the other, in pieces of at most `piece`.
+/// Passes one side's output to the other side, in pieces of at most `piece` bytes.
 fn pass(from: &mut Side, to: &mut Side, piece: usize) {
     let out = std::mem::take(&mut from.wire_out);
     out.chunks(piece).for_each(|bytes| to.hear(bytes));

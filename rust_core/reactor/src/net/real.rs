@@ -85,7 +85,7 @@ impl Socket {
     }
 }
 
-/// A connection: its socket, and what came back of what was handed over.
+/// A connection: its socket, and the bytes that the sender thread returned unsent.
 struct Conn {
     socket: Arc<Socket>,
     rest: Vec<u8>,

@@ -67,7 +67,7 @@ struct Way {
     held: usize,
     /// The sender got `WouldBlock`, and awaits a writable event.
     is_blocked: bool,
-    /// Nothing follows what has arrived.
+    /// No more bytes follow the ones that have arrived.
     has_ended: bool,
     /// Nothing arrives until it is let go.
     is_kept: bool,
@@ -174,7 +174,7 @@ impl Fabric {
         (line.hosts[side], line.ends[side])
     }
 
-    /// Puts a packet under way.
+    /// Sends a packet.
     fn send(&mut self, line: usize, side: usize, mut packet: Packet) {
         let trouble = self.trouble;
         let hosts = self.lines.get(&line).expect("it sends").hosts;
@@ -196,7 +196,7 @@ impl Fabric {
         way.packets.push_back((at, packet));
     }
 
-    /// Delivers what has arrived by now.
+    /// Delivers the packets that have arrived by now.
     fn deliver(&mut self) {
         let lines: Vec<usize> = self.lines.keys().copied().collect();
         for line in lines {
@@ -277,7 +277,8 @@ impl Fabric {
         self.send(line, 1, Packet::Reset);
     }
 
-    /// Both ends find the connection gone, once they have read what had arrived.
+    /// Resets a connection. Both ends see the reset after reading the bytes that had already
+    /// arrived.
     fn reset_line(&mut self, line: usize) {
         let found = self.lines.get_mut(&line).expect("it is reset");
         found.was_reset = true;
@@ -388,7 +389,7 @@ impl SimNet {
         self.0.borrow().lines.values().filter(|line| line.ends.iter().all(Option::is_some)).count()
     }
 
-    /// When the next packet arrives, if one is under way.
+    /// When the next packet arrives, if one is in flight.
     pub fn next_arrival(&self) -> Option<Nanos> {
         let fabric = self.0.borrow();
         let ways = fabric.lines.values().flat_map(|line| &line.ways);
@@ -491,7 +492,7 @@ impl Fabric {
         Ok(taken)
     }
 
-    /// How many of so many bytes a call takes.
+    /// The number of bytes, out of `bytes`, that one call transfers.
     fn some_of(&mut self, bytes: usize) -> usize {
         if self.sometimes(self.trouble.short) {
             1 + self.random.below(bytes as u64) as usize

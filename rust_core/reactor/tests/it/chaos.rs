@@ -1,5 +1,5 @@
-//! Drawn trouble on every socket: each statement ends, is answered by what was asked, and when all
-//! clients have gone nothing is held for them.
+//! Random faults on every socket. Each statement must end with its own answer, and no resources may
+//! remain once all clients have gone.
 
 use phantom_base::{Random, SeededRandom};
 use phantom_reactor::net::sim::SimTrouble;
@@ -21,14 +21,15 @@ impl Asking {
         Self { client: Client::connect(cluster, node), node, asked: Vec::new() }
     }
 
-    /// One that waits for no greeting: its first statement comes with its startup.
+    /// A client that does not wait for the greeting: it sends its first statement with its startup
+    /// message.
     fn in_haste(cluster: &Cluster, node: usize, number: u64) -> Self {
         let mut client = Client::dial(cluster, node, PG);
         client.say(&[startup(), query(&format!("SELECT {number}"))].concat());
         Self { client, node, asked: vec![number] }
     }
 
-    /// What it has heard is what it has asked, in that order.
+    /// Checks that the answers received match the queries sent, in order.
     fn check(&self) {
         let values = self.client.values();
         let asked: Vec<String> = self.asked.iter().map(u64::to_string).collect();
@@ -47,7 +48,7 @@ fn run(seed: u64) -> u64 {
     let trouble = SimTrouble { short, again, slow, flip, carried: 2, nodes: 3, delay_max };
     cluster.net.set_trouble(trouble);
     let mut all: Vec<_> = (0..CLIENTS).map(|n| Asking::new(&cluster, n % 3)).collect();
-    // They say who they are, and are killed at once.
+    // Clients that send their startup message and are killed at once.
     let mut passing: Vec<Client> = Vec::new();
     let mut answered = 0;
     for tick in 0..1_500 {

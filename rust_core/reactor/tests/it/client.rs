@@ -1,4 +1,4 @@
-//! A client that says and hears bytes.
+//! A client that sends and receives raw bytes.
 
 use phantom_reactor::filter::Tls;
 use phantom_reactor::net::sim::{SimSockets, address};
@@ -12,14 +12,14 @@ pub struct Client {
     conn: ConnId,
     to_say: Vec<u8>,
     pub heard: Vec<u8>,
-    /// How many bytes the wire has brought.
+    /// The number of bytes received from the socket.
     pub arrived: usize,
-    /// It hears no more than it has heard.
+    /// Whether the client has stopped reading.
     pub is_deaf: bool,
-    /// The other side has said all, or the connection is gone.
+    /// Whether the server has closed its side, or the connection is gone.
     pub has_ended: bool,
     pub was_reset: bool,
-    /// What it encrypts with.
+    /// The TLS state, if the connection is encrypted.
     tls: Option<Tls>,
 }
 
@@ -77,7 +77,7 @@ impl Client {
         self.pump();
     }
 
-    /// Says no more.
+    /// Closes the sending half of the connection.
     pub fn finish(&mut self) {
         self.pump();
         assert!(self.to_say.is_empty(), "it has more to say");
@@ -89,17 +89,17 @@ impl Client {
         self.sockets.close(self.conn);
     }
 
-    /// Its process is killed.
+    /// Aborts the connection, as if the client's process were killed.
     pub fn abort(mut self) {
         self.sockets.abort(self.conn);
     }
 
-    /// How much it has not been able to say.
+    /// The number of bytes that could not be sent yet.
     pub fn unsaid(&self) -> usize {
         self.to_say.len()
     }
 
-    /// Says and hears what can be said and heard now.
+    /// Sends and receives as many bytes as possible without blocking.
     pub fn pump(&mut self) {
         while !self.to_say.is_empty() {
             match self.sockets.send(self.conn, &self.to_say) {
@@ -130,12 +130,12 @@ impl Client {
         }
     }
 
-    /// Whether the other side has said inside of its encryption that nothing follows.
+    /// Whether the server has sent a TLS `close_notify`.
     pub fn was_told_end(&self) -> bool {
         self.tls.as_ref().is_some_and(Tls::has_ended)
     }
 
-    /// Whole messages that it has heard: kind and body.
+    /// The complete messages received so far, as kind and body.
     pub fn messages(&self) -> Vec<(u8, Vec<u8>)> {
         let (mut rest, mut all) = (&self.heard[..], Vec::new());
         while let Some(head) = rest.get(1..5) {
@@ -147,12 +147,12 @@ impl Client {
         all
     }
 
-    /// How often it was told that it may go on.
+    /// The number of `ReadyForQuery` messages received.
     pub fn ready(&self) -> usize {
         self.messages().iter().filter(|(kind, _)| *kind == b'Z').count()
     }
 
-    /// The SQLSTATEs of the errors that it has heard.
+    /// The SQLSTATEs of the errors received.
     pub fn errors(&self) -> Vec<String> {
         let code = |body: &Vec<u8>| {
             let fields = body.split(|byte| *byte == 0).map(String::from_utf8_lossy);
@@ -165,7 +165,7 @@ impl Client {
             .collect()
     }
 
-    /// The first values of the rows that it has heard.
+    /// The first value of each row received.
     pub fn values(&self) -> Vec<String> {
         let value = |body: &Vec<u8>| {
             let length = u32::from_be_bytes(body[2..6].try_into().unwrap()) as usize;
@@ -180,7 +180,7 @@ impl Client {
 }
 
 impl Cluster {
-    /// Steps until a client has heard so many times that it may go on.
+    /// Steps until a client has received `count` `ReadyForQuery` messages.
     pub fn until_ready(&mut self, client: &mut Client, count: usize) {
         self.until("a client may go on", |_| {
             client.pump();
@@ -189,7 +189,7 @@ impl Cluster {
         });
     }
 
-    /// Steps until the other side of a client's connection has said all.
+    /// Steps until the server has ended a client's connection.
     pub fn until_ended(&mut self, client: &mut Client) {
         self.until("a connection ends", |_| {
             client.pump();

@@ -62,7 +62,7 @@ pub struct Up {
 pub struct Host {
     /// No worker takes a statement before this time.
     pub sql_waits_until: Nanos,
-    /// Its commit coordinator and deadlock detector issue no command before this time.
+    /// The node's commit coordinator and deadlock detector issue no command before this time.
     pub coordinator_waits_until: Nanos,
     /// The events that the control plane has received, for tests to inspect.
     pub events: Vec<Event>,
@@ -203,7 +203,7 @@ impl Cluster {
     /// Ends a node as SIGTERM does.
     ///
     /// # Errors
-    /// Those of its last sync.
+    /// Any error from the node's last sync.
     pub fn stop(&mut self, n: usize) -> Result<(), Error> {
         let mut up = self.nodes[n].up.take().expect("it runs");
         self.net.crash(n, true);
@@ -313,8 +313,8 @@ impl Simulation for Cluster {
             log_bytes_max: 1 << 30,
             slow_statement_ns: 500 * MS,
             network: phantom_raft::Network::default(),
-            // So short that runs collect versions while they read. A shard's leader keeps nothing for a
-            // snapshot that it has not seen yet.
+            // Short enough that versions are collected while reads run. A shard's leader retains
+            // nothing for a snapshot that it has not seen yet.
             keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
@@ -413,7 +413,7 @@ impl Simulation for Cluster {
     }
 
     fn lose(&mut self, from: usize, to: usize) {
-        // One way only: what is sent back still arrives.
+        // Cuts one direction only: packets in the other direction still arrive.
         self.net.cut(from, to);
     }
 

@@ -1,4 +1,4 @@
-//! What a client may count on, whatever it does to its connection.
+//! The guarantees that a client gets, whatever it does to its connection.
 
 use phantom_reactor::net::ListenerId;
 use phantom_reactor::net::sim::SimTrouble;
@@ -68,7 +68,7 @@ fn a_client_that_misspoke_hears_why_and_is_read_on() {
     let mut client = Client::connect(&cluster, 0);
     cluster.until_ready(&mut client, 1);
     client.say(&message(b'!', b"what"));
-    // It goes on speaking: what is not read when we close would reset the connection.
+    // The client keeps sending: unread input at the time of closing would reset the connection.
     client.say(&vec![0; 400 << 10]);
     cluster.until("it is told", |_| {
         client.pump();
@@ -188,7 +188,7 @@ fn a_client_that_does_not_read_is_not_read_and_others_go_on() {
     for _ in 0..40 {
         deaf.say(&wide);
     }
-    // And as much again as the ways between them hold.
+    // Send as much again as the network buffers between them hold.
     deaf.say(&query(&format!("SELECT '{}'", "y".repeat(2 << 20))));
     for _ in 0..200 {
         deaf.pump();
@@ -199,7 +199,7 @@ fn a_client_that_does_not_read_is_not_read_and_others_go_on() {
     cluster.until_ready(&mut other, 1);
     other.say(&query("SELECT 1"));
     cluster.until_ready(&mut other, 2);
-    // It reads again, and has all its answers.
+    // The client resumes reading and gets all of its answers.
     deaf.is_deaf = false;
     cluster.until_ready(&mut deaf, 42);
     assert_eq!(deaf.values().len(), 41);
@@ -218,7 +218,7 @@ fn what_a_client_ran_ends_when_its_connection_is_gone() {
     cluster.net.reset(1, 0);
     cluster.until("its session is gone", |cluster| counts(cluster) == (0, 0, 0));
     assert_eq!(cluster.counter(0, "sessions"), 0);
-    // A plan that comes now is for nobody.
+    // A plan that arrives now has no session to go to.
     let asked = cluster.take_events(0).into_iter().find_map(|event| match event {
         Event::Session(session, event, _, body) => Some((session, event, body)),
         _ => None,

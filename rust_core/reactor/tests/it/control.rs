@@ -1,7 +1,8 @@
-//! A node's control plane, as far as these tests need it: whom it dials and links with, who campaigns
-//! when, where a query runs. `schema` has its schema changes, `shards` its commits across groups.
+//! A minimal control plane for these tests. It decides which peers to dial and link with, when to
+//! campaign, and where a query runs. `schema` handles schema changes, and `shards` commits across
+//! groups.
 //!
-//! Its messages between nodes are plain bytes here: the reactor never looks at them.
+//! Its messages between nodes are plain bytes, since the reactor never inspects them.
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, Map, Nanos, NodeId, Random, SeededRandom};
@@ -17,17 +18,17 @@ use crate::schema::Changes;
 use crate::shards::transactions::Transactions;
 
 const FORMAT: u32 = 2;
-/// After a dial that came to nothing: as long, and up to as long again.
+/// The delay after a failed dial, plus a random delay of up to the same length.
 const REDIAL: Nanos = 20 * MS;
-/// How much later the node with the higher number dials after a link has gone, or both would take
-/// each other's place for ever.
+/// The extra delay before the higher-numbered node redials a lost link. Without it, the two nodes
+/// would replace each other's links forever.
 const HIGHER_DIALS_AFTER: Nanos = 1_000 * MS;
-/// Between an election that is due and the campaign, at most.
+/// The longest delay between an election becoming due and the campaign.
 const BACK_OFF_MAX: Nanos = 300 * MS;
-/// How much longer a node without free space on its disk lets the others try.
+/// The extra election delay of a node without free disk space, so that others win first.
 const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;
 
-/// What is said first on each stream of a link.
+/// The first message on each stream of a link.
 #[derive(Clone, Copy)]
 struct Hello {
     node: usize,
@@ -50,7 +51,7 @@ impl Hello {
         Some(Self { node: number(0)? as usize, incarnation: number(4)?, link, stream })
     }
 
-    /// Takes a connection for a stream of the link with who has said this.
+    /// Adopts a connection as a stream of the link to the sender of this greeting.
     fn adopt(self, conn: ConnId, message: Option<Vec<u8>>) -> Command {
         let Self { node, incarnation, link, stream } = self;
         let node = NodeId(node as u32 + 1);
@@ -66,11 +67,11 @@ pub struct Control {
     incarnation: u32,
     random: SeededRandom,
     next_token: u64,
-    /// What was said, and to whom, in dials that were not answered.
+    /// The peer and the greeting of each unanswered dial.
     dials: Map<u64, (usize, Hello)>,
     linked: Vec<Option<LinkName>>,
     dial_at: Vec<Nanos>,
-    /// The link that is dialled: one at a time.
+    /// The link being dialled to each peer: one at a time.
     dialled: Vec<Option<LinkName>>,
     campaigns: Map<GroupId, Nanos>,
     changes: Changes,
@@ -101,7 +102,7 @@ impl Control {
         }
     }
 
-    /// What is due by itself: dials and campaigns.
+    /// Starts the dials and campaigns that are due.
     pub fn look(&mut self, now: Nanos, commands: &mut Vec<Command>) {
         let own = self.node;
         for peer in (0..self.nodes).filter(|peer| *peer != own) {
@@ -146,7 +147,7 @@ impl Control {
         }
     }
 
-    /// Answers an event, if it wants an answer.
+    /// Handles an event, and responds if it requires a response.
     pub fn decide(
         &mut self,
         now: Nanos,
@@ -171,7 +172,7 @@ impl Control {
                 None => Command::Say(*conn, b"who?".to_vec()),
             }),
             Event::Answer { token, conn, message, .. } => {
-                // What is closed is told as a dial that failed.
+                // A connection that is closed here is reported as a failed dial.
                 let adopted = self.dials.get(token).and_then(|(peer, said)| {
                     let hello = Hello::decode(message).filter(|hello| hello.node == *peer)?;
                     let hello = Hello { link: said.link, stream: said.stream, ..hello };
@@ -191,7 +192,7 @@ impl Control {
                 self.dials.retain(|_, (_, said)| said.link != *link);
             }
             Event::LinkDown(peer, link, _) => {
-                // What nobody could be was asked for by a message that a fault has made.
+                // A peer id that does not exist comes from a message corrupted by a fault.
                 let peer = (peer.0 as usize).wrapping_sub(1);
                 if peer >= self.nodes {
                     return;
@@ -238,7 +239,7 @@ pub fn counter(stats: &[u8], name: &str) -> u64 {
     counters.into_iter().find(|(of, _)| *of == name).expect("a counter").1
 }
 
-/// Whether rows were written, by the answer of the core.
+/// Whether the core's answer reports that the rows were written.
 pub fn is_ok(outcome: &[u8]) -> bool {
     let mut input = Decoder::new(outcome);
     input.array().unwrap();

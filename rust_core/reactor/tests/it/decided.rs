@@ -1,4 +1,4 @@
-//! The control plane is asked where a query runs once for a statement and a catalog.
+//! The control plane is asked where a query runs only once per statement and catalog version.
 
 use phantom_base::GroupId;
 use phantom_query::catalog::Table;
@@ -38,7 +38,7 @@ fn finished(cluster: &mut Cluster, client: &mut Client) -> Vec<String> {
     answer.rows.into_iter().map(|row| row[0].clone().unwrap()).collect()
 }
 
-/// Runs both statements so often; how many plans were asked for.
+/// Runs both statements `times` times, and returns how many plans were requested.
 fn plans(cluster: &mut Cluster, client: &mut Client, times: usize, count: &str) -> usize {
     for _ in 0..times {
         client.run("p", &["0".to_owned()]);
@@ -73,21 +73,21 @@ fn nobody_is_asked_where_an_insert_goes() {
 fn a_plan_is_asked_for_again_once_the_catalog_has_changed() {
     let (mut cluster, mut client) = started();
     assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 2);
-    // Another table has come.
+    // Another table is created.
     cluster.create(0, &control::table(1, "nests", &[("id", TypeId::INT8, -1)]));
     assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 2);
     // The table was altered, or moved: it has another descriptor.
     let altered = control::change(&Table { version: 2, ..birds(0) });
     cluster.write_rows(0, GroupId::ROWS, &altered);
     assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 2);
-    // It was dropped and made again: it is another one of that name.
+    // The table is dropped and created again, so the name refers to a different table.
     cluster.write_rows(0, GroupId::ROWS, &control::drop(&birds(0)));
     cluster.write_rows(0, GroupId::ROWS, &control::creation(&birds(2)));
     assert_eq!(plans(&mut cluster, &mut client, 2, "0"), 2);
 }
 
-/// A node hears of a change some time after it was committed through another. Until then it knows old columns, and
-/// the leader of the rows tells it better.
+/// A node learns of a schema change some time after it was committed through another node. Until
+/// then it has the old columns, and the leader of the rows corrects it.
 #[test]
 fn new_columns_show_at_once_through_a_node_that_has_not_heard_of_them() {
     let mut cluster = three();

@@ -1,4 +1,4 @@
-//! What certificates change for clients and peers, and who is let in by them.
+//! How certificates affect clients and peers, and which connections they admit.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const S: u64 = 1_000 * MS;
 /// SSLRequest.
 const MAY_I: [u8; 8] = [0, 0, 0, 8, 4, 0xd2, 0x16, 0x2f];
 
-/// A clock that stands still, at so many seconds of Unix.
+/// A clock that is stopped at this Unix time, in seconds.
 struct At(u64);
 
 /// The year 2030.
@@ -73,7 +73,7 @@ fn side(authority: &Authority, role: Option<&Wanted<'_>>, protocols: &[&[u8]]) -
     client(&trusted, shown.as_ref(), &[&version::TLS13], protocols)
 }
 
-/// Asks, is allowed, and begins its handshake.
+/// Requests TLS, waits for the server's consent, and begins the handshake.
 fn dial(cluster: &mut Cluster, tls: Tls) -> Client {
     let mut client = Client::dial(cluster, 0, PG);
     client.say(&MAY_I);
@@ -86,7 +86,7 @@ fn dial(cluster: &mut Cluster, tls: Tls) -> Client {
     client
 }
 
-/// Calls that are cut short, or to be made again, one in so many.
+/// Faults that cut one in `short` calls short, and make one in `again` calls need a retry.
 fn cuts(short: u64, again: u64) -> SimTrouble {
     let calm = SimTrouble::default();
     SimTrouble { short, again, carried: 2, delay_max: 3 * MS, nodes: 9, ..calm }
@@ -122,7 +122,7 @@ fn a_client_may_encrypt_at_once() {
     client.encrypt(side(&authority, None, &[b"postgresql"]));
     client.say(&startup());
     cluster.until_ready(&mut client, 1);
-    // One that names no protocol may be no client of ours.
+    // A connection that names no protocol may not be a PostgreSQL client.
     let mut nameless = Client::dial(&cluster, 0, PG);
     nameless.encrypt(side(&authority, None, &[]));
     nameless.say(&startup());
@@ -137,7 +137,7 @@ fn plain_bytes_behind_the_question_end_the_connection() {
     hasty.say(&[&MAY_I[..], &startup()].concat());
     cluster.until_ended(&mut hasty);
     assert_eq!(hasty.errors(), ["08P01"]);
-    // Also if they come a little later: they are no handshake.
+    // The same holds if the plain bytes arrive a little later, since they are not a handshake.
     let mut late = Client::dial(&cluster, 0, PG);
     late.say(&MAY_I);
     late.say(&startup());
@@ -221,7 +221,7 @@ fn many_handshakes_at_once_are_spread_over_turns() {
     }
 }
 
-/// A clock that is a millisecond further whenever it is asked.
+/// A clock that advances by a millisecond on every reading.
 struct Ticking(AtomicU64);
 
 impl Clock for Ticking {
@@ -249,7 +249,7 @@ fn handshakes_that_take_long_are_spread_over_more_turns() {
     cluster.run(0, 0);
     cluster.pass(100 * MS);
     clients.iter_mut().for_each(Client::pump);
-    // Each takes a millisecond by that clock.
+    // Each handshake takes a millisecond by that clock.
     assert_eq!(clients.iter().filter(|client| client.arrived > 0).count(), 4);
     for client in &mut clients {
         cluster.until_ready(client, 1);
@@ -275,8 +275,8 @@ fn a_thousand_clients_that_come_at_once_stop_no_heartbeat() {
         each.encrypt(client(&trusted, Some(&pem), &[&version::TLS13], &[b"postgresql"]));
         each.say(&startup());
     }
-    // A turn of that node takes as long as its handshakes do where they are dearest, and the other
-    // nodes go on meanwhile: who gets no heartbeat for a second votes for another.
+    // A turn of that node takes as long as its handshakes do on the slowest machines. The other
+    // nodes keep running, and a node that gets no heartbeat for a second votes for another leader.
     let (mut turns, mut ready) = (0, 0);
     while ready < CLIENTS {
         cluster.pass(16 * MS);
@@ -312,7 +312,8 @@ fn distrusted(cluster: &mut Cluster, n: usize) -> Vec<(bool, String)> {
 fn both_ends_of_a_handshake_that_failed_say_why() {
     let authority = Authority::new();
     let n2 = || Wanted::node("n2");
-    // What the second node is given; what the first says of it, and what it says of the first.
+    // The second node's security settings, the error that the first node reports about it, and the
+    // error that it reports about the first.
     let strange: [(&str, Security, &str, &str); 4] = [
         (
             "another authority",
@@ -353,16 +354,16 @@ fn both_ends_of_a_handshake_that_failed_say_why() {
         });
         assert!(first.iter().any(|(_, why)| why.contains(of_it)), "{what}: {first:?}");
         assert!(second.iter().any(|(_, why)| why.contains(of_us)), "{what}: {second:?}");
-        // They try again and again, and say it once.
+        // The nodes keep retrying, but report the failure only once.
         cluster.steps(20_000);
         assert_eq!((distrusted(&mut cluster, 0), distrusted(&mut cluster, 1)), (vec![], vec![]));
     }
 }
 
-/// What asks a client for its password.
+/// The bytes of the message that asks a client for its password.
 const ASKED: &[u8] = b"SCRAM-SHA-256\0\0";
 
-/// The result of connecting to a listener that trusts nobody: a session, or the refusal.
+/// The result of connecting to a listener that trusts no address: a session, or the refusal.
 fn heard(cluster: &mut Cluster, mut client: Client) -> Option<String> {
     client.say(&startup());
     let mut heard = None;
@@ -396,10 +397,11 @@ fn a_client_is_the_role_of_its_certificate_where_it_is_not_trusted() {
         let client = dial(&mut cluster, side(&authority, wanted.as_ref(), &[]));
         assert_eq!(&heard(&mut cluster, client), *wants, "{:?}", wanted.as_ref().map(|it| it.name));
     }
-    // Without a numeric address it comes by a socket of the file system, where nobody can listen.
+    // A client without a numeric address comes through a Unix socket, which cannot be eavesdropped
+    // on.
     let plain = Client::dial(&cluster, 0, PG);
     assert_eq!(heard(&mut cluster, plain), asked);
-    // Where the node is told to be insecure all are let in, but for a certificate that says another.
+    // An insecure node admits all clients, except one whose certificate names another role.
     let security = Security { is_insecure: true, distrusts_loopback: true, ..node(&authority, 0) };
     cluster.up(0).connections.secure(security);
     let plain = Client::dial(&cluster, 0, PG);
@@ -449,7 +451,7 @@ fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
         let failed = |event: &Event| matches!(event, Event::DialFailed { is_refused: true, .. });
         assert!(cluster.take_events(1).iter().any(failed));
     }
-    // A client's certificate is the authority's, and no node's.
+    // A client's certificate is signed by the authority, but is not a node's certificate.
     let mut cluster = cluster(Plan::of(1), &authority);
     let mut posing = Client::dial(&cluster, 0, PEER);
     posing.encrypt(side(&authority, Some(&Wanted::client("alice")), &[]));

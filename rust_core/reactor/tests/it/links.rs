@@ -1,4 +1,4 @@
-//! What a pair of nodes may count on.
+//! The guarantees of a link between two nodes.
 
 use phantom_base::NodeId;
 use phantom_reactor::traffic::{Command, Event, Peer};
@@ -48,7 +48,7 @@ fn a_link_that_breaks_is_told_and_comes_back() {
 fn a_peer_whose_power_went_is_linked_anew_when_it_is_back() {
     let mut cluster = Cluster::serving(Plan::of(3));
     cluster.end(1, false, Crash::KeepAll);
-    // Nobody hears of it: what is sent stays under way.
+    // The peers do not notice, because their packets stay in flight.
     cluster.steps(3_000);
     assert_eq!(cluster.up(0).connections.counts().2, 2);
     cluster.start(1);
@@ -101,7 +101,8 @@ fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
     let mut wanted = Vec::new();
     for _ in 0..2 {
         let mut stranger = Client::dial(&cluster, 0, PEER);
-        // The control plane of the test does not know it; the test adopts it first.
+        // The test's control plane does not know this greeting, so the test adopts the connection
+        // first.
         cluster.take_events(0);
         stranger.say(&framed(b"stream"));
         cluster.pass(MS);

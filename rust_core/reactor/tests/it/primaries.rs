@@ -1,4 +1,4 @@
-//! One primary at a time: the judge of every run, and the ways to split a brain.
+//! One primary at a time: the checker used in every run, and attempts to cause a split brain.
 
 use phantom_base::{GroupId, Map, NodeId, Term, Timestamp};
 use phantom_node::core::NodeCore;
@@ -11,12 +11,12 @@ use phantom_wire::http::Response;
 use crate::client::Client;
 use crate::cluster::{ADMIN, Cluster, Plan};
 
-/// Who was the primary of each term, from when to when by its clock.
+/// The primary of each term, with the first and last time that it was primary, by its own clock.
 #[derive(Debug, Default)]
 pub struct Primaries(Map<Term, (NodeId, Timestamp, Timestamp)>);
 
 impl Primaries {
-    /// Notes what a node would answer `/primary` from in this moment.
+    /// Records the status from which a node would answer `/primary` right now.
     pub fn ask(&mut self, node: NodeId, core: &mut NodeCore) {
         let role_status = core.role_status();
         if !role_status.is_primary {
@@ -127,7 +127,8 @@ fn a_leader_is_the_primary_only_while_its_lease_lasts() {
     cluster.steps(1_000);
     cluster.part(old, (old + 1) % 3);
     cluster.part(old, (old + 2) % 3);
-    // It finds out a moment later that it has no majority: others may have voted by then.
+    // The old primary notices only a moment later that it has no majority. Others may have voted by
+    // then.
     cluster
         .until("it is the primary no more", |cluster| !cluster.core(old).role_status().is_primary);
     assert_eq!(cluster.leader(old, GroupId::SYSTEM), cluster.nodes[old].id.0);

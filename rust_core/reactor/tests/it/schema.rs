@@ -1,5 +1,6 @@
-//! Schema changes, as a control plane decides them for its sessions: each at once, by the descriptors that
-//! come with it. There are CREATE and DROP of tables and indexes, ADD COLUMN and DROP COLUMN.
+//! Schema changes, as a control plane decides them for its sessions: each is decided at once, from
+//! the descriptors in the request. Supports CREATE and DROP of tables and indexes, ADD COLUMN and
+//! DROP COLUMN.
 
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
@@ -10,7 +11,7 @@ use phantom_query::catalog::{Column, Index, IndexKey, Table};
 use crate::shards::distribution;
 
 const FIRST_OID: u32 = 1 << 20;
-/// Tables that one life of a node makes at most.
+/// The most tables that one incarnation of a node creates.
 const TABLES_MAX: u32 = 1_000;
 
 /// The schema changes of one node.
@@ -21,14 +22,14 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Those of one life of a node: no other gives the same numbers to tables.
+    /// Creates the state for one incarnation of a node. No other incarnation assigns the same OIDs.
     pub fn new(node: usize, incarnation: u32, shards: u32) -> Self {
         let life = incarnation * 8 + node as u32;
         Self { next_oid: FIRST_OID + life * 2 * TABLES_MAX, shards }
     }
 
-    /// The answer to what a session wants changed: [change, [descriptor | null..]..]. The first is of what is
-    /// changed, and no other name may be taken.
+    /// Answers a session's schema change request: [change, [descriptor | null..]..]. The first
+    /// descriptor is of the changed object, and none of the other names may be taken.
     pub fn decide(&mut self, body: &[u8]) -> Vec<u8> {
         let mut input = Decoder::new(body);
         input.array().unwrap();
@@ -93,7 +94,7 @@ impl Changes {
         table.indexes.push(Index { oid, storage_id: oid + 1, name, keys, ..Index::default() });
     }
 
-    /// The descriptor of a table that a session wants made.
+    /// Builds the descriptor of the table that a session asks to create.
     fn table(&mut self, input: &mut Decoder<'_>, body: &[u8]) -> Table {
         let oid = self.next_oid;
         self.next_oid += 2;
@@ -116,7 +117,8 @@ fn place(table: &Table, column: &str) -> usize {
     table.columns.iter().position(is_it).expect("a column of the table")
 }
 
-/// ALTER TABLE with one action: `["add_column", column, what older rows have..]` or `["drop_column", name..]`.
+/// ALTER TABLE with one action: `["add_column", column, value for older rows..]` or
+/// `["drop_column", name..]`.
 fn alter(input: &mut Decoder<'_>, body: &[u8], table: &mut Table) {
     input.skip().unwrap();
     assert_eq!(input.array().unwrap(), Some(1), "one action at a time");

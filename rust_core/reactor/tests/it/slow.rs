@@ -1,4 +1,4 @@
-//! What is told of statements that take long: all of it, and nothing of others.
+//! The slow statement log: it reports every detail of slow statements, and nothing about others.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::statements::client::Client;
 use crate::statements::resets::{answered, connected};
 use crate::statements::workload::{COUNT, prepare};
 
-/// From here on a statement of these nodes is slow.
+/// The threshold at which these nodes consider a statement slow.
 const SLOW_MS: u64 = 500;
 const INSERT: &str = "INSERT INTO rows VALUES (1, $1)";
 
@@ -26,7 +26,7 @@ fn started() -> Cluster {
     cluster
 }
 
-/// What was told of a statement: its texts and numbers as texts, waits as `waited_ms.what`.
+/// The report of a slow statement, with all values as text and waits under `waited_ms.what`.
 type Told = BTreeMap<String, String>;
 
 fn value(input: &mut Decoder<'_>) -> String {
@@ -36,7 +36,7 @@ fn value(input: &mut Decoder<'_>) -> String {
     }
 }
 
-/// Slow statements that were told of since the last time, and how many were left out.
+/// The slow statements reported since the last call, and the counts of omitted reports.
 fn told(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
     let (mut statements, mut left_out) = (Vec::new(), Vec::new());
     for event in cluster.take_events(0) {
@@ -72,7 +72,7 @@ fn one_told(cluster: &mut Cluster) -> Told {
     statements.remove(0)
 }
 
-/// Time passes in which no worker does anything: neither the disk nor a query.
+/// Lets time pass while no worker runs, neither for the disk nor for a query.
 fn nothing_is_worked(cluster: &mut Cluster, ms: u64) {
     (0..ms).for_each(|_| {
         cluster.pass(MS);
@@ -91,7 +91,7 @@ fn all_is_told_of_a_slow_statement_but_its_values() {
     client.query("SET application_name = 'shop'");
     assert_eq!(answer(&mut cluster, &mut client), None);
     client.execute(INSERT, &["secret".to_owned()]);
-    // It comes, its text is bound, and then it is on its way to the disk.
+    // The statement arrives, is bound, and then waits for the disk.
     cluster.until("the statement waits for its leader", |cluster| cluster.counter(0, "flows") == 1);
     nothing_is_worked(&mut cluster, SLOW_MS);
     assert_eq!(answer(&mut cluster, &mut client), None);
@@ -118,7 +118,7 @@ fn nothing_is_told_of_a_statement_that_is_not_slow() {
     for _ in 0..3 {
         client.query(COUNT);
         assert_eq!(answer(&mut cluster, &mut client), None);
-        // That the client takes its time for the next one is none of this one's.
+        // The time that the client takes to send the next statement does not count for this one.
         nothing_is_worked(&mut cluster, 2 * SLOW_MS);
     }
     assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));
@@ -131,7 +131,7 @@ fn a_statement_that_ends_with_an_error_is_told_with_its_code() {
     let mut client = connected(&mut cluster, 0);
     client.query("SET statement_timeout = 600");
     assert_eq!(answer(&mut cluster, &mut client), None);
-    // No worker has it: nothing was done.
+    // No worker has taken the statement, so nothing was done.
     client.query("SELECT count(*) FROM rows");
     cluster.until("it is bound", |cluster| cluster.counter(0, "flows") == 1);
     nothing_is_worked(&mut cluster, 700);
@@ -147,7 +147,7 @@ fn a_statement_whose_client_has_gone_is_told_when_it_goes() {
     client.execute(INSERT, &["a".to_owned()]);
     cluster.until("it waits for its leader", |cluster| cluster.counter(0, "flows") == 1);
     nothing_is_worked(&mut cluster, SLOW_MS);
-    // Clients are on the host behind the nodes'.
+    // The clients' host is numbered after the nodes' hosts.
     cluster.net.reset(0, 1);
     nothing_is_worked(&mut cluster, 1);
     assert_eq!(cluster.counter(0, "sessions"), 0);
@@ -184,7 +184,7 @@ fn what_a_client_takes_that_does_not_read_is_told_as_such() {
     client.query(rows);
     assert_eq!(answer(&mut cluster, &mut client), None);
     client.query("SELECT v, v FROM rows");
-    // It is not pumped: more than its socket holds waits for it.
+    // The client does not read, so more output is pending than its socket holds.
     cluster.steps(SLOW_MS + 100);
     assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()), "it is not over");
     assert_eq!(answer(&mut cluster, &mut client), None);
@@ -234,7 +234,7 @@ fn a_pause_between_pieces_of_a_portal_is_the_clients() {
     client.sync();
     assert_eq!(answer(&mut cluster, &mut client), None);
     assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));
-    // What comes after it is timed by itself.
+    // The next statement is timed separately.
     client.query(COUNT);
     assert_eq!(answer(&mut cluster, &mut client), None);
     assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));

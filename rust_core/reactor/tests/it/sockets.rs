@@ -24,7 +24,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::client::{message, query, startup};
 use crate::control::plan;
 
-/// How long anything may take before the test is called failed.
+/// How long any step may take before the test fails.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Served {
@@ -60,7 +60,7 @@ fn control(reactor: &Reactor) {
     }
 }
 
-/// A formed directory of a cluster of one.
+/// A formed data directory of a single-node cluster.
 fn formed() -> Arc<dyn Vfs> {
     let fs: Arc<dyn Vfs> = Arc::new(SimFs::new(1));
     let dir = Path::new("data");
@@ -137,7 +137,7 @@ impl Served {
     }
 }
 
-/// Reads whole messages until the client may go on: their kinds.
+/// Reads messages up to `ReadyForQuery`, and returns their kinds.
 fn until_ready(stream: &mut impl Read) -> String {
     let mut kinds = String::new();
     while !kinds.ends_with('Z') {
@@ -174,7 +174,7 @@ fn a_large_answer_comes_whole_to_a_client_that_reads_late() {
     let mut stream = served.connect();
     let wide = query(&format!("SELECT repeat('x', {})", 8 << 20));
     stream.write_all(&[startup(), wide, query("SELECT 1")].concat()).unwrap();
-    // Another is served while that one waits to be read.
+    // Another client is served while the first one's output waits to be read.
     let mut other = served.connect();
     other.write_all(&[startup(), query("SELECT 1")].concat()).unwrap();
     until_ready(&mut other);

@@ -1,4 +1,4 @@
-//! An authority that signs certificates for tests, good ones and others.
+//! An authority that signs certificates for tests, valid and invalid.
 
 use std::sync::Arc;
 
@@ -20,22 +20,22 @@ pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-/// What a certificate says.
+/// The contents of a certificate.
 pub struct Wanted<'a> {
     pub name: &'a str,
     pub cluster: &'a str,
     pub is_node: bool,
-    /// Its first and last year.
+    /// The first and last year of validity.
     pub years: (i32, i32),
 }
 
 impl<'a> Wanted<'a> {
-    /// A node's, as it should be.
+    /// A valid node certificate.
     pub fn node(name: &'a str) -> Self {
         Self { name, cluster: CLUSTER, is_node: true, years: (2000, 2100) }
     }
 
-    /// A client's, as it should be.
+    /// A valid client certificate.
     pub fn client(role: &'a str) -> Self {
         Self { is_node: false, ..Self::node(role) }
     }
@@ -49,7 +49,7 @@ impl Authority {
         Self { issuer: CertifiedIssuer::self_signed(params, key).unwrap() }
     }
 
-    /// What a node has that was given such a certificate.
+    /// Signs such a certificate, and returns the PEM files that a node would be given.
     pub fn sign(&self, wanted: &Wanted<'_>) -> Pem {
         let mut params = named(wanted.name, wanted.cluster);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

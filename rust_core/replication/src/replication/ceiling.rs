@@ -1,4 +1,5 @@
-//! The durable limit of garbage collection, from which a restart learns what may be gone.
+//! The durable limit of garbage collection, from which a restart learns which versions may have
+//! been collected.
 //!
 //! The horizon is only in memory. It never passes the clock's durable bound minus the time for which
 //! versions are kept, and never the *ceiling*, a slot of the log that follows the oldest retention

@@ -225,7 +225,7 @@ impl Replication {
         Ok(true)
     }
 
-    /// Applies what was committed, at once if it can be, or has it applied.
+    /// Applies committed entries at once if possible, or hands them to the apply worker.
     fn apply(&mut self, now: Nanos, range: Committed) -> Result<()> {
         let Committed { gid, first, .. } = range;
         let stands = self.applied_index(gid);
@@ -287,7 +287,7 @@ impl Replication {
             }
             let all_have = self.machine.all_have(gid).expect("a group of this node");
             let upto = if too_long { flushed } else { flushed.min(all_have) };
-            // Tables may hold what the worker has not reported yet.
+            // Tables may hold entries that the worker has not reported yet.
             let upto = upto.min(self.marks.get(&gid).map_or(upto, |mark| mark.index));
             let first = self.log.bounds(stream).first;
             let is_many = upto.0 + 1 >= first + self.release_entries;
@@ -307,7 +307,7 @@ impl Replication {
     /// How long `poll` will have no work, unless a worker or a command brings some.
     pub fn sleep_ns(&mut self) -> Nanos {
         if !self.stamps.is_settled() {
-            // Whatever the machine has waits for the clock.
+            // The machine's pending output must wait for the clock.
             return LOOK_AGAIN_NS;
         }
         let has_more = self.has_more || self.machine.has_ready();

@@ -264,13 +264,14 @@ pub fn renew_formation(log: &Log, formation: &Formation) -> Result<()> {
     raise_version(log, formation, VERSION)
 }
 
-/// Raises the formation to the version of a directory with shard groups; durable with whatever is pushed next.
+/// Raises the formation to the version of a directory with shard groups; it becomes durable with
+/// the next records pushed.
 pub fn mark_sharded(log: &Log, formation: &Formation) -> Result<()> {
     raise_version(log, formation, VERSION_SHARDED)
 }
 
-/// Raises the formation to the version of a directory whose nodes or groups change; durable with
-/// whatever is pushed next.
+/// Raises the formation to the version of a directory whose nodes or groups change; it becomes
+/// durable with the next records pushed.
 pub fn mark_membership(log: &Log, formation: &Formation) -> Result<()> {
     raise_version(log, formation, VERSION_MEMBERSHIP)
 }

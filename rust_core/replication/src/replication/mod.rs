@@ -158,7 +158,7 @@ pub struct Effects {
     pub clock: Vec<ClockEvent>,
     /// Whether anything was done.
     pub moved: bool,
-    /// Call `poll` again after so long at the latest; 0 while there is more to do.
+    /// The longest time to wait before calling `poll` again; 0 while there is more to do.
     pub sleep_ns: Nanos,
 }
 
@@ -171,7 +171,7 @@ impl Effects {
     }
 }
 
-/// A group's state, with the running hash of what is applied.
+/// A group's state, with the running hash of the applied entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// Term, leader, indexes, members.

@@ -18,7 +18,7 @@ const RARITY: u64 = 2;
 struct Run {
     world: World,
     trouble: Trouble,
-    /// One in so many writes is large.
+    /// One in this many writes is large.
     large: u64,
 }
 
@@ -62,7 +62,8 @@ impl Run {
         }
     }
 
-    /// Trouble ends; within a minute of simulated time everybody must have applied the same.
+    /// Ends the faults. Within a minute of simulated time, all nodes must have applied the same
+    /// entries.
     fn heal(&mut self) {
         let world = &mut self.world;
         trouble::end(world);

@@ -19,7 +19,7 @@ use phantom_sim::{Boot, DIR, MS, Machines, Simulation, cluster_id, fresh_disks};
 
 use crate::world::{Common, Replica};
 
-/// Between an election that is due and the campaign, at most.
+/// The longest delay between an election becoming due and the campaign.
 const BACK_OFF_MAX: Nanos = 300 * MS;
 /// The extra election delay of a node without free space, so that others win first.
 const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;

@@ -40,7 +40,7 @@ fn fill(world: &mut World, n: usize, free: u64) {
     assert_ne!(free_space(world, n), FreeSpace::Enough);
 }
 
-/// Writes through a leader until so many are acknowledged.
+/// Writes through a leader until `count` are acknowledged.
 fn write(world: &mut World, n: usize, count: usize) {
     let kept = |world: &World| world.common.judge.lock().kept.get(&ROWS).map_or(0, Set::len);
     let wanted = kept(world) + count;
@@ -235,7 +235,7 @@ fn a_disk_without_a_byte_ends_the_node_and_it_starts_again_with_a_few() {
     }
     assert!(world.nodes[full].up.is_none(), "it could not keep what it was sent");
     write(&mut world, lead, 30);
-    // Not even that which the start itself makes.
+    // No space even for the writes of startup.
     world.nodes[full].fs.set_budget(0);
     world.start(full);
     assert!(world.nodes[full].up.is_none(), "there is no space for the note that it starts");
@@ -249,7 +249,7 @@ fn a_disk_without_a_byte_ends_the_node_and_it_starts_again_with_a_few() {
     world.judge_contents();
 }
 
-/// One seed: disks fill and empty, nodes fall and stand up, and writes go on.
+/// One seed: disks fill and empty, nodes crash and restart, and writes go on.
 fn fill_and_empty(seed: u64) -> u64 {
     let mut world = World::new(seed, 3);
     world.common.disk_reserve = Some(RESERVE);

@@ -25,7 +25,7 @@ struct Acknowledged {
 #[derive(Default)]
 pub struct Judge {
     leaders: Map<(GroupId, Term), NodeId>,
-    /// Applied by anybody: term and token of each entry that was a batch.
+    /// The term and token of each batch entry that any node has applied.
     applied: Map<(GroupId, LogIndex), (Term, u64)>,
     hashes: Map<(GroupId, LogIndex), u64>,
     proposed: Map<u64, Proposed>,
@@ -47,7 +47,7 @@ pub fn token_of(txn: [u8; 16]) -> u64 {
     u64::from_le_bytes(txn[..8].try_into().unwrap())
 }
 
-/// Tells the judge what a node applies.
+/// Reports the batches that a node applies to the checker.
 pub struct Witness(pub Arc<Mutex<Judge>>);
 
 impl Observer for Witness {
@@ -120,7 +120,8 @@ impl Judge {
         }
     }
 
-    /// Leases of a group are apart: no other term was read by lease at this stamp.
+    /// Checks that a group's leases are disjoint: no other term served a lease read at this
+    /// timestamp.
     pub fn lease(&mut self, gid: GroupId, outcome: BarrierOutcome) {
         let BarrierOutcome::Open { stamp, term, .. } = outcome else { panic!("{outcome:?}") };
         self.lease_reads += 1;

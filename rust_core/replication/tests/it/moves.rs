@@ -23,7 +23,7 @@ use crate::world::key_of;
 const NODES: usize = 5;
 const SHARD: GroupId = GroupId(3);
 const GROUPS: [GroupId; 3] = [GroupId::SYSTEM, GroupId::ROWS, SHARD];
-/// A transfer is abandoned after so long without a reply.
+/// A transfer is abandoned after this long without a reply.
 const PATIENCE: Nanos = 3_000 * MS;
 /// How many rows each group has at most.
 const ROWS: u64 = 40;
@@ -89,7 +89,7 @@ impl Run {
         });
     }
 
-    /// Takes one step of a drawn node's way into or out of a group.
+    /// Takes the next step of adding a random node to a group, or of removing it.
     fn change(&mut self, gid: GroupId) {
         let Some((n, status)) = self.leader(gid) else { return };
         let (list, node) = (status.group.list, NodeId(1 + trouble::any(&mut self.world) as u32));
@@ -201,7 +201,8 @@ impl Run {
         }
     }
 
-    /// Whether all members of each group have applied all of its log, and nobody else has a replica.
+    /// Whether all members of each group have applied all of its log, and no other node has a
+    /// replica.
     fn has_converged(&mut self) -> bool {
         GROUPS.iter().all(|gid| {
             let Some((_, led)) = self.leader(*gid) else { return false };
@@ -236,7 +237,7 @@ impl Run {
         found
     }
 
-    /// Trouble ends. All members must come to hold the same rows, with every acknowledged write.
+    /// Ends the faults. All members must come to hold the same rows, with every acknowledged write.
     fn heal(&mut self) {
         trouble::end(&mut self.world);
         self.is_calm = true;

@@ -360,7 +360,7 @@ fn a_stopped_node_answers_everybody_and_takes_nothing() {
     let mut world = started(3);
     let lead = leader(&world, GROUPS[1]);
     world.propose(lead, GROUPS[1], 10).expect("it leads");
-    // A follower's barrier waits for the leader's word; the leader's own would wait for nothing.
+    // A follower's barrier waits for the leader's answer; the leader's own barrier would not wait.
     let asking = (lead + 1) % 3;
     world.barrier(asking, GROUPS[1]);
     let stopped = world.nodes[asking].up.as_mut().unwrap().replication.stop().unwrap();

@@ -40,7 +40,7 @@ fn start(n: u32, clock: &Arc<dyn Clock>) -> Node {
     Node { replication, runtime }
 }
 
-/// Polls all nodes once, carries their bytes, and returns what each had to say.
+/// Polls all nodes once, carries their bytes, and returns the effects of each.
 fn turn(nodes: &mut [Node]) -> Vec<Effects> {
     let mut all = Vec::new();
     for n in 0..nodes.len() {
@@ -57,7 +57,7 @@ fn turn(nodes: &mut [Node]) -> Vec<Effects> {
     all
 }
 
-/// Sleeps until a worker has something to say, or a timer is due.
+/// Sleeps until a worker has a result, or a timer is due.
 fn wait(nodes: &[Node], effects: &[Effects]) {
     let busy = effects.iter().any(|e| !e.out.is_empty() || !e.done.is_empty());
     let sleep = effects.iter().map(|e| e.sleep_ns).min().unwrap();

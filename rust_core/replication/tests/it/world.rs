@@ -198,7 +198,7 @@ impl World {
         }
     }
 
-    /// Whether all nodes have applied the same, which is all that is committed.
+    /// Whether all nodes have applied exactly the committed entries.
     pub fn has_converged(&self) -> bool {
         let status = |node: &Machine<Replica>, gid| node.up.as_ref()?.replication.status(gid);
         GROUPS.iter().all(|gid| {
@@ -210,7 +210,7 @@ impl World {
         })
     }
 
-    /// Leaves so much free on a node's disk.
+    /// Leaves `bytes` free on a node's disk.
     pub fn leave_free(&self, n: usize, bytes: u64) {
         let fs = &self.nodes[n].fs;
         let space = fs.space().expect("a simulated disk tells");

@@ -1,4 +1,4 @@
-//! The ledger of one commit: what its participants have answered, and which steps that permits.
+//! The ledger of one commit: its participants' answers, and the steps that they permit.
 //!
 //! A transaction is committed exactly when every participant has prepared it. The ledger holds the
 //! evidence, so a bug in the coordinator can delay a commit but cannot tear it.

@@ -28,11 +28,12 @@ use crate::commit_records::Records;
 use crate::gateway::{Context, FlowEvent, Gateway, Input, Owner, Start};
 use crate::leader::work::{PartState, Resolution, ShardReply, ShardWork, Work};
 
-/// A commit stays open for this long. Then its client gets what is known, and recovery takes over.
+/// A commit stays open for this long. Then its client gets the outcome as far as it is known, and
+/// recovery takes over.
 const OPEN_NS: Nanos = 10_000_000_000;
 /// A lost reply is reported after this delay, which paces the retries.
 const RETRY_NS: Nanos = 20_000_000;
-/// Replies that nobody waits for are reported with the next event, or after this long.
+/// Replies that have no waiter are reported with the next event, or after this long.
 const IDLE_REPORT_NS: Nanos = 5_000_000;
 /// A prepared part is recovered once its vote is this old, in milliseconds.
 const RECOVER_AFTER_MS: u64 = 1_000;
@@ -65,7 +66,7 @@ pub struct Commit {
 struct Open {
     txn: TxnId,
     ledger: Ledger,
-    /// `client`, `prepared` or `outcome`: what has opened it.
+    /// The reason for opening the commit: `client`, `prepared` or `outcome`.
     origin: &'static str,
     is_strict: bool,
     client: Option<Owner>,
@@ -224,7 +225,7 @@ impl Commits {
     /// Carries out the coordinator's commands, as far as the ledger permits them.
     ///
     /// # Errors
-    /// For commands that do not decode.
+    /// Fails if the commands do not decode.
     pub fn command(
         &mut self,
         number: u64,

@@ -34,7 +34,7 @@ use crate::catalog::Catalog;
 
 /// The folder of the segment files, in the data directory.
 const FOLDER: &str = "indexes";
-/// The time between two looks at all indexes.
+/// The interval between checks of all indexes.
 const LOOK_EVERY_NS: Nanos = 200_000_000;
 /// The time between two refreshes that no search has asked for.
 const REFRESH_EVERY_NS: Nanos = 1_000_000_000;
@@ -116,7 +116,8 @@ impl Indexes {
         }
     }
 
-    /// Takes the workers' results and starts what is due. Searches that have ended are appended to `ended`.
+    /// Takes the workers' results and starts the jobs that are due. Searches that have ended are
+    /// appended to `ended`.
     ///
     /// Only searches set a timer: replication polls a few times a second anyway.
     pub fn poll(&mut self, replication: &Replication, now: Nanos, ended: &mut Vec<(u64, Vec<u8>)>) {

@@ -136,7 +136,8 @@ impl VectorIndexes {
         }
     }
 
-    /// Takes the workers' results and starts what is due. With `is_awaited`, a new catalog is followed at once.
+    /// Takes the workers' results and starts the jobs that are due. With `is_awaited`, a new
+    /// catalog is followed at once.
     pub fn poll(&mut self, replication: &Replication, now: Nanos, is_awaited: bool) {
         for done in self.done.take() {
             self.on_done(done, replication, now);
@@ -305,7 +306,7 @@ impl VectorIndexes {
 }
 
 impl Open {
-    /// Takes the result of a refresh, and returns what to publish.
+    /// Takes the result of a refresh, and returns the data to publish.
     fn finish_refresh(
         &mut self,
         sight: &Sight,

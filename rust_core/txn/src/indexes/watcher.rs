@@ -1,5 +1,6 @@
-//! Notes the keys that applied batches write in indexed relations. It may run on the node's thread, so it only copies
-//! keys. It must come before the observer that reports a batch to the horizon.
+//! Notes the keys that applied batches write in indexed relations. The watcher may run on the
+//! node's thread, so it only copies keys. It must come before the observer that reports a batch to
+//! the horizon.
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Timestamp};

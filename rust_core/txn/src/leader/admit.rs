@@ -187,7 +187,8 @@ impl GroupLeader {
         term: Term,
     ) {
         if !self.is_ready && context.shared.horizon.has_prepared(self.group) {
-            // Any barrier of this term proves what its first one does, and no read may pass a prepared part.
+            // Any barrier of this term proves the same as the term's first barrier, and no read may
+            // pass a prepared part.
             self.became_ready(context, term);
         }
         let has_prepared = !self.shards.prepared.is_empty();
@@ -420,7 +421,7 @@ impl GroupLeader {
         let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
         let mut check = StorageCheck::default();
         let active = self.get(request);
-        // An INSERT looks at the newest rows; its reads are noted once it is evaluated.
+        // An INSERT reads the newest rows; its reads are noted once it is evaluated.
         if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
             let has_snapshot = active.scope.has_snapshot();
             if active.scope.level == Level::Serializable {

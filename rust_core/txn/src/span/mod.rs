@@ -440,7 +440,7 @@ impl Spans {
         self.queues.rounds.note_answer(peer, round);
     }
 
-    /// Queues what workers, clock rounds and replicas have come to.
+    /// Queues the events from workers, clock rounds and replicas.
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
         let Queues { rounds, waiting, stepped, fragments, .. } = &mut self.queues;
         self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));

@@ -79,7 +79,8 @@ impl Fences {
         fences
     }
 
-    /// No fences: the replicas are read as they are, and the leaders compare what that shows.
+    /// No fences: the replicas are read as they are, and the leaders compare the rows that were
+    /// read.
     pub fn none(context: &mut Context<'_>) -> Self {
         let at = context.replication.clock_now();
         Self { at, missing: Map::new(), taken: Map::new(), answered: 0 }
@@ -210,7 +211,7 @@ impl Fences {
 }
 
 /// Checks that the fenced replicas have the tables that a statement was bound to. One commit
-/// changes a table in all of its shards, so the first one that is read speaks for all.
+/// changes a table in all of its shards, so checking the first shard that is read suffices.
 ///
 /// # Errors
 /// A stale schema: the session binds the statement again.

@@ -391,7 +391,7 @@ impl Statement {
         flows.work(running, self.run.storage.as_ref().expect("a run has its storage"));
     }
 
-    /// The executor is through: sends what remains to be written and locked.
+    /// The executor has finished: sends the remaining writes and locks.
     fn computed(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) -> Result<()> {
         let planned = Arc::clone(&self.query.planned);
         if let Command::Insert(insert) = &planned.query.command
@@ -499,7 +499,8 @@ impl Statement {
             }
             (Verdict::Applied, ..) => self.run_again(flows),
             (Verdict::Skipped, ..) => {
-                // Others take rows from the same queue: what it has locked must not stay locked.
+                // Other transactions take rows from the same queue, so this run's locks must be
+                // released.
                 self.held_keys = None;
                 flows.undo(self.first_flows.1);
                 self.run_again(flows)

@@ -70,7 +70,7 @@ pub fn locked_keys(applies: &Map<GroupId, Apply>) -> Set<Vec<u8>> {
     keys.map(|(key, _)| key.clone()).collect()
 }
 
-/// One batch of `Apply` requests on its way.
+/// One batch of `Apply` requests in flight.
 pub struct Applying {
     applies: Map<GroupId, Arc<Apply>>,
     /// The groups that are still to be visited one by one.

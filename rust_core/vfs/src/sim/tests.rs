@@ -1,4 +1,4 @@
-//! Claims about what survives a crash of the simulated disk.
+//! Tests of which data survives a crash of the simulated disk.
 
 use super::*;
 use crate::{read_up_to, write_all_at};

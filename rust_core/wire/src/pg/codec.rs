@@ -339,7 +339,7 @@ fn read_target(reader: &mut Reader<'_>) -> Result<Target, Error> {
     }
 }
 
-/// Appends a backend message: its type, its length, and what `body` writes.
+/// Appends a backend message: its type, its length, and the bytes that `body` writes.
 pub fn write_message(out: &mut Vec<u8>, kind: u8, body: impl FnOnce(&mut Vec<u8>)) {
     // Most messages fit: an answer's buffer does not grow byte by byte.
     out.reserve(256);
@@ -356,7 +356,7 @@ pub fn write_message(out: &mut Vec<u8>, kind: u8, body: impl FnOnce(&mut Vec<u8>
 /// Like `write_message`, but appends nothing if `body` fails.
 ///
 /// # Errors
-/// That of `body`.
+/// Any error from `body`.
 pub fn try_write_message(
     out: &mut Vec<u8>,
     kind: u8,

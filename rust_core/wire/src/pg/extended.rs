@@ -183,7 +183,7 @@ impl PgSession {
                     self.fail_extended(&error);
                 }
                 Ok(statement) => {
-                    // Parameters keep their types, whatever becomes of the tables.
+                    // Parameters keep their types, even if the tables change.
                     self.parameter_description(&statement);
                     if self.is_old(name) {
                         self.renew(name.to_owned(), Frontend::Describe(target, name.to_owned()));

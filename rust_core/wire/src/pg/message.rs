@@ -36,7 +36,8 @@ pub enum Request {
     },
     /// Fetch more rows of the running statement; answered like `Run`.
     More,
-    /// Commit the session's transaction; answered with `Outcome::Done`. It ends even on failure.
+    /// Commit the session's transaction; answered with `Outcome::Done`. The transaction ends even
+    /// on failure.
     Commit,
     /// Look up the role that a client logs in as; answered with `Outcome::Login`.
     Login {
@@ -141,6 +142,6 @@ pub enum Progress {
     Waiting,
     /// The client reads too slowly; step again when output has been taken.
     Flooded,
-    /// The session is over: send what is left and close the connection.
+    /// The session is over: send the remaining output and close the connection.
     Closing,
 }

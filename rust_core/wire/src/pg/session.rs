@@ -48,7 +48,7 @@ pub struct PgSession {
     pub(super) settings: Settings,
     input: Vec<u8>,
     consumed: usize,
-    /// Whether the client has said that it sends no more.
+    /// Whether the client has signalled the end of its input.
     input_ended: bool,
     pub(super) out: Vec<u8>,
     /// The length of the prefix of `out` that may be sent.
@@ -64,7 +64,7 @@ pub struct PgSession {
     awaiting: bool,
     outcome: Option<Outcome>,
     pub(super) skipping: bool,
-    /// An Execute of a write that waits for its Sync, and what came after it.
+    /// An Execute of a write that waits for its Sync, and the messages after it.
     pub(super) deferred: Option<Deferred>,
     pub(super) replay: VecDeque<Frontend>,
     pub(super) statements: ByName<Statement>,

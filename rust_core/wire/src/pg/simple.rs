@@ -95,7 +95,7 @@ impl PgSession {
         self.ask(request, Activity::Preparing { offset: piece.offset, rest: pieces });
     }
 
-    /// Runs a statement of a query string; only one that was prepared before has values.
+    /// Runs a statement of a query string; only a previously prepared statement has values.
     pub(super) fn run_piece(
         &mut self,
         statement: &Arc<Prepared>,

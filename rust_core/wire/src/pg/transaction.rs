@@ -102,7 +102,7 @@ impl PgSession {
         self.standby.is_so = is_so;
     }
 
-    /// The next transaction begins, if none is under way.
+    /// Begins the next transaction, if none is in progress.
     pub(super) fn begin_transaction(&mut self) {
         if self.transaction_time.is_none() {
             self.transaction_time = Some(self.now);

@@ -7,8 +7,8 @@
 //!
 //! - Commands take effect in the order of their arrival. Consecutive reads, or consecutive SETs,
 //!   may share one statement, which is atomic.
-//! - A shortcut that fails without effect passes its commands to the control plane. One whose
-//!   outcome is unknown says so, and is never repeated.
+//! - A shortcut that fails without effect passes its commands to the control plane. A shortcut with
+//!   an unknown outcome reports that, and is never repeated.
 //! - A broken frame ends the connection, after the replies to the commands before it.
 //!
 //! ```text

@@ -106,7 +106,7 @@ impl Directory for InMemory {
         Ok(())
     }
 
-    /// A directory has one user, so locks exclude nobody.
+    /// A directory has one user, so locks are no-ops.
     fn acquire_lock(&self, _: &Lock) -> Result<DirectoryLock, LockError> {
         Ok(DirectoryLock::from(Box::new(())))
     }

@@ -37,7 +37,7 @@ struct CachedPlan {
     plan: Arc<Plan>,
     catalog_version: u64,
     rows: Vec<u64>,
-    /// When the tables were last found to have about so many rows.
+    /// When the tables' row counts were last found to be about the same.
     checked_at: Cell<Nanos>,
 }
 

@@ -38,7 +38,7 @@ impl Sessions {
     /// reads.
     ///
     /// # Errors
-    /// `54000` for what a row cannot hold.
+    /// `54000` for data that does not fit in a row.
     pub(in crate::session) fn eval_here(
         &mut self,
         id: SessionId,

@@ -175,7 +175,7 @@ impl Group {
         }
     }
 
-    /// Resets whatever was known only of the members of the previous list.
+    /// Resets the state that applied only to the members of the previous list.
     fn on_new_list(&mut self, cx: &mut Context<'_>) {
         let members = self.members().clone();
         cx.out.met.extend(members.nodes().filter(|node| *node != self.me.node));

@@ -68,7 +68,7 @@ impl Group {
         self.answer(leader, Body::Accepted { matched, epoch }, cx);
     }
 
-    /// Begins an installation, after which the caller may discard what the replica has applied.
+    /// Begins an installation, after which the caller may discard the replica's applied state.
     pub fn begin_install(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
         // A leader of an older release names no term, so its claim cannot be checked.
         if self.is_installing || self.lacks.is_none_or(|entry| entry.term == Term(0)) {

@@ -1,4 +1,4 @@
-//! A transfer between two shards, stopped at the steps of its commit that drawn faults seldom hit.
+//! A transfer between two shards, stopped at the steps of its commit that random faults seldom hit.
 
 use phantom_base::{GroupId, NodeId, marks};
 use phantom_query::catalog::{Index, IndexKey, Table};

@@ -1,4 +1,4 @@
-//! Distributed tables: the workloads of `statements` across shards, under the same drawn faults.
+//! Distributed tables: the workloads of `statements` across shards, under the same random faults.
 //!
 //! ```text
 //! commits       one commit across shards, stopped at each of its steps

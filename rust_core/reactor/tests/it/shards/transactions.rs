@@ -14,7 +14,7 @@ const COLLECT_NS: Nanos = 2_000 * MS;
 /// An action, and the groups that it is sent to.
 pub type Action = (&'static str, Vec<u64>);
 
-/// What is known of one commit: `State` in `coordinator.py`.
+/// The known state of one commit: `State` in `coordinator.py`.
 #[derive(Default)]
 struct Commit {
     participants: Set<u64>,
@@ -72,7 +72,7 @@ impl Commit {
 
 /// A request that waits for locks of other sessions.
 struct Wait {
-    /// Its group, its transaction and its number.
+    /// The request's group, transaction and number.
     name: (u64, [u8; 16], u64),
     pid: u32,
     wants_table: bool,
@@ -83,7 +83,7 @@ struct Wait {
 struct Collection {
     token: u64,
     expires: Nanos,
-    /// The result of the first one, if this is the second.
+    /// The result of the first collection, if this is the second.
     earlier: Option<Vec<Wait>>,
 }
 
@@ -93,7 +93,7 @@ pub struct Transactions {
     open: Map<u64, Commit>,
     collection: Option<Collection>,
     tokens: u64,
-    /// What the core has not been given yet.
+    /// The commands that have not been passed to the core yet.
     pub commands: Vec<Command>,
 }
 
@@ -169,7 +169,7 @@ impl Transactions {
     }
 }
 
-/// The verb that gives the core commands for a commit.
+/// The `Command` that gives the core commands for a commit.
 pub fn commit_command(number: u64, commands: &[Action]) -> Command {
     Command::Commit(number, minicbor::to_vec(commands).unwrap())
 }

@@ -1,5 +1,6 @@
-//! A statement is cancelled while a worker has it; what the worker found must not answer the next. One
-//! that a disk has, and that may be too late to cancel, is not waited for without end.
+//! Cancellation of statements. If a worker is running the statement, its result must not answer the
+//! next statement. If the statement waits for the disk and may be too late to cancel, the wait is
+//! bounded.
 
 use phantom_reactor::traffic::Event;
 use phantom_sim::{MS, Simulation};
@@ -27,7 +28,7 @@ fn idle_workers(cluster: &mut Cluster, client: &mut Client) -> Option<super::cli
 fn what_a_worker_found_for_a_cancelled_statement_is_not_the_answer_of_the_next() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
-    // Once before, so that both are one plan.
+    // Run it once beforehand, so that both statements share one plan.
     client.execute(COUNT, &["1".to_owned()]);
     let first = cluster.calm_until(COUNT, |cluster| answered(cluster, &mut client));
     assert_eq!(first.rows, [[Some("2".to_owned())]]);
@@ -43,7 +44,7 @@ fn what_a_worker_found_for_a_cancelled_statement_is_not_the_answer_of_the_next()
     assert_eq!(next.rows, [[Some("101".to_owned())]]);
 }
 
-/// Waits until a node has closed who has asked it for a cancellation.
+/// Waits until the node has closed the connection that sent a cancel request.
 fn is_closed(cluster: &mut Cluster, listener: &mut Wire) {
     cluster.until("who asked is closed", |cluster| {
         cluster.net.pass(cluster.now());
@@ -57,7 +58,7 @@ fn a_statement_is_cancelled_through_any_node_and_no_control_plane_hears_of_it() 
     let mut cluster = started();
     for through in 0..3 {
         let mut client = connected(&mut cluster, 0);
-        // Its plan waits for the control plane, which is not there any more.
+        // The statement waits for a plan from the control plane, which no longer answers.
         cluster.keeps_plans = true;
         client.query("SELECT count(*) FROM rows");
         assert_eq!(small_steps(&mut cluster, &mut client, 100), None);
@@ -102,14 +103,14 @@ fn a_write_that_a_disk_has_ends_by_its_timeout_as_unknown() {
 
     client.query("INSERT INTO rows VALUES (1, 'one')");
     let asked_at = cluster.now();
-    // The disk takes nothing: no worker comes back from it.
+    // The disk hangs, so no worker returns from it.
     let answer = loop {
         if let Some(answer) = answered(&mut cluster, &mut client) {
             break answer;
         }
         assert!(cluster.now() < asked_at + 5_000 * MS, "it waits for the disk");
         if cluster.now() > asked_at + 1_500 * MS {
-            // Who asks again does not wait longer for it.
+            // A repeated cancel request does not extend the wait.
             client.cancel(&mut cluster);
         }
         cluster.pass(MS);
@@ -120,7 +121,7 @@ fn a_write_that_a_disk_has_ends_by_its_timeout_as_unknown() {
     assert!(message.contains("statement timeout"), "{message}");
     assert!(cluster.now() >= asked_at + 1_000 * MS, "it had its time");
 
-    // When the disk is back, the session is as good as any, and so is the row.
+    // Once the disk is back, the session and the row are both usable.
     client.query("SELECT id FROM rows");
     let rows = cluster.calm_until("rows", |cluster| answered(cluster, &mut client));
     assert_eq!((rows.error, rows.rows.len()), (None, 1));

@@ -1,14 +1,14 @@
-//! One connection of a client: messages of PostgreSQL's protocol out, one answer in.
+//! A client connection that sends PostgreSQL protocol messages and collects one answer at a time.
 
 use phantom_reactor::traffic::Command;
 
 use crate::client::{Client as Wire, message, query};
 use crate::cluster::{Cluster, PG};
 
-/// The first word of a cancel request behind its length.
+/// The code that follows the length in a cancel request.
 const CANCEL_REQUEST: u32 = 80_877_102;
 
-/// What a statement was answered.
+/// The answer to a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
     /// Values in text form.
@@ -18,7 +18,7 @@ pub struct Answer {
     pub error: Option<(String, String)>,
 }
 
-/// How far a connection is.
+/// The progress of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     Waiting,
@@ -45,7 +45,7 @@ impl Client {
         self.wire.say(&query(text));
     }
 
-    /// Sends a simple query but for its last byte: it is never worked on.
+    /// Sends a simple query except for its last byte, so that it never runs.
     pub fn begin_query(&mut self, text: &str) {
         let mut query = query(text);
         query.pop();
@@ -58,7 +58,7 @@ impl Client {
         self.run("", values);
     }
 
-    /// Prepares a statement under a name; what comes next is answered with it.
+    /// Prepares a named statement. Its reply arrives as part of the next answer.
     pub fn prepare(&mut self, name: &str, text: &str) {
         self.wire.say(&parse(name, text));
     }
@@ -83,37 +83,36 @@ impl Client {
         self.told.is_suspended
     }
 
-    /// Whether a transaction block is left to be ended.
+    /// Whether a transaction block is still open.
     pub fn is_in_block(&self) -> bool {
         self.told.is_in_block
     }
 
-    /// Ends its pieces.
+    /// Sends Sync, ending a statement that was fetched in pieces.
     pub fn sync(&mut self) {
         self.told.is_suspended = false;
         self.wire.say(&message(b'S', &[]));
     }
 
-    /// What the node knows its session by.
+    /// The pid of the client's session.
     pub fn pid(&self) -> u32 {
         self.told.key.0
     }
 
-    /// Ends what it waits for, as a cancel request does.
+    /// Cancels the running statement, as a cancel request does.
     pub fn cancel(&self, cluster: &mut Cluster) {
         cluster.core(self.node).cancel_by_key(self.told.key.0, self.told.key.1);
-        // A turn follows.
+        // Make the node run a turn.
         let token = cluster.token();
         cluster.post(self.node, Command::Look(token));
     }
 
-    /// Sends a cancel request to a node's listener; whose statement is to end is another's to
-    /// say.
+    /// Sends a cancel request to a node's listener. The statement may be running on another node.
     pub fn cancel_through(&self, cluster: &Cluster, node: usize) -> Wire {
         Self::cancel_of(cluster, node, self.told.key)
     }
 
-    /// Sends a cancel request for a pid, with what is to prove it.
+    /// Sends a cancel request for a pid, with its secret.
     pub fn cancel_of(cluster: &Cluster, node: usize, (pid, secret): (u32, u32)) -> Wire {
         let mut listener = Wire::dial(cluster, node, PG);
         let words = [16, CANCEL_REQUEST, pid, secret];
@@ -121,12 +120,12 @@ impl Client {
         listener
     }
 
-    /// Hangs up, whatever it waits for.
+    /// Closes the connection, even if a statement is running.
     pub fn close(self) {
         self.wire.close();
     }
 
-    /// Says and hears what can be said and heard now.
+    /// Sends and receives as many bytes as possible without blocking.
     pub fn pump(&mut self, cluster: &mut Cluster) -> Progress {
         cluster.net.pass(cluster.now());
         self.wire.pump();
@@ -138,18 +137,18 @@ impl Client {
     }
 }
 
-/// What a connection has been told.
+/// The state built from the messages that a connection has received.
 #[derive(Default)]
 pub struct Told {
     answer: Answer,
-    /// Its pid and its secret.
+    /// The session's pid and secret.
     key: (u32, u32),
     is_suspended: bool,
     pub is_in_block: bool,
 }
 
 impl Told {
-    /// Reads whole messages; the answer, once ReadyForQuery has come.
+    /// Reads complete messages, and returns the answer once `ReadyForQuery` has arrived.
     pub fn read(&mut self, heard: &mut Vec<u8>) -> Option<Answer> {
         while let Some(head) = heard.get(1..5) {
             let len = u32::from_be_bytes(head.try_into().unwrap()) as usize;
@@ -182,7 +181,7 @@ pub fn parse(name: &str, text: &str) -> Vec<u8> {
     message(b'P', &[name.as_bytes(), b"\0", text.as_bytes(), b"\0\0\0"].concat())
 }
 
-/// The messages that run one with values.
+/// The messages that run a prepared statement with values.
 pub fn run(name: &str, values: &[String]) -> [Vec<u8>; 3] {
     let mut bind = [b"\0", name.as_bytes(), b"\0\0\0"].concat();
     bind.extend_from_slice(&(values.len() as u16).to_be_bytes());

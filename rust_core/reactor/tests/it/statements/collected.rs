@@ -1,4 +1,4 @@
-//! What nobody wants goes: old versions, so that a table whose rows are changed again and again does not grow,
+//! Garbage collection removes old versions, so that a table does not grow under repeated updates,
 //! and the rows of dropped tables.
 
 use phantom_base::{GroupId, Random, SeededRandom};
@@ -9,12 +9,12 @@ use super::resets::started;
 use super::workload::prepare;
 use crate::cluster::Cluster;
 
-/// Each change writes so much; all together several times what a memtable holds.
+/// The bytes that each change writes. All changes together fill a memtable several times.
 const VALUE_BYTES: usize = 64 << 10;
 const ROWS: usize = 8;
 const CHANGES: usize = 600;
 
-/// Letters that are drawn: what repeats itself would be packed to nothing.
+/// Random letters, because repetitive data would compress to nothing.
 fn value(n: usize) -> String {
     let mut random = SeededRandom::new(n as u64);
     let letters = (0..VALUE_BYTES).map(|_| char::from(b'A' + random.below(58) as u8));
@@ -35,7 +35,7 @@ fn a_table_under_constant_updates_stops_growing() {
         assert_eq!(answer.error, None);
     }
     (0..CHANGES).for_each(|n| change(&mut cluster, n));
-    // One more each, when all that came before is older than versions are kept.
+    // Change each row once more, after all earlier versions have outlived the retention period.
     cluster.steps(1_000);
     (0..ROWS).for_each(|n| change(&mut cluster, n));
     let written = (CHANGES * VALUE_BYTES) as u64;
@@ -114,7 +114,7 @@ fn deletes_are_taken_by_full_disks_and_make_space_on_them() {
     let refusal = |cluster: &mut Cluster, text| cluster.ask(1, text).error.map(|(code, _)| code);
     let full = Some("53100".to_owned());
 
-    // The reserve is 256 MiB, and half of it is the node's alone.
+    // The reserve is 256 MiB, and half of it is for the node's own use.
     leave_free(&mut cluster, 100);
     assert_eq!(refusal(&mut cluster, "DELETE FROM rows WHERE id = 1"), full);
     leave_free(&mut cluster, 200);

@@ -1,4 +1,4 @@
-//! What a test asks of a cluster in one call, while there is no trouble.
+//! One-call operations that tests run on a cluster while no faults are injected.
 
 use phantom_base::GroupId;
 use phantom_query::catalog::Table;
@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::shards::group_of;
 
 impl Cluster {
-    /// Makes a table as CREATE TABLE does, through a node. There is no trouble meanwhile.
+    /// Creates a table through a node, as CREATE TABLE does. No faults are injected meanwhile.
     pub fn create(&mut self, n: usize, table: &Table) {
         for set in table.sets().filter(|_| table.is_distributed()) {
             self.write_rows(n, group_of(set), &control::creation_in_shard(table, set));
@@ -19,7 +19,7 @@ impl Cluster {
         self.write_rows(n, GroupId::ROWS, &control::creation(table));
     }
 
-    /// Writes system rows through a node. There is no trouble meanwhile.
+    /// Writes system rows through a node. No faults are injected meanwhile.
     pub fn write_rows(&mut self, n: usize, group: GroupId, puts: &[u8]) {
         let token = self.token();
         self.post(n, Command::WriteRows(token, group, puts.to_vec()));
@@ -28,7 +28,7 @@ impl Cluster {
         assert!(control::is_ok(&outcome), "{outcome:02x?}");
     }
 
-    /// Runs one statement on a connection of its own, without trouble.
+    /// Runs one statement on a connection of its own, without faults.
     pub fn ask(&mut self, n: usize, text: &str) -> Answer {
         let mut client = Client::connect(self, n);
         let wait = |cluster: &mut Self, client: &mut Client| {

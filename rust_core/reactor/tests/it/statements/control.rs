@@ -51,7 +51,7 @@ pub fn creation_in_shard(table: &Table, set: u32) -> Vec<u8> {
     writes(&[(relation, &|out| numbered(out, table.oid), Some(&schema))], Some(0))
 }
 
-/// The write that puts another descriptor in the place of a table's.
+/// The write that replaces a table's descriptor.
 pub fn change(table: &Table) -> Vec<u8> {
     rows_of(table, None)
 }
@@ -63,7 +63,7 @@ pub fn drop(table: &Table) -> Vec<u8> {
     writes(&[(SCHEMA, &oid, None), (NAMES, &name, None), (TABLES, &oid, None)], None)
 }
 
-/// The write that gives a table's rows to another version of its descriptor, which is nowhere.
+/// The write that assigns a table's rows to a descriptor version that does not exist.
 pub fn change_of_nothing(table: &Table) -> Vec<u8> {
     let schema = [(table.version + 1).to_be_bytes(), table.oid.to_be_bytes()].concat();
     writes(&[(SCHEMA, &|out| numbered(out, table.oid), Some(&schema))], None)
@@ -98,7 +98,8 @@ pub fn row_of_a_node(id: u32, row: &[u8]) -> Vec<u8> {
 
 type Key<'a> = &'a dyn Fn(&mut Encoder<&mut Vec<u8>>);
 
-/// Writes that want to find such a version, or whatever is there. Without a value a row is removed.
+/// Encodes writes that expect the version `seen`, or any version if it is `None`. A write without a
+/// value deletes the row.
 fn writes(puts: &[(u64, Key<'_>, Option<&[u8]>)], seen: Option<u64>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);

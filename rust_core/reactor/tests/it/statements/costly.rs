@@ -1,8 +1,8 @@
-//! Statements that take long by what they compute, not by what they read: a worker has them, other
-//! sessions go on beside them, and they can be ended.
+//! Statements that are slow because of computation rather than reads. They run on a worker, do not
+//! block other sessions, and can be cancelled.
 //!
-//! Nothing here takes longer than a test may. That one was left to a worker is seen by its answer,
-//! which does not come while no worker runs.
+//! No statement here runs longer than a test may. A test detects that a statement went to a worker
+//! because its answer does not arrive while no worker runs.
 
 use super::client::{Answer, Client};
 use super::control;
@@ -12,13 +12,13 @@ use phantom_sim::{MS, Simulation};
 
 /// More than the node's thread may do at once: tens of millions of steps.
 const COSTLY: &str = "repeat($1::text, 20000) LIKE '%' || repeat($1::text, 2000) || 'b'";
-/// 1, after as long.
+/// An equally costly expression that evaluates to 1.
 pub const CASE_1: &str = "CASE WHEN repeat($1::text, 20000) LIKE '%' || repeat($1::text, 2000) || 'b' \
      THEN 9 ELSE 1 END";
-/// Rounds in which a statement has gone to its leader and come back, and more.
+/// More than enough rounds for a statement to reach its leader and return.
 const ROUNDS: u64 = 60;
 
-/// Rounds in which no worker runs on the leader; the answer if it comes.
+/// Runs rounds in which no worker runs on the leader, and returns the answer if it arrives.
 fn without_workers(
     cluster: &mut Cluster,
     client: &mut Client,
@@ -44,7 +44,7 @@ fn said(cluster: &mut Cluster, client: &mut Client, text: &str) -> Answer {
     finished(cluster, client, text)
 }
 
-/// What statements by key answer: the text, its rows, and how far the counter is then.
+/// Point statements: the text, the expected rows, and the counter's value afterwards.
 fn statements() -> [(String, Vec<&'static str>, &'static str); 4] {
     let case = |yes: u32, no: u32| format!("CASE WHEN {COSTLY} THEN {yes} ELSE {no} END");
     [
@@ -90,7 +90,8 @@ fn a_costly_statement_by_key_that_is_cancelled_has_done_nothing_and_leaves_its_l
         for (text, ..) in statements() {
             said(&mut cluster, &mut client, "SET statement_timeout = 30");
             client.execute(&text, &["a".to_owned()]);
-            // Of a change the leader tells how it ended, when its worker has looked up.
+            // For a write, the leader reports the outcome once its worker has noticed the
+            // cancellation.
             let answer = without_workers(&mut cluster, &mut client, at, ROUNDS);
             let answer = answer.unwrap_or_else(|| finished(&mut cluster, &mut client, &text));
             let (code, message) = answer.error.expect("an error");
@@ -129,7 +130,7 @@ fn a_costly_statement_without_a_table_lets_others_go_on_and_ends_with_its_time()
     let answer = without_workers(&mut cluster, &mut one, 0, ROUNDS).expect("nobody is waited for");
     assert_eq!(answer.error.map(|(code, _)| code).as_deref(), Some("57014"));
 
-    // What the first run still says is not taken for an answer of the next.
+    // Late output of the first run must not be taken as the answer to the next.
     said(&mut cluster, &mut one, "SET statement_timeout = 0");
     one.execute(&text, &["b".to_owned()]);
     let answer = finished(&mut cluster, &mut one, &text);

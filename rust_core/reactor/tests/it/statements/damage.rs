@@ -1,6 +1,6 @@
 //! Every byte of the tables and of the sealed log segments of a small node is flipped, one at a time.
 //!
-//! Whatever was flipped: the node refuses to open, or ends, or answers as it did before, or answers
+//! Whichever byte is flipped, the node refuses to open, stops, answers as before, or answers
 //! `XX001`. Errors name a file and a place in it. A row is never wrong and never missing.
 
 use std::path::{Path, PathBuf};
@@ -14,13 +14,13 @@ use super::client::{Answer, Client, Progress};
 use super::control;
 use crate::cluster::Cluster;
 
-/// Enough for blocks that a node reads only when it is asked.
+/// Enough rows to fill blocks that a node reads only on demand.
 const ROWS: u32 = 24;
 /// Simulated time of one step: a node alone waits for nothing but its own clock.
 const STEP: u64 = 50 * MS;
 const STEPS_MAX: u32 = 1_000;
 
-/// What a damaged node is asked: all rows, and some by their keys, which goes by filters too.
+/// The queries for a damaged node: a full scan, and some point reads, which also use the filters.
 fn questions() -> Vec<String> {
     let by_key = (0..ROWS).step_by(5).map(|k| format!("SELECT v FROM small WHERE k = {k}"));
     ["SELECT k, v FROM small ORDER BY k".to_owned()].into_iter().chain(by_key).collect()
@@ -45,7 +45,7 @@ fn stopped_node() -> SimFs {
     cluster.core(0).replication().engine().flush().unwrap();
     insert(&mut cluster, ROWS - 4..ROWS);
     cluster.stop(0).unwrap();
-    // The next life begins a segment of its own.
+    // The next incarnation begins a new segment.
     cluster.open(0).unwrap();
     cluster.stop(0).unwrap();
     cluster.nodes[0].fs.crash(0, Crash::KeepAll)
@@ -58,7 +58,7 @@ fn files(fs: &SimFs, dir: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Opens a node on a disk and asks it; what it answers, or what ends it.
+/// Opens a node on a disk and queries it. Returns its answers, or the error that stops it.
 fn ask_all(fs: SimFs) -> Result<Vec<Answer>, Error> {
     let mut cluster = Cluster::on_disks(2, vec![(NodeId(1), fs)]);
     cluster.open(0)?;

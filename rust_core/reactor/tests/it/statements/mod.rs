@@ -1,8 +1,8 @@
 //! Whole nodes in one process: statements of clients, in PostgreSQL's bytes, under a seed.
 //!
-//! `chaos` in the node's tests asks whether replication keeps what it said. Here the same is asked from
-//! the outside, of everything that a statement goes through: session, plan cache, gateway, flow, leader,
-//! latches, log, tables, and back.
+//! `chaos` in the replication tests checks that replication keeps its guarantees. These tests check
+//! the same from the outside, for everything that a statement goes through: session, plan cache,
+//! gateway, flow, leader, latches, log, tables, and back.
 //!
 //! ```text
 //! scenario   clients under trouble, and what must hold when it has ended

@@ -1,5 +1,6 @@
-//! A statement is left at every step: by a link that breaks, a client that cancels, one that goes. What
-//! is under way then must not answer another one, and nothing that it held is held any more.
+//! A statement is interrupted at every step, by a broken link, a cancellation or a disconnect.
+//! Replies still in flight must not answer another statement, and all of its resources must be
+//! released.
 
 use phantom_base::GroupId;
 use phantom_sim::{MS, Simulation};
@@ -52,7 +53,8 @@ pub fn answered(cluster: &mut Cluster, client: &mut Client) -> Option<Answer> {
     }
 }
 
-/// Steps so small that a statement is at another place after each; the answer if it has come.
+/// Runs steps small enough that a statement advances one stage at a time. Returns the answer if it
+/// arrives.
 pub fn small_steps(cluster: &mut Cluster, client: &mut Client, steps: u64) -> Option<Answer> {
     for _ in 0..steps {
         if let Some(answer) = answered(cluster, client) {
@@ -64,7 +66,8 @@ pub fn small_steps(cluster: &mut Cluster, client: &mut Client, steps: u64) -> Op
     None
 }
 
-/// What a read may say that had rows before its leader was lost: they are perhaps the client's.
+/// The error allowed for a read whose leader was lost after it had sent rows, which the client may
+/// have received.
 const ROWS_WERE_SENT: (&str, &str) = ("40001", "the leader was lost after rows had been sent");
 
 #[test]
@@ -81,7 +84,7 @@ fn a_statement_that_is_bound_anew_for_nothing_leaves_its_time_to_itself() {
     assert_eq!(ask(&mut cluster, "SET statement_timeout = 15000").error, None);
     let select = "SELECT id FROM older WHERE id = 1";
     assert_eq!(ask(&mut cluster, select).error, None);
-    // Nobody will ever have the descriptor that the rows are of now.
+    // The rows now belong to a descriptor version that no node will ever have.
     cluster.write_rows(0, GroupId::ROWS, &control::change_of_nothing(&table));
     for _ in 0..2 {
         let (code, message) = ask(&mut cluster, select).error.expect("it is not what it was");
@@ -131,7 +134,7 @@ fn break_at_every_step(seed: u64) {
     checker.judge(&scans, &counts);
 }
 
-/// How a client or a link leaves a statement.
+/// How a client or a link interrupts a statement.
 #[derive(Clone, Copy, Debug)]
 enum Leave {
     Reset,
@@ -142,7 +145,7 @@ enum Leave {
 /// Rows whose batches wait for each other, and for their client.
 const LARGE_ROWS: u64 = 20;
 const LARGE_BYTES: usize = 100 << 10;
-/// What holds something at its leader, at its gateway, or at both.
+/// Statements that hold memory at their leader, at their gateway, or at both.
 const HOLDERS: [&str; 4] = [
     "SELECT * FROM rows",
     "SELECT * FROM rows ORDER BY v DESC, id",
@@ -279,7 +282,7 @@ fn rows_that_a_gateway_has_no_space_for_are_refused_and_their_leader_is_told() {
         let requests = control::counter(&cluster.core(at).stats(), "requests");
         (requests == 0 && held(cluster, at) == 0).then_some(())
     });
-    // What a write returns has happened.
+    // A write that returns rows has taken effect.
     let returning = "UPDATE rows SET v = v WHERE id < 15 RETURNING v";
     let answer = cluster.ask(gateway, returning);
     assert_eq!((answer.error, answer.rows.len()), (None, 14));

@@ -1,5 +1,5 @@
-//! A leader sleeps, its statements leave it, and it wakes up and leads again: what it still had to
-//! say of its first time must not be taken for an answer of its second.
+//! A leader is paused, its statements move elsewhere, and then it resumes and leads again. Late
+//! replies from its first term must not be taken as answers from its second.
 
 use phantom_base::{GroupId, NodeId};
 use phantom_replication::link::STREAM_BULK;
@@ -13,22 +13,22 @@ use super::workload::SCAN;
 use crate::cluster::Cluster;
 
 const ROWS: u64 = 20;
-/// All rows together are more than a gateway lets a leader send before it has taken any.
+/// All rows together exceed the credit that a gateway initially gives a leader.
 const VALUE_BYTES: usize = 100 << 10;
 const BULK: u8 = STREAM_BULK;
 const PATIENCE_STEPS: u64 = 10_000;
-/// After which a leader of the past is left for its silence.
+/// The steps after which a gateway abandons a silent former leader.
 const SILENCE_STEPS: u64 = 2_100;
-/// After which no dial takes the place of another's link any more.
+/// The steps after which dials no longer replace each other's links.
 const DIALS_STEPS: u64 = 1_500;
-/// In which votes have come.
+/// The steps within which votes arrive.
 const VOTES_STEPS: u64 = 80;
 
 fn requests(cluster: &mut Cluster, n: usize) -> u64 {
     control::counter(&cluster.core(n).stats(), "requests")
 }
 
-/// Small steps until something is so; the client must not be answered before.
+/// Runs small steps until a condition holds. The client must not be answered before then.
 fn unanswered_until(
     cluster: &mut Cluster,
     client: &mut Client,
@@ -44,7 +44,7 @@ fn unanswered_until(
     panic!("not within {PATIENCE_STEPS} steps: {what}");
 }
 
-/// Lets a node lead as soon as nobody follows a sleeping one any more.
+/// Makes a node the leader as soon as the paused leader has lost its followers.
 fn succeed(cluster: &mut Cluster, client: &mut Client, successor: usize, seen_by: usize) {
     let id = NodeId(successor as u32 + 1);
     cluster.keeps_elections = Some(GroupId::ROWS);
@@ -54,7 +54,7 @@ fn succeed(cluster: &mut Cluster, client: &mut Client, successor: usize, seen_by
             cluster.keeps_elections = None;
             return;
         }
-        // Refused while it follows somebody.
+        // The campaign is refused while the node still follows a leader.
         let _ = cluster.core(successor).replication().campaign(&[GroupId::ROWS], true);
         assert_eq!(small_steps(cluster, client, VOTES_STEPS), None, "answered too early");
     }
@@ -91,7 +91,7 @@ fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
     let first = leader(&mut cluster);
     let (gateway, second) = ((first + 1) % 3, (first + 2) % 3);
 
-    // What the leader says takes long; it waits until the gateway has taken a part of the rows.
+    // Delay the leader's replies. The leader waits until the gateway has taken some of the rows.
     cluster.keep((first, gateway, BULK), true);
     let mut client = connected(&mut cluster, gateway);
     client.query(SCAN);
@@ -101,19 +101,20 @@ fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
     assert_eq!(small_steps(&mut cluster, &mut client, 200), None);
     assert_eq!(requests(&mut cluster, first), 1, "not all rows were sent");
 
-    // It sleeps, and another is elected, whom the read does not reach.
+    // Pause the leader and elect another, which the read does not reach.
     cluster.nodes[first].paused_until = u64::MAX;
     cluster.keep((gateway, second, BULK), true);
     succeed(&mut cluster, &mut client, second, gateway);
     assert_eq!(small_steps(&mut cluster, &mut client, SILENCE_STEPS), None);
 
-    // It wakes up, and hears that the read was taken back.
+    // The first leader resumes, and learns that the read was cancelled.
     cluster.nodes[first].paused_until = 0;
     unanswered_until(&mut cluster, &mut client, "the read is cancelled", |cluster| {
         requests(cluster, first) == 0
     });
 
-    // It leads again, and the read comes back to it before its first answers have arrived.
+    // The first leader leads again, and the read returns to it before its earlier replies have
+    // arrived.
     cluster.nodes[second].paused_until = u64::MAX;
     succeed(&mut cluster, &mut client, first, gateway);
     unanswered_until(&mut cluster, &mut client, "the read has come back", |cluster| {
@@ -126,7 +127,8 @@ fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
     assert_eq!((answer.error, answer.rows.len() as u64), (None, ROWS));
 }
 
-/// Others lead and write while a leader is out of reach. It is asked before it can have heard of them.
+/// Other nodes lead and write while a leader is unreachable. It gets a query before it can have
+/// learned of them.
 #[test]
 fn a_leader_of_the_past_answers_with_nothing_that_others_have_changed() {
     for sleeps in [true, false] {
@@ -182,8 +184,8 @@ fn a_read_is_sent_again_once_after_a_broken_link_and_no_more() {
     assert_eq!((code.as_str(), message.contains("lost 2 times")), ("57P03", true), "{message}");
 }
 
-/// A write that a worker has does not notice that its leader falls and rises, and that others write
-/// meanwhile.
+/// A write that is running on a worker does not notice that its leader loses and regains
+/// leadership, and that others write meanwhile.
 #[test]
 fn a_write_that_a_worker_has_while_its_leader_falls_and_rises_overwrites_nothing() {
     for rises in [true, false] {
@@ -207,8 +209,8 @@ fn a_write_that_a_worker_has_while_its_leader_falls_and_rises_overwrites_nothing
     }
 }
 
-/// Runs a statement at a leader that falls while a worker has it, and rises again or not. Two add one
-/// to the counter meanwhile, and one inserts row 7.
+/// Runs a statement at a leader that loses leadership while a worker has the statement, and regains
+/// it if `rises`. Meanwhile two statements increment the counter, and one inserts row 7.
 fn overtaken(cluster: &mut Cluster, text: &str, rises: bool) -> Answer {
     let first = leader(cluster);
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
@@ -239,7 +241,7 @@ fn overtaken(cluster: &mut Cluster, text: &str, rises: bool) -> Answer {
         let misses_nothing = last(first) == last(second) && last(third) == last(second);
         misses_nothing && cluster.core(first).replication().leader(GroupId::ROWS) == id
     });
-    // Dials of both sides have come to one link by then.
+    // By then the dials of both sides have settled on one link.
     assert_eq!(small_steps(cluster, &mut client, DIALS_STEPS), None, "a worker has it");
     if rises {
         cluster.nodes[second].paused_until = u64::MAX;

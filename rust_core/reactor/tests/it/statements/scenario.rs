@@ -1,5 +1,5 @@
-//! Three nodes and their clients under drawn trouble, and what must hold after it. `seeds` says which
-//! seeds run:
+//! Three nodes and their clients under random faults, and the invariants that must hold afterwards.
+//! `seeds` selects the seeds:
 //!
 //! ```text
 //! PHANTOM_SEED=7 cargo test -p phantom_reactor --test it scenario
@@ -21,10 +21,10 @@ const NODES: u32 = 3;
 const SEEDS: u64 = 100;
 /// From this many seeds on, even the rarest event must occur. `ci/nightly` runs enough of them.
 const SEEDS_FOR_RARE_EVENTS: u64 = 400;
-/// Longer than any packet takes, and than a frame is waited for whose length was flipped: its link
-/// breaks then, though the trouble is over.
+/// Longer than any packet's delay, and than the wait for a frame with a corrupted length. Such a
+/// frame breaks its link even after the faults have ended.
 const LINKS_ARE_EMPTY_NS: Nanos = 11_000 * MS;
-/// The longest that workers take no statement: others have been elected meanwhile.
+/// The longest stall of a node's SQL workers: long enough for other nodes to be elected.
 const SQL_WAITS_MAX: Nanos = 6_000 * MS;
 /// The longest that a coordinator hangs: recovery has taken over meanwhile.
 const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
@@ -36,15 +36,15 @@ struct Run {
     workload: Workload,
     judges: Judges,
     trouble: Trouble,
-    /// One in so many ticks a memtable is flushed.
+    /// A memtable is flushed once in this many ticks.
     flush: u64,
-    /// One in so many ticks a node is asked to hand a group over.
+    /// A node is asked to hand a group over once in this many ticks.
     leave: u64,
-    /// One in so many ticks a node is stopped as people stop it.
+    /// A node is stopped gracefully once in this many ticks.
     stop: u64,
-    /// One in so many ticks the workers of a node have other statements for a while.
+    /// A node's workers are busy for a while once in this many ticks.
     slow_workers: u64,
-    /// One in so many ticks the commit coordinator of a node hangs for a while.
+    /// A node's commit coordinator hangs for a while once in this many ticks.
     slow_coordinator: u64,
 }
 
@@ -91,7 +91,8 @@ impl Run {
         self.workload.step(&mut self.cluster, &mut self.judges, true);
     }
 
-    /// What a node's statements meet beside trouble: leaders that go, workers that have no time.
+    /// Injects the disturbances that are specific to statements, such as departing leaders and busy
+    /// workers.
     fn strike_statements(&mut self, n: usize) {
         let cluster = &mut self.cluster;
         if sometimes(&mut cluster.random, self.leave) && cluster.nodes[n].up.is_some() {
@@ -99,7 +100,7 @@ impl Run {
             groups.extend(shards::sets(cluster.shards).map(shards::group_of));
             let group = groups[cluster.random.below(groups.len() as u64) as usize];
             let token = cluster.token();
-            // To anybody, to another, or to itself.
+            // The target is any node, a specific other node, or the node itself.
             let transfer_target = NodeId((token % u64::from(NODES + 1)) as u32);
             cluster.post(n, Command::Leave(token, group, transfer_target));
         }
@@ -116,7 +117,7 @@ impl Run {
         }
     }
 
-    /// Trouble ends; then every statement must end, and every node must say the same.
+    /// Ends the faults. Then every statement must end, and all nodes must give the same answers.
     fn heal(&mut self) {
         self.workload.impatience = 0;
         trouble::end(&mut self.cluster);
@@ -126,7 +127,8 @@ impl Run {
             workload.step(cluster, judges, false);
             workload.is_idle().then_some(())
         });
-        // What clients that went away had begun may still happen, and only then nodes say the same.
+        // Statements of disconnected clients may still take effect, and the nodes agree only after
+        // that.
         let settled = cluster.now() + LINKS_ARE_EMPTY_NS;
         cluster.calm_until("nothing is under way", |cluster| {
             let is_quiet = cluster.now() > settled
@@ -141,7 +143,7 @@ impl Run {
     }
 }
 
-/// How much happened of each kind in `KINDS`.
+/// The count of each kind of event in `KINDS`.
 pub type Counts = [u64; 28];
 pub const KINDS: &str = "[inserts, additions, reads, scans, reads of registers, changes of registers, \
                      transfers, looks at accounts, tables made or dropped, their statements, \
@@ -149,7 +151,7 @@ pub const KINDS: &str = "[inserts, additions, reads, scans, reads of registers, 
                      those that a constraint refused, looks at them, jobs put, taken, batches made, \
                      removed, looked at, a table altered, written beside that, looked at, \
                      reads by lease, unknown, refused, commits that were told later]";
-/// As many of these must have happened once in ten runs, over all seeds.
+/// The first this many kinds must occur once in ten runs, on average over all seeds.
 const OFTEN: usize = 24;
 const TOLD_LATER: usize = 27;
 
@@ -191,7 +193,7 @@ fn every_statement_ends_and_is_told_the_truth() {
     println!("{KINDS} {total:?}");
     // A few seeds may have little of some kind.
     let is_little = is_little(seeds, &total);
-    // That is rare: a client has to lose sight of a commit, and to ask again.
+    // This event is rare: a client must miss the outcome of a commit, and retry.
     let is_little = is_little || seeds >= SEEDS_FOR_RARE_EVENTS && total[TOLD_LATER] == 0;
     assert!(seeds < SEEDS || !is_little, "too little happened: {total:?}");
 }

@@ -1,4 +1,4 @@
-//! What a node's directory holds, as text: a line for each entry and slot of the log, for each
+//! The contents of a node's directory, as text: a line for each entry and slot of the log, for each
 //! number of the manifest, and for each version in memtables and tables.
 
 use std::fmt::Write as _;
@@ -13,18 +13,18 @@ use phantom_vfs::Vfs;
 use xxhash_rust::xxh3::xxh3_64;
 
 const PLAIN: [Keyspace; 3] = [Keyspace::PREPARED, Keyspace::TRANSACTIONS, Keyspace::APPLIED];
-/// Bytes beyond this are told by their hash.
+/// Bytes beyond this length are shown as a hash.
 const SHOWN_BYTES: usize = 48;
 const NODE_SLOTS: std::ops::RangeInclusive<u64> = 1..=3;
 
-/// Everything in a directory. The open itself changes it: give it a copy.
+/// Everything in a directory. Opening the directory changes it, so pass a copy.
 pub fn of(fs: &Arc<dyn Vfs>, dir: &Path) -> String {
     let options = EngineOptions::new([0; 16], Arc::new(NodeClock::still()));
     let before = names(fs, &dir.join("tables"));
     let engine = Engine::open(Arc::clone(fs), dir, options).unwrap();
     let mut out = String::new();
     writeln!(out, "database {}", hex(&engine.database())).unwrap();
-    // What no edit names was removed by the open: these are the tables of the manifest.
+    // Opening removed the tables that no edit names, so these are the tables of the manifest.
     let tables = names(fs, &dir.join("tables"));
     assert_eq!(tables, before, "the directory had a table that the manifest does not name");
     writeln!(out, "tables {}", tables.join(" ")).unwrap();

@@ -121,7 +121,7 @@ fn replies() -> Vec<(FlowId, Reply)> {
         .with_detail("Key (k)=(1) already exists.")
         .with_hint("a hint")
         .with_table("public", "t");
-    // Bytes of the first release do not say where an error was made.
+    // The first release does not encode where an error was raised.
     let fields = ErrorFields { place: Place::default(), ..error.fields().clone() };
     let error = Error::from_fields(fields);
     [
@@ -136,7 +136,7 @@ fn replies() -> Vec<(FlowId, Reply)> {
     .to_vec()
 }
 
-/// A message of the control plane is Python's to read; a piece is the link's.
+/// Python decodes control plane messages, and the link decodes pieces.
 const CONTROL: &[u8] = b"\x83\x07\x18\x2a\x18\x63";
 const PIECE: &[u8] = b"\x01\0\0\0\0\0\0\0\0\0\0\0\x05\0\0\0piece";
 
@@ -174,7 +174,7 @@ pub fn encode() -> Vec<u8> {
     .concat()
 }
 
-/// What the frames say, message by message.
+/// The expected contents of the frames, message by message.
 pub fn meant() -> Vec<String> {
     let mut said = Vec::new();
     said.extend(parcels().iter().map(|parcel| format!("{STAMP:?} Raft {parcel:?}")));
@@ -186,7 +186,7 @@ pub fn meant() -> Vec<String> {
     said
 }
 
-/// What bytes of a peer say, read as a link reads them.
+/// Decodes a peer's bytes as a link does.
 pub fn decode(bytes: &[u8]) -> Vec<String> {
     let mut decoder = Decoder::default();
     decoder.feed(bytes);

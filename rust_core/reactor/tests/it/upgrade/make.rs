@@ -1,5 +1,5 @@
-//! Makes the fixture of the release at hand, from fixed input: a node on a simulated disk and clock
-//! is asked to write, and what its disk holds then is copied out.
+//! Creates the fixture of the current release from fixed input: a node on a simulated disk and
+//! clock runs writes, and then its disk is copied out.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ fn shown(row: &[&str]) -> Vec<Option<String>> {
     row.iter().map(|value| (*value != NULL).then(|| (*value).to_owned())).collect()
 }
 
-/// What `types` holds in the end: row 4 was changed, row 5 removed.
+/// The final rows of `types`: row 4 was changed, and row 5 removed.
 pub fn rows_of_stopped() -> Rows {
     let mut rows: Rows = ROWS[..4].iter().map(|row| shown(row)).collect();
     rows[3][6] = Some("after".to_owned());
@@ -126,7 +126,8 @@ fn flush(cluster: &mut Cluster) {
     (0..10).for_each(|_| cluster.calm_step(5 * MS));
 }
 
-/// A node's first life: flushes and a compaction, rows in several blocks, and some only in the log.
+/// A node's first incarnation: flushes and a compaction, rows in several blocks, and some only in
+/// the log.
 fn first_life() -> Cluster {
     let mut cluster = Cluster::new(SEED, 1);
     let fs: Arc<dyn Vfs> = Arc::new(cluster.nodes[0].fs.clone());
@@ -140,7 +141,7 @@ fn first_life() -> Cluster {
     for (row, part) in ROWS[..5].iter().zip(0..) {
         insert(&mut cluster, row);
         if part == 4 {
-            // Its tombstone is newer than what the compaction has merged.
+            // This row's tombstone is newer than the data that the compaction has merged.
             write(&mut cluster, "DELETE FROM wide WHERE k = -7");
         }
         fill(&mut cluster, part * 10..part * 10 + 10);
@@ -164,7 +165,7 @@ fn killed() -> SimFs {
     let mut cluster = first_life();
     write(&mut cluster, "DELETE FROM types WHERE k = 5");
     fill(&mut cluster, 50..WIDE_ROWS);
-    // The page cache outlives a process: what it wrote and did not sync is there.
+    // The page cache outlives a process, so unsynced writes survive.
     let fs = cluster.nodes[0].fs.kill(0);
     cluster.nodes[0].up = None;
     cluster.nodes[0].fs = fs;

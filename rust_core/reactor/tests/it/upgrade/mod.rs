@@ -1,10 +1,10 @@
-//! Bytes of former releases, and of this one: they must open for ever.
+//! Data written by former releases and by this one must always open.
 //!
-//! `tests/upgrade/<release>/` holds what a release wrote, never changed afterwards: the directory of
-//! a node that was stopped and of one that was killed, and frames between nodes. Here a node opens
-//! copies of them and is asked; what log, manifest and tables hold is compared line by line with
-//! what that release found there itself (`*.txt`). `make` writes the bytes of the release at hand,
-//! from fixed input, to the last bit:
+//! `tests/upgrade/<release>/` holds the files that a release wrote, never changed afterwards: the
+//! directory of a node that was stopped and of one that was killed, and frames between nodes. Here
+//! a node opens copies of them and is queried. The contents of log, manifest and tables are
+//! compared line by line with that release's own dump (`*.txt`). `make` writes the bytes of the
+//! current release from fixed input, reproducibly:
 //!
 //! ```text
 //! python tests/upgrade/make.py
@@ -35,7 +35,7 @@ fn disk() -> RealFs {
     RealFs::new(ROOT)
 }
 
-/// What is in a directory, in order; nothing if it is a file.
+/// The sorted entries of a directory; empty if the path is a file.
 fn list(dir: &Path) -> Vec<PathBuf> {
     let names = disk().list(dir).unwrap_or_default();
     let mut paths: Vec<_> = names.into_iter().map(|name| dir.join(name)).collect();
@@ -72,7 +72,7 @@ fn load(from: &Path) -> SimFs {
             write_all_at(&*file, &read(path), 0).unwrap();
         }
     }
-    // All of it is durable, as on a disk that has been lying around.
+    // Make everything durable, as on a disk that has been in storage.
     fs.crash(0, Crash::KeepAll)
 }
 
@@ -118,8 +118,9 @@ fn frames_of_every_release_say_what_they_said_then() {
     }
 }
 
-/// It fails once a layout changes. Then what speaks to the former release must still write this
-/// one: the test is bound to the layout's version, and another is written for the new one.
+/// This test fails once a layout changes. Code that communicates with the former release must then
+/// still write this layout: bind the test to the layout's version, and write another for the new
+/// one.
 #[test]
 fn frames_are_written_to_the_bit_as_in_release_0_1() {
     let bytes = read(&Path::new(ROOT).join("0.1/frames.bin"));

@@ -346,7 +346,8 @@ mod tests {
         assert_eq!(peers.ahead_of(NodeId(2), 100 * S, S + S / 2), 475_000_000);
         peers.hear(NodeId(2), report(101 * S, true), 2 * S);
         assert_eq!(peers.ahead_of(NodeId(2), 100 * S, 2 * S), S.cast_signed());
-        // Another life, or one that has stamped nothing yet, may have gone back.
+        // A clock may have gone back in another incarnation, or in one that has issued no timestamp
+        // yet.
         peers.hear(NodeId(2), report(50 * S, false), 2 * S);
         assert_eq!(peers.ahead_of(NodeId(2), 100 * S, 2 * S), -50 * S.cast_signed());
     }

@@ -66,7 +66,7 @@ fn settled(clock: &Set) -> Stamps {
     stamps
 }
 
-/// Lets the log make durable whatever bound is wanted.
+/// Makes the requested bound durable, as the log would.
 fn cover(stamps: &mut Stamps, clock: &Set) {
     if let Some(bound) = stamps.look(clock, Lsn(0)) {
         stamps.extended(bound, Lsn(1));

@@ -31,7 +31,7 @@ use crate::features::MEMBERS;
 use chunk::{Chunk, Header};
 use worker::{Report, Task, Worker};
 
-/// A snapshot that nobody has read or caught up from for so long is forgotten.
+/// A snapshot that has not been read or used for catching up for this long is dropped.
 const IDLE_NS: Nanos = 30_000_000_000;
 
 /// A replica's request for a snapshot.

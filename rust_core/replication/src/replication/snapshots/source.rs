@@ -8,8 +8,8 @@ use crate::replication::error::Result;
 use crate::replication::groups::stored::spans;
 use crate::replication::workers::apply::read_mark;
 
-/// A snapshot that is being sent. It holds the tables and memtables of its moment, so later
-/// writes and collection do not affect it.
+/// A snapshot that is being sent. It holds the tables and memtables from when it was opened, so
+/// later writes and collection do not affect it.
 pub struct Source {
     name: u64,
     number: u32,

@@ -24,7 +24,7 @@ use crate::replication::workers::apply::{self, Applier, Mark, mark_key};
 
 /// How much of a chunk is written at once, in bytes. The groups' own entries wait that long.
 const BATCH_BYTES: usize = 32 << 10;
-/// The interval between looks at the engine's jobs.
+/// The interval between checks of the engine's jobs.
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
 /// Work for the worker. An `attempt` names one purge of a group and the snapshot after it.
@@ -116,7 +116,7 @@ impl Worker {
         self.waker.ring();
     }
 
-    /// Abandons all tasks; a start does again what is needed.
+    /// Abandons all tasks; the next startup repeats the necessary ones.
     pub fn close(&self) {
         self.tasks.lock().clear();
         self.waker.close();
@@ -196,7 +196,7 @@ impl Worker {
             self.post(Report::Cleared { gid, attempt });
             return Ok(());
         }
-        // The flush waits for the log, whose records say that this state is not to be trusted.
+        // The flush waits for the log, whose records mark this state as invalid.
         engine.apply(&[ops.bytes()], &[(gid.0, 0)], log.end())?;
         let is_kept = mutant!("snapshot_without_a_purge") && !is_dropped;
         let purge = engine.purge(if is_kept { &[] } else { &spans })?;

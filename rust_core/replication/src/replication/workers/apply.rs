@@ -169,7 +169,7 @@ pub fn read_mark(
     Ok(mark)
 }
 
-/// One group's entries that wait.
+/// One group's entries that are waiting to be applied.
 struct Queue {
     mark: Mark,
     ranges: VecDeque<Committed>,

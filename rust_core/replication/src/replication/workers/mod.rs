@@ -10,10 +10,10 @@ use phantom_log::Log;
 use phantom_lsm::Engine;
 use phantom_runtime::{Mailbox, Service, WorkerWaker};
 
-/// The log was idle for so long: an idle record follows what was written last.
+/// After the log has been idle for this long, an idle record is written behind the last record.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 
-/// Writes and syncs what is queued.
+/// Writes and syncs the queued records.
 pub struct LogWorker {
     log: Arc<Log>,
     /// Signalled after a sync or a log failure; the node then reads the log's state itself.

@@ -17,7 +17,7 @@ fn a_leadership_outlives_syncs_that_are_slow_everywhere() {
         let seconds = 60;
         let writes = write_for(&mut world, GID, seconds * 1_000 * MS);
         assert_eq!(leadership(&world, GID), Some(before), "{sync_ms} ms a sync");
-        // A write waits for the sync under way and for its own.
+        // A write waits for the sync in progress and for its own.
         let least = seconds * 1_000 / (2 * sync_ms + 100);
         assert!(writes >= least, "{sync_ms} ms a sync: {writes} writes, {least} expected");
     }

@@ -1,7 +1,8 @@
 //! The envelope of requests and replies in a cluster with shards, and the messages of clock rounds.
 //!
-//! A frame leaves without a stamp while its sender's disk is late. The envelope carries the
-//! sender's clock in any case, so no vote, commit or snapshot lies below what its session has seen.
+//! A frame is sent without a timestamp while its sender's disk lags. The envelope carries the
+//! sender's clock in any case, so no vote, commit or snapshot lies below a timestamp that its
+//! session has seen.
 //!
 //! ```text
 //! envelope     FF | stamp u64, big endian | message

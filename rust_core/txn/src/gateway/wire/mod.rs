@@ -153,7 +153,7 @@ fn encode_run(fragment: &Fragment, flow: FlowId, along: Along, out: &mut Out<'_>
 /// Reads a message for a leader.
 ///
 /// # Errors
-/// For bytes that no peer of this version sends.
+/// Fails on bytes that no peer of this version sends.
 pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
     let mut input = Decoder::new(bytes);
     let fields = counted(&mut input)?;
@@ -273,7 +273,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
 /// Reads a leader's reply.
 ///
 /// # Errors
-/// For bytes that no peer of this version sends.
+/// Fails on bytes that no peer of this version sends.
 pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
     let mut input = Decoder::new(bytes);
     let fields = counted(&mut input)?;

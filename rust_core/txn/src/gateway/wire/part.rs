@@ -87,7 +87,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
     input.u64()
 }
 
-/// Reads what `write_locks` has written.
+/// Reads the output of `write_locks`.
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
     if !(2..=7).contains(&fields) {

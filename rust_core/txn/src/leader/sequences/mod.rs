@@ -3,7 +3,8 @@
 //! - A reserved value is never handed out by another leader. Values left at a leader change are lost.
 //! - A statement gets its values before it runs, one for each call in its plan. If it produces more rows, it
 //!   restarts with more values and returns those that it did not use.
-//! - Nobody draws from a sequence while another transaction alters it: `nextval` waits for the outcome.
+//! - No values are drawn from a sequence while another transaction alters it: `nextval` waits for
+//!   the outcome.
 //! - Reservations are not part of the statement's transaction.
 //!
 //! ```text

@@ -20,7 +20,7 @@ impl GroupLeader {
         }
     }
 
-    /// Asks for the locks of an `Apply`, unless it meets one that it must not wait for.
+    /// Requests the locks of an `Apply`, unless it conflicts with a lock that it must not wait for.
     pub(in crate::leader) fn lock_apply(&mut self, context: &mut Context<'_>, request: RequestId) {
         let (apply, waits) = self.apply_of(request).expect("the caller matched the job");
         let owner = self.get(request).scope.owner;

@@ -1,7 +1,7 @@
 //! The prepared parts of one group, in its leader's memory.
 //!
 //! A part counts as prepared from the proposal of its record until its resolution is applied. It
-//! holds its locks for that long, and a serializable one also protects what it has read.
+//! holds its locks for that long, and a serializable one also protects its read set.
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
@@ -54,7 +54,7 @@ impl PreparedParts {
         self.0.values().map(|prepared| prepared.owner)
     }
 
-    /// Whether one of them writes into a read set. A part with intents may write any key.
+    /// Whether any prepared part writes into a read set. A part with intents may write any key.
     pub fn writes_into(&self, reads: &ReadSet) -> bool {
         self.0
             .values()

@@ -11,7 +11,7 @@ use crate::leader::active::Task;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, RowPage, ShardRead, ShardReply};
 use crate::leader::{Context, GroupLeader, RequestId};
 
-/// Limits on what one request may ask for.
+/// Limits on the size of one read request.
 const PAGE_BYTES_MAX: u32 = 1 << 20;
 const PIECES_MAX: u32 = 4_096;
 

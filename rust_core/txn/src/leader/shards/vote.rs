@@ -189,7 +189,7 @@ impl GroupLeader {
         }
     }
 
-    /// Drops what this leadership has kept in memory.
+    /// Drops the in-memory shard state of this term of leadership.
     pub(in crate::leader) fn drop_shard_state(&mut self) {
         let state = std::mem::take(&mut self.shards);
         for owner in state.prepared.owners() {
@@ -262,7 +262,7 @@ impl GroupLeader {
         Forgotten { outcomes, intents, intents_upto: horizon.forgotten_upto(self.group) }
     }
 
-    /// Takes what a transaction has read.
+    /// Takes a transaction's read set.
     fn take_reads(&mut self, txn: TxnId) -> ReadSet {
         self.transactions.get_mut(&txn).map(|it| std::mem::take(&mut it.reads)).unwrap_or_default()
     }
@@ -306,7 +306,7 @@ fn write_resolution(
     Record { stamp: commit, participants, part: None }.put(group, txn, ops);
 }
 
-/// Whether every read must wait for a part, because its locks do not cover what it changes.
+/// Whether every read must wait for a part, because its locks do not cover all of its changes.
 fn blocks_all_reads(part: &Part) -> bool {
     let is_schema_key =
         |key: &[u8]| RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set));

@@ -60,7 +60,7 @@ pub(super) struct Transaction {
     memory: Share,
     /// Memory charged for its locks.
     locked: Share,
-    /// Whether it read under a former leader, so that its read set here is incomplete.
+    /// Whether the transaction read under a former leader, so that its read set here is incomplete.
     has_former_reads: bool,
     /// Whether its commit is in progress. The commit then removes it.
     is_ending: bool,
@@ -344,7 +344,7 @@ impl GroupLeader {
         Some(Grant { term: self.term?, owner: transaction.owner })
     }
 
-    /// Whether a transaction's commit or Prepare is under way.
+    /// Whether a transaction's commit or Prepare is in progress.
     pub(super) fn is_ending(&self, txn: TxnId) -> bool {
         self.transactions.get(&txn).is_some_and(|it| it.is_ending)
     }

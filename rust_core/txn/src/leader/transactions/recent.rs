@@ -23,7 +23,7 @@ pub struct Recent {
     since: Option<Timestamp>,
     writes: VecDeque<(Timestamp, Vec<Vec<u8>>)>,
     keys: usize,
-    /// Whether it remembers writes also while no serializable transaction is known.
+    /// Whether writes are remembered even while no serializable transaction is known.
     is_always_kept: bool,
 }
 
@@ -38,7 +38,7 @@ impl Recent {
         self.last
     }
 
-    /// Whether it remembers writes only for the serializable transactions that are known.
+    /// Whether writes are remembered only for the known serializable transactions.
     pub fn is_kept_for_transactions(&self) -> bool {
         self.since.is_some() && !self.is_always_kept
     }
@@ -49,7 +49,7 @@ impl Recent {
         self.is_always_kept = true;
     }
 
-    /// Whether it remembers writes that only `forget` will drop.
+    /// Whether any remembered writes will be dropped only by `forget`.
     pub fn needs_trimming(&self) -> bool {
         self.is_always_kept && !self.writes.is_empty()
     }

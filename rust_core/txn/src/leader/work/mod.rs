@@ -130,9 +130,9 @@ pub struct Held {
 /// An isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Each statement sees what was committed before it.
+    /// Each statement sees the data committed before it began.
     ReadCommitted,
-    /// All statements see one snapshot, and none writes over what was committed after it.
+    /// All statements see one snapshot, and none overwrites data committed after it.
     RepeatableRead,
     /// Like `RepeatableRead`, and the commit also validates that nothing read has changed.
     Serializable,

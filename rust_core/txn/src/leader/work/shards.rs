@@ -248,7 +248,7 @@ pub struct LockWait {
     pub txn: TxnId,
     /// The pid of its session.
     pub pid: u32,
-    /// Whether it waits to change or lock a whole table.
+    /// Whether the request waits to change or lock a whole table.
     pub wants_table: bool,
     /// The pids of the sessions that it waits for.
     pub blockers: Vec<u32>,

@@ -321,7 +321,7 @@ impl LeaderScene {
         }
     }
 
-    /// A gateway takes what a statement has left to its transaction.
+    /// Simulates the gateway recording a statement's result in its transaction.
     fn keep(&mut self, flow: u64, kept: &Kept) {
         let of_flow = |open: &&mut Open| open.flow == flow;
         let open = self.transactions.values_mut().find(of_flow).expect("it is one's statement");

@@ -46,7 +46,7 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// An inbox for so many fragments.
+    /// An inbox for the given number of fragments.
     pub fn new(fragments: usize, report: PlanReport) -> Self {
         let queues = std::iter::repeat_with(Queue::default).take(fragments).collect();
         let state = State { queues, awaited: None, taken: Vec::new() };

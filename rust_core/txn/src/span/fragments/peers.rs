@@ -25,7 +25,7 @@ impl Spans {
     /// Takes a peer's request about a fragment.
     ///
     /// # Errors
-    /// For bytes that no peer sends.
+    /// Fails on bytes that no peer sends.
     pub fn on_fragment_request(
         &mut self,
         (peer, message): (NodeId, &[u8]),
@@ -50,7 +50,7 @@ impl Spans {
     /// Takes a peer's reply to a task of this node.
     ///
     /// # Errors
-    /// For bytes that no peer sends.
+    /// Fails on bytes that no peer sends.
     pub fn on_fragment_reply(&mut self, content: &[u8]) -> Read<()> {
         let (id, reply) = Reply::decode(content)?;
         self.events.push_back((id.job, Event::Task(TaskEvent::Replied(id.number, reply))));

@@ -1,6 +1,6 @@
 //! Divides a fragment's rows among nodes and workers.
 //!
-//! The planner says how many tasks are worth their cost. Where they run is decided for each
+//! The planner decides how many tasks are worth their cost. Where they run is decided for each
 //! execution, because leaders move while a plan stays cached.
 
 use phantom_base::{Map, Nanos, NodeId, Set};
@@ -47,14 +47,14 @@ pub fn assign(
     shares
 }
 
-/// Deals shards out to at most so many workers.
+/// Distributes shards round-robin among at most `workers` workers.
 pub fn deal(sets: &[u32], workers: usize) -> Vec<Vec<u32>> {
     let workers = workers.min(sets.len());
     (0..workers).map(|at| sets.iter().copied().skip(at).step_by(workers).collect()).collect()
 }
 
-/// Cuts a local table into at most so many ranges of about equal size. Rows with equal values in the
-/// first key column stay together, so tables that are joined on it can share the ranges.
+/// Cuts a local table into at most `pieces` ranges of about equal size. Rows with equal values in
+/// the first key column stay together, so tables that are joined on it can share the ranges.
 pub fn key_ranges(table: &Table, pieces: usize, engine: &Engine) -> Vec<KeyRange> {
     let relation = RelationId { set: table.colocation, number: table.storage_id };
     let (prefix, end) = (relation.prefix(), relation.end());

@@ -72,7 +72,7 @@ impl Plan {
     /// Reads the planner's answer for a statement.
     ///
     /// # Errors
-    /// For bytes that are no plan of that statement.
+    /// Fails if the bytes are not a plan of that statement.
     pub fn decode(bytes: &[u8], statement: &Query) -> Read<Self> {
         let input = &mut Decoder::new(bytes);
         expect_fields(input, 4)?;
@@ -188,7 +188,8 @@ fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPla
     })
 }
 
-/// Encodes what the planner must know of a statement whose tables have about so many rows.
+/// Encodes the facts that the planner needs about a statement. `rows` has the estimated row counts
+/// of its tables.
 pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let mut called = Set::new();
     functions_called(&planned.query, &mut called);

@@ -12,7 +12,8 @@ use super::plan::{FragmentPlan, Plan, relations_read};
 /// The shards that remain after pruning are listed up to this number.
 const LISTED_MAX: usize = 8;
 
-/// The report of a plan that has no tasks yet. `staying` says why no task leaves this node.
+/// The report of a plan that has no tasks yet. `staying` is the reason why all tasks run on this
+/// node.
 pub fn describe(plan: &Plan, planned: &Planned, staying: Option<&str>) -> PlanReport {
     let tables = &planned.tables;
     let read = tables_read(&planned.query, tables);

@@ -195,7 +195,7 @@ fn a_client_that_does_not_read_is_sent_no_more_rows() {
     assert!(matches!(session.next_request(), Some(Request::More)));
     let written = session.out.len();
     assert!(written > 300_000);
-    // More rows have come. They wait, however often it is stepped.
+    // More rows have arrived. They stay queued, however often the session is stepped.
     session.resume(rows());
     for _ in 0..3 {
         assert_eq!(session.step(0), Progress::Flooded);

@@ -152,7 +152,7 @@ impl PgSession {
         Ok(())
     }
 
-    /// Tells a newer client that it is 3.0 that we speak.
+    /// Reports to a newer client that this server supports protocol 3.0.
     fn negotiate(&mut self, unknown_options: &[String]) {
         codec::write_message(&mut self.out, b'v', |out| {
             out.extend_from_slice(&(3_u32 << 16).to_be_bytes());

@@ -1,12 +1,13 @@
-//! A table that is altered while others write and read it: a column comes and goes, and an index.
+//! A table that is altered while others write and read it: a column and an index are added and
+//! dropped.
 //!
-//! - Rows stay whole: two columns that are always written together are equal, and a column that nobody
-//!   writes has its default, whenever the row was made.
+//! - Rows stay whole: two columns that are always written together are equal, and a column that is
+//!   never written has its default, whenever the row was inserted.
 //! - No row is lost.
-//! - By an index one finds what a scan finds.
+//! - An index lookup finds the same rows as a scan.
 //!
-//! One schema change is under way at a time. If nobody knows what became of it, what it was about is left
-//! as it is, and the next gets another name.
+//! One schema change runs at a time. If its outcome is unknown, its object is left alone, and the
+//! next change uses another name.
 
 use phantom_base::{Random, SeededRandom, Set};
 
@@ -15,13 +16,13 @@ use super::checker::{Failure, failure};
 use crate::statements::client::Answer;
 
 const VALUES: u64 = 5;
-/// What a column has that comes later.
+/// The default value of an added column.
 const DEFAULT: &str = "7";
 const OTHER_COLUMNS: &str = "cached plan must not change result type";
 /// All rows with all columns.
 pub const SCAN: &str = "SELECT * FROM altered ORDER BY id";
 
-/// What comes and goes.
+/// The kind of object that is added and dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     Column,
@@ -31,7 +32,7 @@ pub enum Part {
 /// A text that was sent.
 #[derive(Clone, Debug)]
 pub enum Asked {
-    /// A part comes with this number, or goes.
+    /// Adds a part with this number, or drops it.
     Change(Part, Option<u64>),
     Insert(u64),
     Update,
@@ -107,7 +108,7 @@ impl Altered {
         }
     }
 
-    /// Nobody knows what became of a text.
+    /// Records that a text's outcome is unknown.
     pub fn lost(&mut self, asked: &Asked) {
         if let Asked::Change(part, _) = asked {
             *self.part(*part) = None;
@@ -115,12 +116,12 @@ impl Altered {
         }
     }
 
-    /// A text was answered; returns what its failure says, if trouble made it fail.
+    /// Records a text's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         if let Some(error) = &answer.error {
-            // A schema change may have failed when it had happened.
+            // A schema change may report failure after taking effect.
             self.lost(asked);
-            // What it returns was told by its Parse, and is something else by its Execute.
+            // The result type that Parse reported had changed by the time of Execute.
             let is_other = matches!(asked, Asked::Scan(_)) && error.1 == OTHER_COLUMNS;
             let is_nothing =
                 is_other || error.0 == DEADLOCK || failure(asked, error) == Failure::Nothing;
@@ -153,7 +154,7 @@ impl Altered {
         None
     }
 
-    /// All texts have ended: what every node says.
+    /// Checks the final scans of all nodes, after all texts have ended.
     pub fn judge(&self, scans: &[Answer]) {
         for answer in scans {
             assert_eq!(answer.error, None);

@@ -1,9 +1,10 @@
-//! Transactions that append to lists and read them, at each isolation level, and the history of each
-//! level, which `cycles` must find nothing wrong with.
+//! Transactions that append to lists and read them, at each isolation level, with a history per
+//! level, in which `cycles` must find no anomaly.
 //!
-//! A list is a row whose text is appended to, so whoever reads it learns the order of all who wrote it.
-//! It is made by who appends first: what is not there yet is read too. Some lists are used for a while,
-//! all at one level, and then left, for a long history says no more than a short one.
+//! A list is a row whose text is appended to, so a read reveals the order of all its writers. The
+//! first append creates the row, so lists that do not exist yet are read too. A set of lists is
+//! used for a while, all at one level, and then abandoned, because a long history reveals no more
+//! than a short one.
 
 use phantom_base::{Map, Random, SeededRandom, Set};
 
@@ -14,18 +15,19 @@ use crate::statements::client::Answer;
 
 /// Lists in use at the same time.
 const LISTS: u64 = 4;
-/// After so many transactions they are left, and others used.
+/// After this many transactions, the lists are replaced by new ones.
 const TRANSACTIONS_EACH: usize = 40;
 /// All lists, as a statement reads them.
 pub const ALL: &str = "SELECT 0, id, v FROM lists ORDER BY id";
 
-/// A transaction that was sent: which history it is of, and its place there.
+/// A transaction that was sent: its history, and its position there.
 #[derive(Clone, Debug)]
 pub struct Asked {
     history: usize,
     at: usize,
     rolls_back: bool,
-    /// What each statement asks for: lists to read, or none where it tells what it has appended to.
+    /// The lists that each statement reads; empty for a statement that returns the list it appended
+    /// to.
     wanted: Vec<Set<u64>>,
 }
 
@@ -40,7 +42,7 @@ pub struct Lists {
     /// Lists that are known to be there.
     made: Set<u64>,
     moment: u64,
-    /// How far commits follow real time.
+    /// How closely commits follow real time.
     pub order: Order,
     /// Whether all transactions invite write skew: they are serializable, read first, and append once.
     pub is_skewed: bool,
@@ -84,7 +86,7 @@ impl Lists {
             }
         }
         let rolls_back = random.one_in(12);
-        // A statement by itself has the level that sessions have.
+        // A statement outside a block runs at the session's default level.
         let is_alone = texts.len() == 1 && level == Level::ReadCommitted && !rolls_back;
         if !is_alone || random.one_in(2) {
             texts.insert(0, format!("BEGIN ISOLATION LEVEL {}", LEVELS[level as usize]));
@@ -111,7 +113,7 @@ impl Lists {
         if random.one_in(3) { format!("{text} RETURNING {at}, id, v") } else { text }
     }
 
-    /// A transaction was answered; returns what its failure says, if trouble made it fail.
+    /// Records a transaction's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         let ended = self.next_moment();
         let transaction = &mut self.histories[asked.history].transactions[asked.at];
@@ -146,8 +148,8 @@ impl Lists {
         None
     }
 
-    /// All transactions have ended: what every node says is there, and whether that and all that was
-    /// told can have happened.
+    /// After all transactions have ended, checks that the nodes' final scans and all earlier
+    /// answers form a possible history.
     pub fn judge(&mut self, scans: &[Answer]) {
         for scan in scans {
             assert_eq!(scan.error, None);
@@ -171,7 +173,7 @@ impl Lists {
     }
 }
 
-/// The text that reads some of the lists from a key on, and which.
+/// A text that reads some of the lists from key `first` on, and the keys that it reads.
 fn reading(random: &mut SeededRandom, at: u64, first: u64) -> (String, Set<u64>) {
     let (one, other) = (first + random.below(LISTS), first + random.below(LISTS));
     let (found, keys): (String, Set<u64>) = match random.below(4) {
@@ -185,7 +187,7 @@ fn reading(random: &mut SeededRandom, at: u64, first: u64) -> (String, Set<u64>)
     (format!("SELECT {at}, id, v FROM lists WHERE {found}"), keys)
 }
 
-/// Lists by the number of the statement that told of them, and by their keys.
+/// The returned lists, by statement number and key.
 fn rows(answer: &Answer) -> Map<u64, Map<u64, List>> {
     let mut found: Map<u64, Map<u64, List>> = Map::new();
     for row in &answer.rows {

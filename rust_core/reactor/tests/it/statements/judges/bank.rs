@@ -1,14 +1,16 @@
-//! Transfers between accounts, each one transaction of several statements, and what all may be told.
+//! Transfers between accounts, each a transaction of several statements, and the results that
+//! clients may see.
 //!
-//! - A transfer moves an amount and leaves a row in the ledger: everybody finds both or neither, and what
-//!   all accounts hold together never changes.
+//! - A transfer moves an amount and adds a row to the ledger. Every reader sees both or neither,
+//!   and the total of all accounts never changes.
 //! - The ledger has every transfer whose commit was acknowledged before it was read, and never one that was
 //!   refused, that failed, or that was rolled back.
-//! - Two reads of one snapshot agree: the accounts hold what the ledger says.
-//! - A transfer under an idempotency key is tried until it is certain, each time with another row for the ledger.
-//!   That has one of them at the most, and one for certain when the client was told of a commit.
-//! - What replicas say that may be old is a state that there was: as new as was asked for, and with all that the
-//!   session itself has committed.
+//! - Two reads of one snapshot agree: the balances match the ledger.
+//! - A transfer under an idempotency key is retried until its outcome is known, each time with a
+//!   different ledger row. The ledger has at most one of these rows, and exactly one if a commit
+//!   was reported to the client.
+//! - A possibly stale follower read returns a state that once existed. That state is as fresh as
+//!   requested, and includes all of the session's own commits.
 
 use phantom_base::{Map, Random, SeededRandom, Set};
 
@@ -35,7 +37,7 @@ pub fn opening() -> String {
     format!("INSERT INTO accounts VALUES {}", rows.join(", "))
 }
 
-/// How a transfer ends, if nothing comes in between.
+/// How a transfer ends if no fault interferes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Commit,
@@ -50,9 +52,9 @@ pub enum Asked {
     Transfer(u64, End),
     Keyed(Keyed),
     Total,
-    /// With the transfers that had been acknowledged, as far as they must be there.
+    /// Holds the acknowledged transfers that the audit must find.
     Audit(Set<u64>),
-    /// A transfer of nothing, and what a replica then says of it.
+    /// A transfer of zero, followed by a read of it from a replica.
     Own(u64),
 }
 
@@ -62,25 +64,25 @@ pub struct Keyed {
     source: u64,
     target: u64,
     amount: u64,
-    /// Its rows of the ledger, one for each time that it was tried; the first is its key.
+    /// The transfer's ledger rows, one for each attempt. The first is its key.
     tries: Vec<u64>,
 }
 
 #[derive(Default)]
 pub struct Bank {
     last: u64,
-    /// Those that are to be tried again.
+    /// The keyed transfers that must be retried.
     again: Vec<Keyed>,
-    /// All tries of each, by its key.
+    /// All attempts of each keyed transfer, by key.
     tries: Map<u64, Set<u64>>,
-    /// Keys whose clients were told that they had committed.
+    /// The keys whose commit was reported to the client.
     settled: Set<u64>,
     acknowledged: Set<u64>,
-    /// Those of which nothing was done.
+    /// The transfers that had no effect.
     undone: Set<u64>,
     /// Transfers that were acknowledged, and reads.
     pub done: [u64; 2],
-    /// How often a client was told that it had committed before.
+    /// How often a retry was reported as already committed.
     pub told: u64,
 }
 
@@ -100,7 +102,7 @@ impl Bank {
         }
     }
 
-    /// Reads all from a replica, as it is or as new as can be.
+    /// Reads everything from a replica, either in its current state or with zero staleness.
     fn picture(&mut self, random: &mut SeededRandom) -> (Asked, String) {
         let (how, must_have) = if random.one_in(2) {
             ("'bounded'; SET phantom.read_staleness = 0", self.acknowledged.clone())
@@ -155,7 +157,7 @@ impl Bank {
         let mut steps = vec![
             format!("INSERT INTO transfers VALUES ({id}, {source}, {target}, {amount})"),
             format!("UPDATE accounts SET v = v - {amount} WHERE id = {source}"),
-            // A scan now and then, which locks what it has found.
+            // Sometimes use a scan, which locks the rows that it finds.
             if random.one_in(3) {
                 format!("UPDATE accounts SET v = v + {amount} WHERE id + 0 = {target}")
             } else {
@@ -186,9 +188,10 @@ impl Bank {
         (Asked::Transfer(id, end), steps.join("; "))
     }
 
-    /// Nobody knows what became of a text.
+    /// Records that a text's outcome is unknown.
     pub fn lost(&mut self, asked: Asked) {
-        // It may be in the ledger or not. Under a key it can be sent again, and is certain then.
+        // The transfer may or may not be in the ledger. A keyed one can be retried to settle its
+        // outcome.
         if let Asked::Keyed(keyed) = asked {
             self.again.push(keyed);
         }
@@ -222,7 +225,7 @@ impl Bank {
         }
     }
 
-    /// A text was answered; returns what its failure says, if trouble made it fail.
+    /// Records a text's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         if let Asked::Keyed(keyed) = asked {
             return self.keyed_ended(asked, keyed, answer);
@@ -242,7 +245,7 @@ impl Bank {
                     self.done[0] += 1;
                 }
             }
-            // It may have committed before it failed.
+            // The transfer may have committed before it failed.
             (_, Some(_)) | (Asked::Keyed(_), None) => {}
             (Asked::Own(id), None) => {
                 let wanted = [id.to_string(), "0".to_owned()].map(Some);
@@ -292,7 +295,7 @@ impl Bank {
         found
     }
 
-    /// All have ended: what every node says to the same question.
+    /// Checks the final audits of all nodes, after all texts have ended.
     pub fn judge(&mut self, audits: &[Answer]) {
         for answer in audits {
             assert_eq!(answer.error, None);

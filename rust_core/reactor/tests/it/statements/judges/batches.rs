@@ -1,9 +1,9 @@
-//! Rows that come and go in batches, by small transactions and by some that are too large for one entry,
-//! and with savepoints.
+//! Rows that are inserted and deleted in batches, by small transactions and by some that are too
+//! large for one entry, and with savepoints.
 //!
-//! - Of a batch all rows are there or none, whatever its transaction has undone meanwhile.
-//! - What was rolled back to a savepoint is never there, be it a row, a change or a removal.
-//! - A batch is there from its acknowledgement until somebody removes it, and never after that.
+//! - A batch has all of its rows or none, whatever its transaction rolled back meanwhile.
+//! - An insert, update or delete that was rolled back to a savepoint is never visible.
+//! - A batch exists from its acknowledgement until it is removed, and never after that.
 
 use phantom_base::{Map, Random, SeededRandom, Set};
 
@@ -11,12 +11,12 @@ use super::checker::{Failure, failure};
 use super::{DEADLOCK, LEVELS};
 use crate::statements::client::Answer;
 
-/// All rows: how many there are of their batch, and how long they are.
+/// Reads all rows, each with the row count of its batch and its length.
 pub const SCAN: &str = "SELECT id, n, length(v) FROM parts ORDER BY id";
 /// The keys of a batch.
 const KEYS: u64 = 100;
-/// How long the rows of large batches are: some of them together are more than a transaction may have in
-/// memory (`intents_from_bytes`).
+/// The row length in large batches. A few such rows exceed the memory limit of a transaction
+/// (`intents_from_bytes`).
 pub const LARGE_IN_SIMULATION: u64 = 2_000;
 pub const LARGE_IN_PROCESSES: u64 = 750_000;
 
@@ -25,7 +25,7 @@ pub const LARGE_IN_PROCESSES: u64 = 750_000;
 pub enum Asked {
     Make(u64),
     Remove(u64),
-    /// With the batches that were there, and those that had gone.
+    /// Holds the batches that existed, and the batches that had been removed.
     Scan(Set<u64>, Set<u64>),
 }
 
@@ -34,7 +34,7 @@ enum Fate {
     Unknown,
     There,
     Undone,
-    /// Somebody removes it, or may have done so.
+    /// The batch is being removed, or may have been.
     Leaving,
     Gone,
 }
@@ -47,10 +47,10 @@ struct Batch {
 }
 
 pub struct Batches {
-    /// How long the rows are of small batches, and of large ones.
+    /// The row lengths of small and of large batches.
     lengths: [u64; 2],
     drawn: Map<u64, Batch>,
-    /// Batches that were made, those that were removed, and scans.
+    /// The counts of batches created, batches removed, and scans.
     pub done: [u64; 3],
 }
 
@@ -112,7 +112,7 @@ impl Batches {
         (Asked::Make(number), texts.join("; "))
     }
 
-    /// A text was answered; returns what its failure says, if trouble made it fail.
+    /// Records a text's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         let failed = answer.error.as_ref().map(|error| {
             if error.0 == DEADLOCK { Failure::Nothing } else { failure(asked, error) }
@@ -124,7 +124,7 @@ impl Batches {
                     assert_eq!(batch.fate, Fate::Unknown, "{asked:?} was seen, and then undone");
                     batch.fate = Fate::Undone;
                 } else if failed.is_none() {
-                    // Somebody who saw it may have removed it.
+                    // A client that saw the batch may already have removed it.
                     if batch.fate == Fate::Unknown {
                         batch.fate = Fate::There;
                     }
@@ -170,14 +170,14 @@ impl Batches {
                 batch.fate = Fate::There;
             }
         }
-        // Whoever removes one meanwhile may be seen.
+        // A concurrent removal may be visible.
         let stays = |number: &&u64| self.drawn[*number].fate == Fate::There;
         let lost: Vec<_> =
             there.iter().filter(stays).filter(|it| !found.contains_key(it)).collect();
         assert!(lost.is_empty(), "batches {lost:?} are there, and were not found");
     }
 
-    /// All texts have ended: what every node says.
+    /// Checks the final scans of all nodes, after all texts have ended.
     pub fn judge(&mut self, scans: &[Answer]) {
         let (there, gone) = (self.with(Fate::There), self.with(Fate::Gone));
         for answer in scans {

@@ -1,12 +1,13 @@
-//! What may be read after what was told. It knows no node: statements begin and end, and it says
-//! when an end contradicts what had ended before that statement began.
+//! Checks reads against earlier answers. The checker knows no nodes: it sees statements begin and
+//! end, and fails when a result contradicts one that had ended before the statement began.
 //!
 //! - An acknowledged row is there for every read that begins later, once, with its value. A row that
 //!   was refused with "nothing was done" is never there. A row whose fate is unknown is there or not,
 //!   and stays once it was seen.
 //! - Rows of one statement are there together or not at all.
-//! - No two additions are told the same number, and none a number at or below one that had been told
-//!   before it began. The counter ends between what was acknowledged and what may have happened.
+//! - No two additions return the same number, and none returns a number at or below one returned
+//!   before it began. The counter's final value lies between the acknowledged additions and the
+//!   possible ones.
 //!
 //! That is linearizability for these statements: rows are only added, and the counter only grows.
 
@@ -14,20 +15,20 @@ use phantom_base::{Map, Set};
 
 use crate::statements::client::Answer;
 
-/// Nothing was done: no leader (25006 for a write, 57P03 for a read), or another one's entry came in
-/// its place (40001).
+/// Errors that mean nothing was done: no leader (25006 for a write, 57P03 for a read), or another
+/// leader's entry replaced the statement's (40001).
 const NOTHING_DONE: [&str; 3] = ["25006", "40001", "57P03"];
-/// It may have happened or not.
+/// Errors that mean the outcome is unknown.
 const UNKNOWN: [&str; 1] = ["40003"];
 
-/// What a failed statement says of what it has done.
+/// The effect that a failed statement may have had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     Nothing,
     Unknown,
 }
 
-/// Reads SQLSTATE and message; only trouble may be a reason.
+/// Classifies an error. Only errors that faults can cause are allowed.
 pub fn failure(asked: &impl std::fmt::Debug, (code, message): &(String, String)) -> Failure {
     if UNKNOWN.contains(&code.as_str()) {
         return Failure::Unknown;
@@ -41,7 +42,7 @@ pub fn failure(asked: &impl std::fmt::Debug, (code, message): &(String, String))
 pub enum Op {
     /// Inserts rows, all in one statement.
     Insert(Vec<u64>),
-    /// Adds one to the counter, and asks what it is then.
+    /// Adds one to the counter, and returns its new value.
     Add,
     /// Reads a row by its key.
     Read(u64),
@@ -63,7 +64,7 @@ enum Fate {
     Refused,
 }
 
-/// What had been told when a statement began.
+/// The results that were known when a statement began.
 #[derive(Debug)]
 pub struct Begun {
     pub op: Op,
@@ -81,12 +82,12 @@ pub struct Checker {
     together: Map<u64, Vec<u64>>,
     /// Rows that were acknowledged, or read by a statement that has ended.
     known: Set<u64>,
-    /// Numbers that additions were told.
+    /// The numbers that additions have returned.
     numbers: Set<u64>,
-    /// The largest number that anybody was told.
+    /// The largest number that any statement has returned.
     counted: u64,
     additions: [u64; 3],
-    /// How much ended well: inserts, additions, reads, scans.
+    /// The counts of successful inserts, additions, reads and scans.
     pub done: [u64; 4],
     pub unknown: u64,
     pub refused: u64,
@@ -97,7 +98,7 @@ const ACKNOWLEDGED: usize = 1;
 const REFUSED: usize = 2;
 
 impl Checker {
-    /// A row that nobody has tried to insert.
+    /// A row that no statement has tried to insert.
     pub fn next_row(&self) -> u64 {
         self.fates.keys().next_back().map_or(1, |last| last + 1)
     }
@@ -214,7 +215,7 @@ impl Checker {
         }
     }
 
-    /// All statements have ended: what every node says to the same questions.
+    /// Checks the final scans and counts of all nodes, after all statements have ended.
     pub fn judge(&mut self, scans: &[Answer], counts: &[Answer]) {
         for (scan, count) in scans.iter().zip(counts) {
             assert_eq!((&scan.error, &count.error), (&None, &None));

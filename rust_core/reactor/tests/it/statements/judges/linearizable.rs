@@ -1,48 +1,49 @@
-//! The judge of one register: can what its clients were told be what one register would have said?
+//! The linearizability checker for one register: could a single register have given the answers
+//! that the clients received?
 //!
-//! A history is calls with their beginnings and ends. It is linearizable if every call that was
-//! answered has a moment between its beginning and its end so that one register, asked in the order
-//! of these moments, gives the same answers. A call without an answer may have happened at any moment
-//! since it began, or never.
+//! A history is a list of calls with their start and end times. It is linearizable if each answered
+//! call can be given a point between its start and end such that one register, called in that
+//! order, gives the same answers. An unanswered call may take effect at any time after its start,
+//! or never.
 //!
-//! The search is Wing and Gong's (Testing and Verifying Concurrent Objects, 1993): put a call next
-//! that began before any other had ended, if its answer fits; go on with the rest, or go back. As Lowe
-//! adds (Testing for linearizability, 2017), the same calls that leave the same value are looked at
-//! once. And a call that fits and was told that it changed nothing is put next without looking at
-//! others, for wherever else it could stand, it can stand here.
+//! The search is Wing and Gong's (Testing and Verifying Concurrent Objects, 1993): place next a
+//! call that began before any other had ended, if its answer fits; then continue with the rest, or
+//! backtrack. Following Lowe (Testing for linearizability, 2017), each set of placed calls with the
+//! same value is visited once. A call that fits and reported no change is placed next without
+//! trying others, because if it fits anywhere else, it also fits here.
 //!
-//! It knows no node, no statement and no other register: a history of many is linearizable if that of
-//! each is.
+//! The checker knows no nodes, statements or other registers: a history of many registers is
+//! linearizable if the history of each is.
 
 use phantom_base::Set;
 
-/// A search that has seen so many states ends without an answer, which is a failure.
+/// A search that visits this many states gives up, which fails the test.
 const STATES_MAX: usize = 2_000_000;
 
-/// What a register holds; none if it is not there.
+/// The value of a register; `None` if it does not exist.
 pub type Value = Option<u64>;
 
-/// What a client wants of it.
+/// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
     Read,
-    /// Makes it, if it is not there.
+    /// Creates the register, if it does not exist.
     Make(u64),
-    /// Changes it, if it is there.
+    /// Changes the register, if it exists.
     Write(u64),
     /// Changes it from one value to another.
     Swap(u64, u64),
-    /// Removes it, if it is there.
+    /// Removes the register, if it exists.
     Remove,
     /// Removes it, if it has this value.
     Take(u64),
 }
 
-/// What the client was told.
+/// The answer that the client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Told {
     Value(Value),
-    /// Whether it did something.
+    /// Whether the call took effect.
     Done(bool),
 }
 
@@ -51,11 +52,11 @@ pub enum Told {
 pub struct Event {
     pub call: Call,
     pub began: u64,
-    /// None if nobody knows what became of it.
+    /// `None` if the outcome is unknown.
     pub ended: Option<(u64, Told)>,
 }
 
-/// What one register answers, and what it holds then.
+/// Applies a call to a register, and returns the answer and the new value.
 fn ask(value: Value, call: Call) -> (Told, Value) {
     let change = |does: bool, to: Value| (Told::Done(does), if does { to } else { value });
     match call {
@@ -68,14 +69,15 @@ fn ask(value: Value, call: Call) -> (Told, Value) {
     }
 }
 
-/// Which calls have their moment, a bit each.
+/// The calls that have been placed in the order, one bit each.
 type Placed = Vec<u64>;
 
 fn has(placed: &Placed, at: usize) -> bool {
     placed[at / 64] >> (at % 64) & 1 == 1
 }
 
-/// What can come next, and what the register holds then: one call if it changes nothing.
+/// The calls that can be placed next, each with the resulting value. If a call fits and changes
+/// nothing, only that call is returned.
 fn next(events: &[Event], placed: &Placed, value: Value) -> Vec<(usize, Value)> {
     let open = || events.iter().enumerate().filter(|(at, _)| !has(placed, *at));
     let end = |event: &Event| event.ended.map_or(u64::MAX, |(at, _)| at);
@@ -86,17 +88,18 @@ fn next(events: &[Event], placed: &Placed, value: Value) -> Vec<(usize, Value)> 
         match event.ended {
             Some((_, was_told)) if was_told != told => {}
             Some((_, Told::Value(_) | Told::Done(false))) => return vec![(at, then)],
-            // Without an answer it need not happen, least of all where it does nothing.
+            // An unanswered call need not take effect, so skip it where it changes nothing.
             None if then == value => {}
             _ => found.push((at, then)),
         }
     }
-    // The last is looked at first: what has an answer must happen, and soonest what ends first.
+    // The last candidate is tried first: answered calls must be placed, starting with the earliest
+    // end.
     found.sort_by_key(|(at, _)| std::cmp::Reverse(end(&events[*at])));
     found
 }
 
-/// Whether a register that nobody has made yet explains the whole history.
+/// Whether a register that does not exist initially explains the whole history.
 pub fn is_linearizable(events: &[Event]) -> bool {
     let is_explained = |placed: &Placed| {
         events.iter().enumerate().all(|(at, event)| event.ended.is_none() || has(placed, at))
@@ -119,7 +122,7 @@ pub fn is_linearizable(events: &[Event]) -> bool {
     false
 }
 
-/// The shortest beginning of a history that nothing explains.
+/// The shortest prefix of a history that is not linearizable.
 pub fn first_wrong(events: &[Event]) -> Option<Vec<Event>> {
     if is_linearizable(events) {
         return None;
@@ -194,7 +197,7 @@ mod tests {
         let lost = unknown(Call::Write(2), 3);
         assert!(is_linearizable(&[made, lost, read(4, 5, 1), read(6, 7, 1)]));
         assert!(is_linearizable(&[made, lost, read(4, 5, 1), read(60, 70, 2)]));
-        // Two without an answer, one of which explains what is read.
+        // Two unanswered calls, one of which explains the read.
         let removed = unknown(Call::Remove, 3);
         let again = told(Call::Make(5), 4, 5, DONE);
         assert!(is_linearizable(&[made, lost, removed, again, read(6, 7, 5)]));
@@ -213,7 +216,7 @@ mod tests {
         }
     }
 
-    /// A history of a true register: each call is asked at a moment between its beginning and end.
+    /// A history of a correct register: each call takes effect between its start and end.
     fn true_history(random: &mut SeededRandom, calls: u64, values: u64) -> Vec<Event> {
         let mut moments: Vec<(u64, Event)> = Vec::new();
         for n in 0..calls {
@@ -225,7 +228,7 @@ mod tests {
         }
         let mut value = None;
         for (_, event) in &mut moments {
-            // One without an answer may not have happened.
+            // An unanswered call may not have taken effect.
             if event.ended.is_some() || random.one_in(2) {
                 let (told, then) = ask(value, event.call);
                 value = then;
@@ -272,7 +275,7 @@ mod tests {
         for seed in 0..4_000 {
             let mut random = SeededRandom::new(seed);
             let mut events = true_history(&mut random, 6, 3);
-            // One answer is another than it was.
+            // Alter one answer.
             let at = random.below(6) as usize;
             if let Some((_, told)) = &mut events[at].ended {
                 *told = match *told {

@@ -1,4 +1,4 @@
-//! Who judge what clients are told, and draw what these ask.
+//! The checkers, which generate the clients' statements and check the answers.
 //!
 //! ```text
 //! checker        rows that are only added, and a counter that only grows
@@ -14,7 +14,8 @@
 //! altered        a table that is altered beside its statements
 //! ```
 //!
-//! None knows a node: statements begin and end. A seed has some of them.
+//! No checker knows about nodes: it only sees statements begin and end. Each seed uses some of the
+//! checkers.
 
 pub mod altered;
 pub mod append;
@@ -45,7 +46,7 @@ use tables::Tables;
 
 /// Isolation levels, the weakest first.
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
-/// Nothing was done, for two waited for each other.
+/// A deadlock: the statement had no effect.
 const DEADLOCK: &str = "40P01";
 
 /// A statement that was sent, as its judge knows it.
@@ -61,7 +62,7 @@ pub enum Asked {
     Altered(altered::Asked),
 }
 
-/// What clients do.
+/// The kinds of client workloads.
 #[derive(Clone, Copy, Debug)]
 enum Work {
     Rows,
@@ -86,10 +87,10 @@ const WORK: [Work; 9] = [
     Work::Batches,
     Work::Altered,
 ];
-/// Of how many kinds a seed's work is.
+/// The number of workload kinds in one seed.
 const KINDS: usize = 2;
 
-/// Who judge what clients are told.
+/// The checkers of all workloads.
 pub struct Judges {
     work: [Work; KINDS],
     pub rows: Checker,
@@ -104,7 +105,7 @@ pub struct Judges {
 }
 
 impl Judges {
-    /// Draws what clients do in this run.
+    /// Picks the workloads of this run at random.
     pub fn new(random: &mut SeededRandom) -> Self {
         let mut left = WORK.to_vec();
         Self::of([(); KINDS].map(|()| left.remove(random.below(left.len() as u64) as usize)))
@@ -118,7 +119,7 @@ impl Judges {
         judges
     }
 
-    /// Has clients do the kinds of work that are called so.
+    /// Selects the workloads with these names.
     pub fn named(names: [&str; KINDS]) -> Self {
         let called = |name| WORK.into_iter().find(|work| format!("{work:?}") == name);
         Self::of(names.map(|name| called(name).expect(name)))
@@ -203,7 +204,8 @@ impl Judges {
         }
     }
 
-    /// Nothing is under way any more: asks each node what is there, and judges that and all that was told.
+    /// Once nothing is in flight, reads the final state from each node, and checks it together with
+    /// all earlier answers.
     pub fn judge(&mut self, nodes: usize, mut ask: impl FnMut(usize, &str) -> Answer) {
         let mut all = |text| -> Vec<_> { (0..nodes).map(|n| ask(n, text)).collect() };
         self.rows.judge(&all(SCAN), &all(COUNT));
@@ -217,7 +219,7 @@ impl Judges {
         self.queue.judge(&rests, &ask(0, queue::EMPTY));
     }
 
-    /// Nobody knows what became of a statement.
+    /// Records that a statement's outcome is unknown.
     pub fn lost(&mut self, asked: Asked) {
         match asked {
             Asked::Row(begun) => return self.rows.lost(begun),
@@ -226,7 +228,7 @@ impl Judges {
             Asked::Bank(asked) => self.bank.lost(asked),
             Asked::Job(asked) => self.queue.lost(&asked),
             Asked::Altered(asked) => self.altered.lost(&asked),
-            // Until they are answered nobody knows what becomes of them.
+            // These already count as unknown until they are answered.
             Asked::List(_) | Asked::Relation(_) | Asked::Batch(_) => {}
         }
         self.rows.unknown += 1;

@@ -1,8 +1,8 @@
-//! A queue of jobs: clients put rows, and take those that nobody else is about to take.
+//! A job queue: clients insert rows, and take the rows that no other client has locked.
 //!
-//! - A job that was put for certain is taken by one client and no more, or it is still there.
-//! - A job that was not put is taken by nobody.
-//! - Who took jobs and does not know whether it did may have taken so many.
+//! - A job that was certainly inserted is taken by exactly one client, or is still queued.
+//! - A job that was not inserted is never taken.
+//! - A take with an unknown outcome may have removed up to its limit of jobs.
 
 use phantom_base::{Map, Random, SeededRandom, Set};
 
@@ -10,9 +10,9 @@ use super::checker::{Failure, failure};
 use super::{DEADLOCK, LEVELS};
 use crate::statements::client::Answer;
 
-/// What is left.
+/// Reads the remaining jobs.
 pub const REST: &str = "SELECT id FROM jobs ORDER BY id";
-/// Takes it.
+/// Takes all remaining jobs.
 pub const EMPTY: &str = "DELETE FROM jobs WHERE id IN \
                          (SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED) RETURNING id";
 
@@ -20,15 +20,15 @@ pub const EMPTY: &str = "DELETE FROM jobs WHERE id IN \
 #[derive(Clone, Debug)]
 pub enum Asked {
     Put(Vec<u64>),
-    /// As many as this at most.
+    /// Takes at most this many jobs.
     Take(u64),
-    /// The same, and it takes that back.
+    /// Like `Take`, but rolls back.
     Peek,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
-    /// It may have been put or not.
+    /// The job may or may not have been inserted.
     Unknown,
     Put,
     Undone,
@@ -38,9 +38,9 @@ enum Fate {
 pub struct Queue {
     jobs: Map<u64, Fate>,
     taken: Set<u64>,
-    /// As many may have been taken by clients who do not know it.
+    /// The most jobs that takes with an unknown outcome may have removed.
     maybe_taken: u64,
-    /// Jobs that were put, and those that were taken.
+    /// The counts of jobs inserted and jobs taken.
     pub done: [u64; 2],
 }
 
@@ -71,14 +71,14 @@ impl Queue {
         }
     }
 
-    /// Nobody knows what became of a transaction.
+    /// Records that a transaction's outcome is unknown.
     pub fn lost(&mut self, asked: &Asked) {
         if let Asked::Take(most) = asked {
             self.maybe_taken += most;
         }
     }
 
-    /// A transaction was answered; returns what its failure says, if trouble made it fail.
+    /// Records a transaction's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: &Asked, answer: &Answer) -> Option<Failure> {
         if let Some(error) = &answer.error {
             let is_nothing = error.0 == DEADLOCK || failure(asked, error) == Failure::Nothing;
@@ -114,7 +114,8 @@ impl Queue {
         }
     }
 
-    /// All transactions have ended: what every node says is left, and what somebody got who took it all.
+    /// After all transactions have ended, checks the jobs remaining on each node against the result
+    /// of taking them all.
     pub fn judge(&mut self, rests: &[Answer], emptied: &Answer) {
         assert!(rests.iter().all(|rest| rest == &rests[0]), "nodes differ: {rests:?}");
         assert_eq!((&rests[0].error, &emptied.error), (&None, &None));

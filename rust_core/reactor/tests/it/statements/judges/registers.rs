@@ -1,9 +1,9 @@
-//! Registers: rows that clients make, read, change and remove, and the history of each, which must be
-//! `linearizable`. Point reads are what leaders answer by their lease.
+//! Registers: rows that clients make, read, change and remove, and the history of each, which must
+//! be `linearizable`. Leaders answer point reads under their lease.
 //!
-//! Each statement is by the key or by what a scan must find, and touches one row. Values are never
-//! written twice, so that a row can be found by its value, and a value that was read has one origin.
-//! A register is used for a while and then left, for a history that is long is hard to judge.
+//! Each statement touches one row, found by key or by a scan. Values are never written twice, so a
+//! row can be found by its value, and a value that was read has one origin. A register is used for
+//! a while and then abandoned, because a long history is hard to check.
 
 use phantom_base::{Map, Random, SeededRandom};
 
@@ -13,7 +13,7 @@ use crate::statements::client::Answer;
 
 /// Registers in use at the same time.
 const AT_ONCE: u64 = 3;
-/// After so many statements one of them is left and another used.
+/// After this many statements, one register is replaced by a new one.
 const CALLS_EACH: u64 = 25;
 /// All registers, with their keys.
 pub const ALL: &str = "SELECT id, v FROM registers ORDER BY id";
@@ -29,9 +29,9 @@ pub struct Asked {
 #[derive(Default)]
 pub struct Registers {
     histories: Map<u64, Vec<Event>>,
-    /// What each was last known to hold.
+    /// The last known value of each register.
     known: Map<u64, u64>,
-    /// Beginnings and ends so far.
+    /// A logical clock: the number of starts and ends so far.
     moment: u64,
     calls: u64,
     /// Statements that were answered: reads and changes.
@@ -77,12 +77,12 @@ impl Registers {
         (Asked { register, call, began }, text, values)
     }
 
-    /// Nobody knows what became of a statement.
+    /// Records that a statement's outcome is unknown.
     pub fn lost(&mut self, asked: Asked) {
         self.remember(asked, None);
     }
 
-    /// A statement was answered; returns what its failure says, if it failed.
+    /// Records a statement's answer. Returns the kind of failure, if it failed.
     pub fn end(&mut self, asked: Asked, answer: &Answer) -> Option<Failure> {
         let (call, end) = (asked.call, self.next_moment());
         let told = match &answer.error {
@@ -122,8 +122,8 @@ impl Registers {
         self.histories.entry(register).or_default().push(Event { call, began, ended });
     }
 
-    /// All statements have ended: what every node says is there, and whether one register explains
-    /// each history.
+    /// After all statements have ended, adds each node's final scan to the histories, and checks
+    /// that each history is linearizable.
     pub fn judge(&mut self, scans: &[Answer]) {
         for scan in scans {
             assert_eq!(scan.error, None);

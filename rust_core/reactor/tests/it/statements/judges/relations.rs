@@ -1,11 +1,11 @@
-//! Parents and children: rows that come and go in two tables, and what a foreign key and a UNIQUE
-//! constraint say of them at any moment.
+//! Parents and children: rows are inserted and deleted in two tables, and a foreign key and a
+//! UNIQUE constraint must hold at all times.
 //!
 //! - Every child has its parent.
 //! - No two children have the same value.
 //!
-//! Who is refused by a constraint has done nothing. What becomes of children whose parent goes, and when
-//! that is looked at, is drawn with the tables.
+//! A transaction that a constraint refuses has no effect. The foreign key's action on delete, and
+//! when it is checked, are chosen at random with the tables.
 
 use phantom_base::{Random, SeededRandom, Set};
 use phantom_query::catalog::{Deferral, ForeignKey, Index, IndexKey, Referential, Table};
@@ -18,7 +18,7 @@ use crate::statements::control;
 
 const PARENTS: u64 = 5;
 const VALUES: u64 = 8;
-/// What constraints say: 23503 of the foreign key, 23505 of keys.
+/// Constraint violations: 23503 for the foreign key, 23505 for unique keys.
 const REFUSED: [&str; 2] = ["23503", "23505"];
 
 /// Reads both tables at one moment.
@@ -66,7 +66,7 @@ pub enum Asked {
 #[derive(Default)]
 pub struct Relations {
     last: u64,
-    /// Transactions that were acknowledged, those that a constraint refused, and reads.
+    /// The counts of acknowledged transactions, transactions refused by a constraint, and reads.
     pub done: [u64; 3],
 }
 
@@ -100,7 +100,7 @@ impl Relations {
         }
     }
 
-    /// A text was answered; returns what its failure says, if trouble made it fail.
+    /// Records a text's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: Asked, answer: &Answer) -> Option<Failure> {
         match (asked, &answer.error) {
             (Asked::Change, None) => self.done[0] += 1,
@@ -118,7 +118,7 @@ impl Relations {
     }
 }
 
-/// All texts have ended: what every node says.
+/// Checks the final audits of all nodes, after all texts have ended.
 pub fn judge(audits: &[Answer]) {
     for answer in audits {
         assert_eq!(answer.error, None);

@@ -1,14 +1,15 @@
-//! A table that is made and dropped while others use it, and what all of them may be told.
+//! A table that is created and dropped while other clients use it, and the results that they may
+//! see.
 //!
-//! - From the end of CREATE to the beginning of DROP everybody finds the table, and every row whose
-//!   INSERT has ended since it was made.
-//! - From the end of DROP to the beginning of the next CREATE nobody finds it; and no later table of
-//!   its name has a row of an INSERT that had ended before the DROP began.
-//! - Every other table is made together with a row, in one transaction: whoever finds the one finds the
-//!   other.
+//! - From the end of CREATE to the beginning of DROP every statement finds the table, and every row
+//!   whose INSERT has ended since the table was created.
+//! - From the end of DROP to the beginning of the next CREATE no statement finds the table; and no
+//!   later table of its name has a row of an INSERT that had ended before the DROP began.
+//! - Every other table is created together with a row, in one transaction. A statement that finds
+//!   the table also finds the row.
 //!
-//! One schema change is under way at a time. If nobody knows what became of it, the next is of a table
-//! with another name, for the old one may come and go at any moment.
+//! One schema change runs at a time. If its outcome is unknown, the next one uses another table
+//! name, because the old table may appear or disappear at any time.
 
 use phantom_base::{Map, Random, SeededRandom, Set};
 
@@ -20,7 +21,7 @@ const UNDEFINED_TABLE: &str = "42P01";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Op {
-    /// With this row, if with one.
+    /// Creates the table, optionally together with this row.
     Create(Option<u64>),
     Drop,
     Insert(u64),
@@ -40,30 +41,30 @@ pub struct Asked {
 enum State {
     Absent,
     Present,
-    /// A schema change is under way.
+    /// A schema change is in progress.
     Changing,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Row {
     began: u64,
-    /// None if nobody knows whether it was inserted.
+    /// `None` if it is unknown whether the row was inserted.
     ended: Option<u64>,
 }
 
 pub struct Tables {
     name: u64,
     state: State,
-    /// When it came to be so.
+    /// When the table entered this state.
     since: u64,
     /// Beginning and end of the last DROP of this name.
     dropped: (u64, u64),
     rows: Map<u64, Row>,
-    /// The row that the table came with.
+    /// The row that was created together with the table.
     first: Option<u64>,
     moment: u64,
     last_row: u64,
-    /// Schema changes that ended well, and other statements that found the table.
+    /// Successful schema changes, and other statements that found the table.
     pub done: [u64; 2],
 }
 
@@ -122,7 +123,7 @@ impl Tables {
         (Asked { op, began, name }, text)
     }
 
-    /// Nobody knows what became of a statement.
+    /// Records that a statement's outcome is unknown.
     pub fn lost(&mut self, asked: Asked) {
         match asked.op {
             Op::Create(_) | Op::Drop => {
@@ -137,18 +138,18 @@ impl Tables {
         }
     }
 
-    /// A statement was answered; returns what its failure says, if trouble made it fail.
+    /// Records a statement's answer. Returns the kind of failure, if a fault made it fail.
     pub fn end(&mut self, asked: Asked, answer: &Answer) -> Option<Failure> {
         let end = self.next_moment();
         let is_change = matches!(asked.op, Op::Create(_) | Op::Drop);
         let code = answer.error.as_ref().map(|(code, _)| code.as_str());
         assert!(!is_change || asked.name == self.name, "one change at a time");
         if asked.name != self.name {
-            // That table may come and go.
+            // That table may appear or disappear at any time.
             let trouble = answer.error.as_ref().filter(|(code, _)| code != UNDEFINED_TABLE);
             return trouble.map(|error| failure(&asked, error));
         }
-        // Nothing has changed since before it began.
+        // Whether the state has held since before the statement began.
         let is_since = |state: State| self.state == state && self.since < asked.began;
         match code {
             Some(UNDEFINED_TABLE) if !is_change => {
@@ -160,7 +161,7 @@ impl Tables {
             }
             Some(_) => {
                 let failure = failure(&asked, answer.error.as_ref().expect("it has a code"));
-                // A schema change may have failed when it had happened.
+                // A schema change may report failure after taking effect.
                 if is_change || failure == Failure::Unknown {
                     self.lost(asked);
                 }

@@ -1,6 +1,6 @@
-//! Clients of a cluster. Each has a connection to a node, sends one statement at a time, and tells
-//! its judge what became of it; when its node is gone it comes again. A transaction is sent as one text,
-//! or statement by statement, so that others come in between.
+//! Clients of a cluster. Each has a connection to a node, sends one statement at a time, and
+//! reports the outcome to its checker. It reconnects when it loses its node. A transaction is sent
+//! as one text, or statement by statement, so that other transactions interleave.
 //!
 //! `processes` has the same clients for nodes that are processes.
 
@@ -20,7 +20,7 @@ const CLIENTS_A_NODE: usize = 2;
 pub const SCAN: &str = "SELECT id, v FROM rows ORDER BY id";
 pub const COUNT: &str = "SELECT n FROM counter WHERE id = 1";
 
-/// Makes the tables, while there is no trouble.
+/// Creates the tables, while no faults are injected.
 pub fn prepare(cluster: &mut Cluster) {
     let rows = [("id", TypeId::INT8, -1), ("v", TypeId::TEXT, -1)];
     create(cluster, control::table(0, "rows", &rows));
@@ -65,16 +65,17 @@ enum Doing {
     Statement(Client, Asked, Rest),
 }
 
-/// What is left of a transaction that is sent statement by statement.
+/// The remainder of a transaction that is sent statement by statement.
 #[derive(Default)]
 struct Rest {
-    /// The last comes next.
+    /// In reverse order: the last text is sent next.
     texts: Vec<String>,
     rows: Vec<Vec<Option<String>>>,
 }
 
 impl Rest {
-    /// Draws whether a text is sent whole; returns what is sent first, and the rest.
+    /// Decides at random whether a text is sent whole. Returns the first text to send, and the
+    /// rest.
     fn behind_first(mut text: String, random: &mut SeededRandom) -> (String, Self) {
         let mut rest = Self::default();
         if text.starts_with("BEGIN") && random.one_in(2) {
@@ -84,7 +85,7 @@ impl Rest {
         (text, rest)
     }
 
-    /// An answer came: that of the whole transaction, if nothing is left or it failed.
+    /// Records an answer. Returns the whole transaction's answer if it has finished or failed.
     fn took(&mut self, answer: Answer) -> Option<Answer> {
         self.rows.extend(answer.rows);
         let has_ended = answer.error.is_some() || self.texts.is_empty();
@@ -100,7 +101,7 @@ struct Worker {
 /// All clients.
 pub struct Workload {
     workers: Vec<Worker>,
-    /// One in so many steps of a client that waits, it goes away instead; 0 is never.
+    /// A waiting client disconnects once in this many steps; 0 means never.
     pub impatience: u64,
 }
 
@@ -111,7 +112,7 @@ impl Workload {
         Self { workers, impatience: 0 }
     }
 
-    /// Lets every client do what it can now; new statements only if `goes_on`.
+    /// Advances every client as far as possible. New statements start only if `goes_on`.
     pub fn step(&mut self, cluster: &mut Cluster, judges: &mut Judges, goes_on: bool) {
         for worker in &mut self.workers {
             let doing = std::mem::replace(&mut worker.doing, Doing::Away);
@@ -189,8 +190,8 @@ fn next(
     }
 }
 
-/// Sends a statement, with its values beside it as drivers do, or all in its text; several at once must
-/// be a text.
+/// Sends a statement, either with separate parameters as drivers do, or with the values in its
+/// text. Several statements at once must be sent as text.
 fn send(client: &mut Client, text: &str, values: &[String], as_text: bool) {
     if as_text || text.contains(';') {
         let quote = |text: String, (n, value): (usize, &String)| {

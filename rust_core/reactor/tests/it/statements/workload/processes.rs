@@ -1,7 +1,8 @@
 //! The clients and judges of the simulation, for nodes that are processes: threads, on the machine's sockets.
 //!
-//! `tests/fault/test_workloads.py` has the nodes and troubles them. It says in `PHANTOM_PORTS` where they listen,
-//! in `PHANTOM_WORK` which two kinds of work are done, and line by line on the standard input:
+//! `tests/fault/test_workloads.py` runs the nodes and injects faults. It passes their ports in
+//! `PHANTOM_PORTS`, the two workloads in `PHANTOM_WORK`, and one command per line on standard
+//! input:
 //!
 //! ```text
 //! work    answered `worked` once clients have been acknowledged enough from now on
@@ -38,17 +39,18 @@ const TABLES: &str = "
     INSERT INTO counter VALUES (1, 0)";
 /// Acknowledgements that `work` waits for.
 const ENOUGH: u64 = 200;
-/// Beyond so many clients wait for the next `work`: a history is as long on a fast machine as on a slow one.
+/// After this many acknowledgements, clients wait for the next `work`, so that a history is equally
+/// long on fast and slow machines.
 const TOO_MANY: u64 = 4 * ENOUGH;
-/// Between two attempts to connect.
+/// The delay between attempts to connect.
 const CONNECT_AGAIN: Duration = Duration::from_millis(20);
 
-/// What clients share. A statement is drawn before it is sent and ended after its answer, so that the order in
-/// which judges hear of them contradicts no clock.
+/// The state that clients share. A statement is generated before it is sent and recorded after its
+/// answer, so the order that the checkers see is consistent with real time.
 struct Shared {
     judges: Judges,
     random: SeededRandom,
-    /// Since the last `work`.
+    /// Acknowledgements since the last `work`.
     acknowledged: u64,
     goes_on: bool,
 }
@@ -56,7 +58,7 @@ struct Shared {
 #[test]
 #[ignore = "needs nodes that run: tests/fault/test_workloads.py starts them, and this"]
 fn clients_of_processes_are_told_the_truth() {
-    // The first finding ends all threads.
+    // The first panic ends all threads.
     std::panic::set_hook(Box::new(|finding| {
         eprintln!("{finding}");
         std::process::exit(1);
@@ -90,7 +92,7 @@ fn clients_of_processes_are_told_the_truth() {
     shared.into_inner().unwrap().judges.judge(ports.len(), |n, text| ask(ports[n], text));
 }
 
-/// One client, who comes again when its node is gone.
+/// Runs one client, which reconnects when it loses its node.
 fn client(port: u16, shared: &Mutex<Shared>, changed: &Condvar) {
     while work(port, shared, changed).is_err() {
         let waited =
@@ -101,7 +103,7 @@ fn client(port: u16, shared: &Mutex<Shared>, changed: &Condvar) {
     }
 }
 
-/// Works until all rest, or the connection is lost.
+/// Runs statements until the workload stops or the connection is lost.
 fn work(port: u16, shared: &Mutex<Shared>, changed: &Condvar) -> io::Result<()> {
     let mut connection = Connection::open(port)?;
     loop {
@@ -129,7 +131,8 @@ fn work(port: u16, shared: &Mutex<Shared>, changed: &Condvar) -> io::Result<()> 
     }
 }
 
-/// Runs a text on a connection of its own. A starved machine has elections without any trouble.
+/// Runs a text on a connection of its own. A starved machine has elections even without injected
+/// faults.
 fn ask(port: u16, text: &str) -> Answer {
     loop {
         let answer = Connection::open(port).unwrap().ask(&query(text)).unwrap();

@@ -1,51 +1,52 @@
-//! Who comes before whom, and whether that goes round in a circle.
+//! The dependency graph of a history, and the search for cycles in it.
 
 use phantom_base::Map;
 
 use super::{Anomaly, Kind, Lists, Order, Transaction};
 
-/// Somebody with a moment of its own: a transaction, or one of its statements.
+/// A unit with its own point in time: a transaction, or one of its statements.
 #[derive(Debug)]
 pub struct Node {
     pub transaction: usize,
     pub began: u64,
-    /// None if it may still happen.
+    /// `None` if it may still take effect.
     pub ended: Option<u64>,
     pub reads: Vec<Seen>,
 }
 
-/// A list that somebody has read.
+/// A read of a list.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
     pub key: u64,
-    /// How long it was, without what its reader had appended.
+    /// The list's length, without the reader's own appends.
     pub length: usize,
-    /// Whether it was so at the moment of who read it: then what came later comes after that.
+    /// Whether the read reflects the reader's point in time. If so, later appends follow the
+    /// reader.
     pub counts: bool,
 }
 
-/// Why somebody comes before another.
+/// The reason why one node precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Edge {
-    /// The other has appended after it, to this list.
+    /// The later node appended to this list after the earlier one.
     Overwritten(u64),
-    /// The other has read what it appended.
+    /// The later node read the earlier one's append.
     Read(u64),
-    /// It has not seen what the other appended.
+    /// The earlier node did not see the later one's append.
     Missed(u64),
-    /// It had ended when the other began.
+    /// The earlier node had ended when the later one began.
     Ended,
 }
 
-/// Which circles there must not be, by how many in them miss the next.
+/// The forbidden cycles, by their number of `Missed` edges (anti-dependencies).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// None does.
+    /// No `Missed` edge.
     Seeing,
-    /// One.
+    /// One `Missed` edge.
     Single,
-    /// Some, never two in a row: no snapshots make one of those (Fekete et al., Making Snapshot Isolation
-    /// Serializable, 2005).
+    /// Several, but never two in a row. Snapshot isolation cannot produce such a cycle (Fekete et
+    /// al., Making Snapshot Isolation Serializable, 2005).
     Nonadjacent,
     Any,
 }
@@ -81,7 +82,8 @@ impl Graph {
             for other in later.collect::<Vec<_>>() {
                 graph.add(at, other, Edge::Ended);
             }
-            // Statements of one transaction, which stand behind all transactions.
+            // Order the statements of one transaction. Their nodes follow those of all
+            // transactions.
             let transaction = graph.nodes[at].transaction;
             let next = graph.nodes.get(at + 1).is_some_and(|it| it.transaction == transaction);
             if at > transaction && next {
@@ -121,7 +123,7 @@ impl Graph {
         }
     }
 
-    /// Where one gets from a node in one step; a state is a node and whether it was missed just before.
+    /// The moves from a state. A state is a node, and whether a `Missed` edge led to it.
     fn next(&self, (at, is_missed): (usize, bool), rule: Rule) -> impl Iterator<Item = Move> {
         let may_miss = match rule {
             Rule::Seeing | Rule::Single => false,
@@ -133,7 +135,7 @@ impl Graph {
         moves.filter(move |((_, misses), _)| may_miss || !misses)
     }
 
-    /// Whether there is a circle: takes away who comes after nobody, until nothing is left.
+    /// Whether there is a cycle. Repeatedly removes the states that have no predecessor.
     pub fn has_cycle(&self, rule: Rule) -> bool {
         let states = || (0..self.nodes.len()).flat_map(|at| [(at, false), (at, true)]);
         let place = |(at, is_missed): State| 2 * at + usize::from(is_missed);
@@ -155,7 +157,7 @@ impl Graph {
         left > 0
     }
 
-    /// Finds the simplest of the circles that there must not be, and names it.
+    /// Finds the simplest forbidden cycle, and names its anomaly.
     pub fn explain(&self, most: Rule, history: &[Transaction]) -> Anomaly {
         let rules = [Rule::Seeing, Rule::Single, Rule::Nonadjacent, Rule::Any];
         let rules = rules.into_iter().filter(|rule| most == Rule::Any || *rule != Rule::Any);
@@ -186,12 +188,12 @@ impl Graph {
         Anomaly { kind, is_of_time, shown: format!("\n{} the first", shown.join("\n")) }
     }
 
-    /// The shortest circle of a kind: nodes, and why each comes before the next.
+    /// The shortest cycle of a kind: its nodes, and why each precedes the next.
     fn shortest(&self, rule: Rule, in_time: bool) -> Option<Vec<(usize, Edge)>> {
         let starts = (0..self.nodes.len()).flat_map(|from| {
             self.next((from, false), Rule::Any).map(move |(to, edge)| (from, to, edge))
         });
-        // With any that miss the next, the circle begins at one of them.
+        // A cycle that has `Missed` edges is searched from one of them.
         let is_first = |edge: Edge| matches!(edge, Edge::Missed(_)) != (rule == Rule::Seeing);
         let is_allowed = |edge: Edge| in_time || edge != Edge::Ended;
         let starts = starts.filter(|(_, _, edge)| is_first(*edge) && is_allowed(*edge));
@@ -210,7 +212,7 @@ impl Graph {
                 }
                 layer = next;
             }
-            // Who misses the first of a circle may not be missed itself, if no two may in a row.
+            // The cycle must not also end with a `Missed` edge if two in a row are not allowed.
             let ends = [(from, false), (from, true)];
             let may_end = |end: &State| !end.1 || rule == Rule::Any;
             let paths = ends.into_iter().filter(may_end).filter_map(|end| {

@@ -1,18 +1,20 @@
-//! The judge of transactions over lists: could one database have told them this, at their isolation level?
+//! The checker of transactions over lists: could a single database have returned these results at
+//! their isolation level?
 //!
-//! Every element is appended once. So a list that somebody has read says in which order its elements came,
-//! and who read it, or a part of it, says where among them that was (Kingsbury and Alvaro, Elle: Inferring
-//! Isolation Anomalies from Experimental Observations, 2020). `graph` has what follows from what, and looks
-//! for cycles; here is what is wrong without any.
+//! Every element is appended once. So a list that was read reveals the order of its appends, and a
+//! read of the list or a prefix reveals the reader's position among them (Kingsbury and Alvaro,
+//! Elle: Inferring Isolation Anomalies from Experimental Observations, 2020). `graph` builds the
+//! dependencies and looks for cycles; this module finds the anomalies that need no cycle.
 //!
-//! - Of a transaction without an end nobody knows whether it happened, unless somebody has read what it
-//!   appended: then all of it has.
-//! - What was acknowledged and nobody reads comes after all that was read.
-//! - A read that begins when another transaction had ended sees it, at every level.
-//! - At READ COMMITTED each statement that reads has a moment of its own: it is judged as a transaction.
-//!   What it has locked stays as it is until the end of its transaction.
+//! - A transaction without an answer has an unknown outcome, unless one of its appends was read:
+//!   then all of it has committed.
+//! - An acknowledged append that was never read follows all appends that were read.
+//! - A read that begins after another transaction has ended sees that transaction, at every level.
+//! - At READ COMMITTED each reading statement has its own point in time, and is checked like a
+//!   transaction. The lists that it has locked stay unchanged until its transaction ends.
 //!
-//! It knows no node and no statement. Kinds of anomalies are called as in Adya's Weak Consistency (1999).
+//! The checker knows no database nodes and no SQL. Anomalies are named as in Adya's Weak
+//! Consistency (1999).
 
 mod graph;
 mod tests;
@@ -23,7 +25,7 @@ use graph::{Graph, Node, Rule, Seen};
 
 pub type List = Vec<u64>;
 
-/// What a transaction was promised.
+/// The isolation level of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     ReadCommitted,
@@ -31,10 +33,10 @@ pub enum Level {
     Serializable,
 }
 
-/// How far commits follow real time.
+/// How closely commits follow real time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Order {
-    /// A transaction comes after all that had ended when it began.
+    /// A transaction follows all transactions that had ended when it began.
     #[default]
     Total,
     /// At READ COMMITTED a statement on one shard takes its leader's timestamp. It still sees all that had ended, but
@@ -42,27 +44,27 @@ pub enum Order {
     Sharded,
 }
 
-/// What a statement does.
+/// The operation of one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Appends an element to a list, and perhaps tells the whole list then.
+    /// Appends an element to a list, and optionally returns the whole list.
     Append(u64, u64, Option<List>),
-    /// Reads lists at one moment; one that is not there is empty.
+    /// Reads lists at one point in time. A missing list reads as empty.
     Read(Map<u64, List>),
-    /// The same, and locks those that are there.
+    /// Like `Read`, and locks the lists that exist.
     Lock(Map<u64, List>),
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Its client was told at this moment.
+    /// The commit was reported to the client at this time.
     Committed(u64),
     Undone,
     Unknown,
 }
 
-/// A transaction; moments are any numbers that grow. What it read counts if it has committed.
+/// A transaction. Times are any increasing numbers. Its reads count only if it has committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     pub began: u64,
@@ -70,40 +72,40 @@ pub struct Transaction {
     pub steps: Vec<Step>,
 }
 
-/// What can be wrong.
+/// The kinds of anomalies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// An element is read that nobody has appended.
+    /// An element is read that was never appended.
     FromNowhere,
     /// An element is in a list twice.
     Twice,
-    /// Two read a list in different orders.
+    /// Two reads see a list in different orders.
     Disordered,
-    /// A transaction does not see what it has appended itself.
+    /// A transaction does not see its own append.
     OwnUnseen,
-    /// What was undone is read.
+    /// Aborted read: an append that was rolled back is read.
     G1a,
-    /// A list is read as a transaction had it in between.
+    /// Intermediate read: a list is read in a state from the middle of a transaction.
     G1b,
-    /// Transactions write in a circle.
+    /// A cycle of write dependencies.
     G0,
-    /// They see each other, in a circle.
+    /// Circular information flow: transactions see each other in a cycle.
     G1c,
-    /// One does not see another that comes before it: read skew, a lost update, a stale read.
+    /// A transaction misses one that precedes it: read skew, a lost update, or a stale read.
     GSingle,
-    /// Two see two others in different orders: a long fork.
+    /// Two transactions see two others in different orders: a long fork.
     GNonadjacent,
-    /// A circle of those that do not see the next: write skew.
+    /// A cycle of transactions that each miss the next: write skew.
     G2,
 }
 
-/// What no database of a level tells.
+/// A result that no database may return at the given level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
     pub kind: Kind,
-    /// Whether it is one only because a transaction had ended when another began.
+    /// Whether it is an anomaly only because one transaction had ended when another began.
     pub is_of_time: bool,
-    /// Who takes part, in words.
+    /// A description of the transactions involved.
     pub shown: String,
 }
 
@@ -113,18 +115,18 @@ impl Anomaly {
     }
 }
 
-/// What all lists come to.
+/// The combined contents of all lists.
 #[derive(Default)]
 struct Lists {
-    /// Who appends an element to a list.
+    /// The transaction that appends each element, by list and element.
     writers: Map<(u64, u64), usize>,
-    /// The longest that was read of each.
+    /// The longest version of each list that was read.
     read: Map<u64, List>,
-    /// Those of committed transactions that nobody has read.
+    /// The elements of committed transactions that were never read.
     unread: Map<u64, List>,
 }
 
-/// What is wrong with a history, if anything.
+/// The first anomaly in a history, if any.
 pub fn first_wrong(level: Level, order: Order, history: &[Transaction]) -> Option<Anomaly> {
     let lists = match Lists::of(history) {
         Ok(lists) => lists,
@@ -140,7 +142,7 @@ pub fn first_wrong(level: Level, order: Order, history: &[Transaction]) -> Optio
     graph.has_cycle(rule).then(|| graph.explain(rule, history))
 }
 
-/// The lists that a transaction was told, each with its key.
+/// The lists that were returned to a transaction, each with its key.
 fn told(transaction: &Transaction) -> impl Iterator<Item = (u64, &List)> {
     let is_known = matches!(transaction.fate, Fate::Committed(_));
     let steps = transaction.steps.iter().filter(move |_| is_known);
@@ -188,7 +190,7 @@ impl Lists {
         Ok(lists)
     }
 
-    /// Whether a transaction has committed, as far as anybody can know.
+    /// Whether a transaction has committed, as far as the history shows.
     fn has_happened(&self, at: usize, history: &[Transaction]) -> bool {
         let is_read = |step: &Step| match step {
             Step::Append(key, element, _) => {
@@ -232,8 +234,8 @@ impl Lists {
     }
 }
 
-/// How long a list was that a transaction was told, without what it has appended itself. Whoever reads
-/// what another has in between finds no such length.
+/// The length of a list that a transaction read, without its own appends. Fails if the read shows
+/// an intermediate state of another transaction.
 fn length_before(
     key: u64,
     list: &List,
@@ -256,7 +258,8 @@ fn length_before(
     Ok(length)
 }
 
-/// Whoever has a moment of its own: transactions, and at READ COMMITTED their statements too.
+/// The units with their own point in time: transactions, and at READ COMMITTED their statements
+/// too.
 fn nodes(level: Level, history: &[Transaction], lists: &Lists) -> Result<Vec<Node>, Anomaly> {
     let mut nodes = Vec::new();
     let mut statements = Vec::new();
@@ -276,11 +279,12 @@ fn nodes(level: Level, history: &[Transaction], lists: &Lists) -> Result<Vec<Nod
                 let length = length_before(key, list, own, (lists, history))?;
                 Ok(Seen { key, length, counts })
             };
-            // At READ COMMITTED a transaction may miss what comes before it, but for what it has locked.
+            // At READ COMMITTED a transaction may miss earlier appends, except in the lists that it
+            // has locked.
             let is_all = level > Level::ReadCommitted;
             let is_lock = matches!(step, Step::Lock(_));
             match step {
-                // Of who has not committed nobody knows what it read.
+                // The reads of a transaction that has not committed are unknown.
                 _ if ended.is_none() => {}
                 Step::Append(key, _, Some(list)) => all.push(seen(*key, list, is_all)?),
                 Step::Append(_, _, None) => {}

@@ -1,4 +1,4 @@
-//! The judge is judged: planted anomalies of each kind, and histories of a database that keeps its word.
+//! Tests of the checker: planted anomalies of each kind, and histories of a correct database.
 
 use phantom_base::{Map, Random, SeededRandom};
 
@@ -36,7 +36,7 @@ fn with_fate(mut history: Vec<Transaction>, first: Fate) -> Vec<Transaction> {
     history
 }
 
-/// What is wrong at a level and above it, whatever is below.
+/// A history that is an anomaly at a level and above, whatever the lower levels allow.
 type Planted = (&'static str, Kind, Level, Vec<Transaction>);
 
 fn wrong_at_any_level() -> Vec<Planted> {
@@ -204,12 +204,12 @@ struct Client {
     snapshot: Map<u64, List>,
     own: Map<u64, List>,
     locked: Vec<u64>,
-    /// What it has read.
+    /// The keys that the client has read.
     read: Vec<u64>,
 }
 
-/// A database that does what a level promises and no more: lists under locks, first committer wins, and
-/// what a serializable transaction has read is compared.
+/// A database that gives exactly the guarantees of a level: lists are locked, the first committer
+/// wins, and a serializable transaction's reads are validated.
 struct Database {
     level: Level,
     lists: Map<u64, List>,
@@ -230,7 +230,7 @@ impl Database {
         self.lists.get(&key).cloned().unwrap_or_default()
     }
 
-    /// One of its clients does something.
+    /// Runs one step of a random client.
     fn step(&mut self, random: &mut SeededRandom) {
         self.moment += 1;
         let at = random.below(self.clients.len() as u64) as usize;
@@ -269,14 +269,15 @@ impl Database {
         [committed, client.own.get(&key).cloned().unwrap_or_default()].concat()
     }
 
-    /// Whether a client may write or lock a list: nobody else has it, or had it since it began.
+    /// Whether a client may write or lock a list: no other client holds it or, above READ
+    /// COMMITTED, has changed it since the snapshot.
     fn is_free(&self, client: &Client, key: u64) -> bool {
         let has = |other: &Client| other.own.contains_key(&key) || other.locked.contains(&key);
         let is_same = client.snapshot.get(&key).cloned().unwrap_or_default() == self.list(key);
         !self.clients.iter().flatten().any(has) && (self.level == Level::ReadCommitted || is_same)
     }
 
-    /// Whether the client goes on.
+    /// Returns whether the client can continue.
     fn lock(&mut self, client: &mut Client, key: u64) -> bool {
         let list = self.seen(client, key);
         if !list.is_empty() {
@@ -290,7 +291,7 @@ impl Database {
         true
     }
 
-    /// Whether the client goes on.
+    /// Returns whether the client can continue.
     fn append(&mut self, client: &mut Client, key: u64, tells: bool) -> bool {
         if !self.is_free(client, key) {
             return false;
@@ -319,7 +320,7 @@ impl Database {
     }
 }
 
-/// A history of such a database, and what it holds in the end.
+/// A history of such a database, ending with a read of its final contents.
 fn true_history(level: Level, seed: u64) -> Vec<Transaction> {
     let mut random = SeededRandom::new(seed);
     let mut database = Database::new(level, 1 + seed as usize % 5);
