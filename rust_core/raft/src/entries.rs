@@ -237,7 +237,8 @@ impl GroupLog {
         self.tail.clear();
     }
 
-    /// Entries from `from` on: of the tail if it is there, else from the durable log.
+    /// Reads entries starting at `from`: from the tail if it has them, otherwise from the durable
+    /// log.
     pub fn read(
         &self,
         gid: GroupId,

@@ -59,7 +59,7 @@ pub enum Step {
     Remove,
 }
 
-/// The reason why bytes are no member list.
+/// The reason why bytes are not a valid member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedMembers {
     /// The bytes end too early.

@@ -39,7 +39,7 @@ pub struct Window {
     bytes: usize,
     /// When the oldest of them was sent, or the last answer came.
     since: Nanos,
-    /// The newest is so large that nothing may follow it.
+    /// Whether the newest append is so large that no other may follow it.
     alone: bool,
 }
 

@@ -92,7 +92,7 @@ impl Inline {
         self.random.lock().below(2) == 0
     }
 
-    /// Asks all sources in a drawn order and stops at the first that did something.
+    /// Polls all sources in random order, and stops at the first that did any work.
     pub fn step(&self) -> bool {
         let mut sources = self.services.lock().clone();
         if self.log_waits.load(Ordering::Relaxed) {

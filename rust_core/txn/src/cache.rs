@@ -51,12 +51,13 @@ impl<K: Hash + Eq, V> Cache<K, V> {
         self.entries.get(key).map(|(value, _)| value)
     }
 
-    /// Stores a value of the given size, unless it is too large. A previous value of the key goes in any case.
+    /// Stores a value of the given size, unless it is too large. The key's previous value is always
+    /// removed.
     pub fn insert(&mut self, key: K, value: V, size_bytes: usize) {
         if size_bytes > self.bounds.largest {
             return self.remove(&key);
         }
-        // A least weight makes the limit on bytes a limit on entries too.
+        // A minimum weight makes the limit on bytes a limit on entries too.
         let weight = size_bytes.max(self.bounds.bytes.div_ceil(self.bounds.count));
         self.entries.insert(key, (value, weight as u64));
     }

@@ -83,7 +83,7 @@ fn put<T: Copy, const N: usize>(
 /// Reads `count` rows of these types.
 ///
 /// # Errors
-/// `XX000` for bytes that are no such rows.
+/// `XX000` if the bytes are not such rows.
 pub fn decode(types: &[TypeId], count: u64, bytes: &[u8]) -> Result<Batch> {
     let count = usize::try_from(count).map_err(|_| damaged())?;
     let mut reader = Reader::new(bytes);
@@ -111,7 +111,7 @@ fn decode_column(ty: TypeId, count: usize, reader: &mut Reader<'_>) -> Result<Co
         Values::Float8(_) => Values::Float8(take(count, reader, f64::from_le_bytes)?),
         Values::Text(_) => Values::Text(take_texts(count, reader)?),
         _ => {
-            // Each has its length at least.
+            // Each value takes at least the bytes of its length.
             let mut column = Column::with_capacity(ty, count.min(reader.rest().len()));
             for row in 0..count {
                 let length = reader.u32().map_err(cut)?;
@@ -232,7 +232,7 @@ mod tests {
                 json("[1, {\"a\": 2}]"),
                 Datum::Registered(TypeId::REGCLASS, n.into()),
             ];
-            // Each column has a NULL somewhere, and one row is of nothing else.
+            // Each column has a NULL somewhere, and one row has only NULLs.
             let is_null = |at: usize| n == 20 || at == usize::from(n);
             let value = |(at, value)| if is_null(at) { Datum::Null } else { value };
             batch.push_row(&row.into_iter().enumerate().map(value).collect::<Vec<_>>());

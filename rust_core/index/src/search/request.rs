@@ -40,7 +40,7 @@ impl Request {
     /// Parses a request.
     ///
     /// # Errors
-    /// `22023` for JSON that is no request.
+    /// `22023` for JSON that is not a valid request.
     pub fn parse(json: &[u8]) -> Result<Self> {
         let mut request: Self = serde_json::from_slice(json)
             .map_err(|error| bad_request(format!("invalid search request: {error}")))?;

@@ -9,7 +9,7 @@ use crate::derived::{Generation, Part};
 /// Scattered vectors are loaded this many at a time.
 const AHEAD_VECTORS: usize = 8;
 
-/// A vector whose neighbours are wanted.
+/// A vector whose neighbours are requested.
 pub struct Query {
     metric: Metric,
     vector: Vec<f32>,

@@ -110,7 +110,7 @@ mod tests {
         let strange: [&[u8]; 7] = [
             &[],
             &[0x83],
-            // Of a disk; too short; a secret of more bits than one has; a text; without a length.
+            // A disk message; too short; a secret with too many bits; a text; no length.
             &[0x83, 9, 1, 2],
             &[0x82, 7, 1],
             &[0x83, 7, 1, 0x1b, 0, 0, 0, 1, 0, 0, 0, 0],

@@ -58,7 +58,7 @@ impl NodeCore {
     /// Takes bytes of a peer; returns how many.
     ///
     /// # Errors
-    /// For a bad frame: the link is closed.
+    /// Fails on a bad frame, and the link is closed.
     pub fn feed(&mut self, peer: NodeId, stream: u8, bytes: &[u8]) -> Result<usize, BadFrame> {
         let fed = self.replication.feed(peer, stream, bytes);
         if fed.is_err() {

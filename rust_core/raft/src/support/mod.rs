@@ -59,7 +59,7 @@ struct Asked {
 struct Given {
     epoch: u64,
     until: Timestamp,
-    /// Until when it promised something in epochs before.
+    /// The latest expiry promised in earlier epochs.
     older_until: Timestamp,
     withdrawn: u64,
 }

@@ -47,7 +47,7 @@ impl Listener {
     }
 }
 
-/// How far a connection has come, as the control plane knows it.
+/// The connection's progress, as reported to the control plane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Reported {
     #[default]

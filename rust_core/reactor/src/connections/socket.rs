@@ -86,7 +86,7 @@ impl Socket {
         &self.filter
     }
 
-    /// Reads once; `None` if nothing is there now, 0 at the end.
+    /// Reads once; `None` if no bytes are available now, 0 at the end of input.
     pub fn recv(&mut self, net: &mut dyn Net, into: &mut [u8]) -> io::Result<Option<usize>> {
         if self.filter.is_plain() && self.unread.plain.is_empty() {
             return self.recv_wire(net, into);

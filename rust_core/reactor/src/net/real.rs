@@ -219,7 +219,7 @@ impl RealNet {
         Ok(())
     }
 
-    /// The socket of a connection that is there.
+    /// The socket of an open connection.
     ///
     /// # Errors
     /// `NotConnected` if it was closed.
@@ -295,7 +295,7 @@ impl Net for RealNet {
     }
 
     fn finish(&mut self, conn: ConnId) {
-        // Not connected any more is finished too.
+        // A socket that is no longer connected counts as finished.
         let _ = match self.socket(conn).map(|socket| &**socket) {
             Ok(Socket::Tcp(stream)) => stream.shutdown(std::net::Shutdown::Write),
             Ok(Socket::Unix(stream)) => stream.shutdown(std::net::Shutdown::Write),

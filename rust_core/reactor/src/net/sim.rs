@@ -49,7 +49,7 @@ impl Default for SimTrouble {
 #[derive(Debug)]
 enum Packet {
     Bytes(Vec<u8>),
-    /// A connection is wanted on a port.
+    /// A request to connect to a port.
     Open(u16),
     /// The connection is established.
     Opened,
@@ -80,7 +80,7 @@ struct Line {
     ends: [Option<ConnId>; 2],
     /// By sender.
     ways: [Way; 2],
-    /// The dialler knows that it is there.
+    /// Whether the dialling side knows that the connection is established.
     is_open: bool,
     entry: Entry,
     was_reset: bool,

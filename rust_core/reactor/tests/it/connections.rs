@@ -274,7 +274,7 @@ fn a_drain_waits_no_longer_than_its_grace() {
 #[test]
 fn clients_are_served_only_once_they_are_let_in() {
     let mut cluster = Cluster::running(Plan::of(1));
-    // Before its first turn the control plane has not said so.
+    // Before the first turn, the control plane has not opened the node to clients.
     cluster.up(0).connections.counts();
     let mut early = Client::connect(&cluster, 0);
     cluster.until_ready(&mut early, 1);

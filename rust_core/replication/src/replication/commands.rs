@@ -165,7 +165,7 @@ impl Replication {
         self.stamps.last()
     }
 
-    /// How far clocks of others may be ahead of it, in milliseconds.
+    /// How far other nodes' clocks may be ahead of this node's, in milliseconds.
     pub fn uncertainty_ms(&self) -> u64 {
         self.stamps.uncertainty_ms(self.clock.monotonic_ns())
     }

@@ -92,7 +92,7 @@ pub enum Refused {
         /// Its estimated size.
         bytes: u64,
     },
-    /// This node is no member of the group.
+    /// This node is not a member of the group.
     #[error("this node is none of its members")]
     NoMember,
 }

@@ -91,7 +91,7 @@ pub struct FormedMember {
 pub struct Formation {
     /// The cluster's id: a hash of its first node's random value and its founding members.
     pub cluster: u64,
-    /// This node's id. It is none of `members` if the node has joined later.
+    /// This node's id. It is not among `members` if the node has joined later.
     pub node: NodeId,
     /// All first members; one to five. All of them vote in all first groups.
     pub members: Vec<FormedMember>,
@@ -202,7 +202,7 @@ pub fn form(
     form_with_peers(fs, dir, formation, bootstrap_record, None)
 }
 
-/// Like `form`, for a cluster whose nodes may be others than its founders.
+/// Like `form`, for a cluster whose nodes may differ from its founders.
 pub fn form_with_peers(
     fs: &Arc<dyn Vfs>,
     dir: &Path,

@@ -15,7 +15,7 @@ use super::Catalog;
 pub const SYSTEM_SET: u32 = 0;
 /// The ranges of sets that are allocated for shards, by their first set.
 pub(super) const SHARD_RANGES: RelationId = RelationId { set: SYSTEM_SET, number: 21 };
-/// The row that is written with every change of the shards' wanted placements.
+/// The row that is written with every change of the shards' desired placements.
 pub(super) const REBALANCING: RelationId = RelationId { set: SYSTEM_SET, number: 23 };
 /// The most shard groups of a cluster.
 const SHARDS_MAX: u32 = 1_024;

@@ -83,7 +83,7 @@ pub(super) fn schema_versions(set: u32, reader: &Reader) -> Result<Map<u32, u32>
     Ok(versions)
 }
 
-/// The spans of a colocation set's rows beside those of some relations.
+/// The spans of a colocation set's rows that lie outside the given relations.
 fn between(set: u32, mut named: Vec<u32>) -> Vec<KeySpan> {
     named.sort_unstable();
     let mut from = RelationId { set, number: FIRST_USER_OID }.prefix();

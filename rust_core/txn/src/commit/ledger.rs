@@ -29,12 +29,13 @@ pub struct Ledger {
     committed: Option<Timestamp>,
     /// A participant holds no record and will never prepare.
     has_veto: bool,
-    /// That participant cannot have committed and forgotten.
+    /// The vetoing participant cannot have committed and then forgotten the transaction.
     is_aborted: bool,
 }
 
 impl Ledger {
-    /// A ledger without answers. Its coordinator `began` then; recovery passes `None`.
+    /// Creates a ledger without answers. `began` is when the Prepare requests were sent; recovery
+    /// passes `None`.
     pub fn new(participants: &[GroupId], began: Option<Timestamp>) -> Self {
         let participants = participants.iter().map(|it| (*it, Participant::default())).collect();
         Self { participants, began, committed: None, has_veto: false, is_aborted: false }

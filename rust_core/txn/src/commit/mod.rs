@@ -105,7 +105,7 @@ pub struct Commits {
 }
 
 impl Commits {
-    /// No commit is open.
+    /// Creates the state with no open commits.
     pub fn new(records: Records) -> Self {
         Self {
             records,

@@ -20,7 +20,7 @@ pub enum Owner {
     Session(u64, u64),
     /// The control plane, by its token.
     Control(u64),
-    /// A job that spans groups, and one of them.
+    /// A job that spans groups, and one of its groups.
     Span(u64, GroupId),
     /// A commit across groups, and one of its participants.
     Commit(u64, GroupId),

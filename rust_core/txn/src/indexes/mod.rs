@@ -100,7 +100,7 @@ fn format_of(table: &Table) -> Option<Result<Documents>> {
 }
 
 impl Indexes {
-    /// No index is open yet. `dir` is the data directory.
+    /// Creates the state with no open index. `dir` is the data directory.
     pub fn new(node: IndexResources, dir: &Path) -> Self {
         let needs_sweep =
             node.fs.list(dir).is_ok_and(|names| names.iter().any(|name| name == FOLDER));

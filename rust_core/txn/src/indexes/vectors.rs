@@ -120,7 +120,7 @@ fn help(runtime: &Runtime, build: &Arc<Build>) {
 }
 
 impl VectorIndexes {
-    /// No index is open yet. `dir` is the data directory.
+    /// Creates the state with no open index. `dir` is the data directory.
     pub fn new(node: IndexResources, dir: &Path) -> Self {
         let needs_sweep =
             node.fs.list(dir).is_ok_and(|names| names.iter().any(|name| name == FOLDER));

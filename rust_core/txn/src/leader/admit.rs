@@ -169,7 +169,7 @@ impl GroupLeader {
                 self.get(request).job = job;
                 self.begin(context, request);
             }
-            // The gateway sends it all again, with the plan.
+            // The gateway resends the request, with the plan.
             Ok(None) => {
                 drop(self.end(request));
                 context.reply(origin, super::Reply::NeedPlan);

@@ -98,7 +98,7 @@ pub const READY: RequestId = 1 << 62;
 
 /// The token of entries that abort intents.
 pub const ABORTS: RequestId = READY + 1;
-/// The token of entries that only delete outcomes. Nobody waits for them.
+/// The token of entries that only delete outcomes. No request waits for them.
 pub const FORGETS: RequestId = READY + 2;
 
 /// The leader state of one group. It outlives a term of leadership, because a proposal in flight holds its

@@ -47,7 +47,7 @@ pub struct PointJob {
     expects_rows: bool,
     /// For an INSERT with a snapshot: whether a row newer than the snapshot has one of its keys.
     meets_newer_row: bool,
-    /// For the same: the whole keys of parents that do not exist.
+    /// For an INSERT with a snapshot: the whole keys of parents that do not exist.
     missing_parents: Vec<Vec<u8>>,
     /// The statement's foreign key violation, while the missing parents are looked up in the
     /// snapshot.

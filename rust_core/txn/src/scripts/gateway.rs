@@ -79,7 +79,7 @@ pub struct GatewayScene {
     gateway: Gateway,
     known: Known,
     now: Nanos,
-    /// Of each session its statement.
+    /// The current statement of each session.
     statements: Map<u64, u64>,
 }
 

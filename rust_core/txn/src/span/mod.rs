@@ -188,7 +188,7 @@ struct Queues {
 }
 
 impl Flows<'_, '_> {
-    /// Sends a request that is no part of the transaction.
+    /// Sends a request that is not part of the transaction.
     fn send(&mut self, group: GroupId, work: Work) {
         self.start(group, work, None);
     }

@@ -67,7 +67,7 @@ struct Run {
     has_intents: bool,
     /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
     has_round: bool,
-    /// For the writes that are on their way.
+    /// The memory of the writes in flight.
     writing: Share,
 }
 
@@ -167,7 +167,7 @@ impl Statement {
         self.resume(flows)
     }
 
-    /// Goes on after a clock round, or looks again at the replicas and the clock.
+    /// Continues after a clock round, or rechecks the replicas and the clock.
     pub fn resume(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
         if let Stage::Clock = self.stage {
             self.stage = Stage::Fences(Fences::send(&self.query, flows));

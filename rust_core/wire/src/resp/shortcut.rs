@@ -233,7 +233,7 @@ impl Context<'_> {
         self.shared.usage.touch(id, self.now_ms, || self.store.draw());
     }
 
-    /// Records that a read has found a key. As in Redis, EXISTS and TTL are no uses of it.
+    /// Records that a read has found a key. As in Redis, EXISTS and TTL do not count as uses.
     fn note_use(&mut self, read: Read, id: &[u8]) {
         if matches!(read, Read::Get | Read::Many) {
             self.touch(id);

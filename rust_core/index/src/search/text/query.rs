@@ -391,7 +391,7 @@ impl Plan {
 
 /// The matches of a query in one segment, in order.
 pub enum Matches {
-    /// With whether scores are wanted.
+    /// The flag is true if scores are required.
     Scorer(Box<dyn Scorer>, bool),
     /// With the position to read from.
     Set(RowSet, usize),

@@ -300,7 +300,7 @@ impl Stamps {
         self.physical.look(clock, self.slew) / MS
     }
 
-    /// Compares the own time with the others'.
+    /// Compares this node's time with its peers' times.
     fn judge(&mut self, clock: &dyn Clock) {
         let (own, now) = (self.physical.look(clock, self.slew), clock.monotonic_ns());
         self.next_judgement = now + JUDGE_EVERY_NS;

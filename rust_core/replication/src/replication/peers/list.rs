@@ -45,7 +45,7 @@ impl Peers {
     /// Decodes a list.
     ///
     /// # Errors
-    /// For bytes of another shape.
+    /// Fails on bytes of another shape.
     pub fn decode(bytes: &[u8]) -> std::result::Result<Self, minicbor::decode::Error> {
         let mut input = Decoder::new(bytes);
         input.array()?;

@@ -120,7 +120,7 @@ fn altered(version: u32) -> Vec<RowPut> {
         value: Some(value),
         expected,
     };
-    // Of the first version only the catalog knows, which is shown and not applied here.
+    // Only the catalog knows the first version, because it is shown here without being applied.
     let before = Expected::Row((version > 2).then(|| schema_value(table().oid, version - 1)));
     vec![
         put(RelationId::schema(table().colocation), schema_value(table().oid, version), before),

@@ -74,7 +74,7 @@ impl Drop for Gather {
     }
 }
 
-/// Why no task of a statement can run on another node, if that is so.
+/// The reason, if any, why no task of a statement can run on another node.
 fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
     let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();

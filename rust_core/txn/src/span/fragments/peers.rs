@@ -90,7 +90,7 @@ impl Spans {
             self.cancel(owner, gateway, context);
         }
         let Self { queues, events, .. } = self;
-        // Replies that were meant for the old link must not reach the peer's next life.
+        // Replies that were meant for the old link must not reach the peer's next incarnation.
         let outbox = &queues.fragments.outbox;
         outbox.take().into_iter().filter(|(to, ..)| *to != peer).for_each(|it| outbox.post(it));
         let watched = queues.fragments.watched.iter();

@@ -54,7 +54,7 @@ impl Fetchers {
 pub struct Fetcher {
     node: Fetchers,
     queued: Mutex<Vec<(GroupId, ShardRead, Slot)>>,
-    /// Of the coroutine that runs the statement now.
+    /// The pauser of the coroutine that is running the statement.
     pauser: Mutex<Option<Pauser>>,
     reading: Arc<Reading>,
 }

@@ -160,7 +160,7 @@ fn output_leaves_in_order_whatever_the_pieces() {
     for (at, piece) in [1, 7, 2, 30, 1, 1, 1_000].into_iter().enumerate() {
         got.extend(session.take_out(piece).unwrap_or_default());
         if at < 5 {
-            // More comes while some of it is on its way.
+            // More output is added while some is still being sent.
             let more = Error::internal("more");
             codec::write_error(&mut session.out, &more, Encoding::Utf8);
             session.sendable = session.out.len();
