@@ -16,7 +16,7 @@ from phantomdb.control.planning.plan import (
 )
 
 #: The colocation set of the system's relations.
-NOBODYS = 0
+NO_COLOCATION = 0
 
 
 def plan(query: Query, groups: Mapping[int, int]) -> DistributedPlan:
@@ -24,7 +24,7 @@ def plan(query: Query, groups: Mapping[int, int]) -> DistributedPlan:
 
     Raises `PlanError` for a query over several groups.
     """
-    sets = {relation.colocation for relation in query.relations} - {NOBODYS}
+    sets = {relation.colocation for relation in query.relations} - {NO_COLOCATION}
     used = {groups[colocation] for colocation in sets}
     if len(used) > 1:
         raise PlanError("a query over tables of several groups is not supported")

@@ -272,10 +272,9 @@ fn a_drain_waits_no_longer_than_its_grace() {
 }
 
 #[test]
-fn clients_are_served_only_once_they_are_let_in() {
+fn a_client_that_connects_before_the_node_opens_is_served() {
     let mut cluster = Cluster::running(Plan::of(1));
     // Before the first turn, the control plane has not opened the node to clients.
-    cluster.up(0).connections.counts();
     let mut early = Client::connect(&cluster, 0);
     cluster.until_ready(&mut early, 1);
     assert_eq!(early.errors(), [""; 0]);

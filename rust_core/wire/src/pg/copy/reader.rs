@@ -204,7 +204,7 @@ impl Reader {
             self.at += 1;
         }
         self.check_length(self.buffer.len() - self.start)?;
-        // A quote may have been passed over that has not come yet.
+        // Without a line end, the buffer holds a whole line only at the end of the input.
         if !is_all || self.start == self.buffer.len() {
             return Ok(None);
         }
