@@ -33,7 +33,7 @@ def test_a_backup_of_a_release_has_its_keys_documents_vectors_and_sagas(folder, 
         [node] = cluster.nodes
         check_answers(node, expected)
         recorded = json.loads((folder / "surfaces.json").read_text())
-        assert surfaces.read(node) == recorded
+        assert surfaces.read(node) == recorded | {"policies": []}  # A backup has no policies.
         for schema in workload.SCHEMAS:
             surfaces.check_writes(node, schema)
 
