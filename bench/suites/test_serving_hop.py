@@ -7,22 +7,18 @@ once and take turns, and the median ratio of the rounds counts.
 """
 
 import json
-import os
-import statistics
 import subprocess
 from functools import partial
 
 import pytest
+from kit.builds import BEFORE, compare
 from kit.cluster import running_cluster
-from kit.cpu import used_s
 from kit.search import client_of, corpus, load, send
 from kit.searching import QUERIES, hammer
 from kit.targets import verdict
 
 from phantomdb.tools.processes import COMMAND
 
-BEFORE = os.environ.get("PHANTOMDB_BENCH_BEFORE", "")
-ROUNDS = int(os.environ.get("PHANTOMDB_BENCH_ROUNDS", "5"))
 REQUESTS = 1_000
 BULK = "".join(f'{{"index":{{}}}}\n{json.dumps(it)}\n' for it in corpus(500).values())
 
@@ -59,12 +55,6 @@ LOADS = {
 }
 
 
-def cost_us(run, node):
-    before = used_s([node.pid])
-    count = run(node)
-    return (used_s([node.pid]) - before) / count * 1e6
-
-
 @pytest.mark.skipif(not BEFORE, reason="PHANTOMDB_BENCH_BEFORE names no earlier release")
 @pytest.mark.timeout(1_800)
 def test_the_hop_to_the_serving_process(tmp_path):
@@ -80,12 +70,5 @@ def test_the_hop_to_the_serving_process(tmp_path):
                 load(client, {}, name="written")
                 client.indices.refresh(index="read")
         print("\n| Processor time of a request | One process | With the child | Ratio |")
-        highest = 0
-        for name, run in LOADS.items():
-            rounds = [[cost_us(run, node) for node in nodes] for _ in range(1 + ROUNDS)][1:]
-            old, new = map(statistics.median, zip(*rounds, strict=True))
-            ratios = sorted(it[1] / it[0] for it in rounds)
-            spread = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
-            print(f"| {name} | {old:,.0f} µs | {new:,.0f} µs | {spread} |", flush=True)
-            highest = max(highest, statistics.median(ratios))
+        highest = max(compare(name, run, nodes) for name, run in LOADS.items())
         print(verdict("serving_hop", "highest ratio", highest))
