@@ -18,7 +18,7 @@ HISTOGRAMS = {
 }
 COUNTERS = {
     "requests": "HTTP requests to the search listener.",
-    "errors": "Those that were answered with a status of 400 or more.",
+    "errors": "Search requests that failed with a status of 400 or more.",
     "documents_written": "Documents that were created, updated or deleted.",
     "node_failures": "Requests for a shard that a replica failed, or did not answer in time.",
     "hedges": "Requests for a shard that were sent to another replica, as the first was slow.",
