@@ -19,6 +19,7 @@ from phantomdb.tools.processes import free_ports
 
 VERSION = "2.19.6"
 ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"
+COPY_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
 START_S = 240.0
 #: OpenSearch refuses to run as root.
 USER = "nobody"
@@ -43,7 +44,7 @@ def _archive() -> Path:
         _CACHE.mkdir(parents=True, exist_ok=True)
         options = f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={_CACHE}"
         subprocess.run(
-            ["mvn", "-qB", "dependency:copy", *options], check=True, cwd=_CACHE, timeout=600
+            ["mvn", "-q", "-B", COPY_GOAL, *options], check=True, cwd=_CACHE, timeout=600
         )
     return archive
 
