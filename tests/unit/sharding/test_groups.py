@@ -85,7 +85,8 @@ class FakeNode:
             return await self.groups.place(request)
 
 
-async def test_ranges_are_contiguous_and_reused():
+async def test_ranges_are_contiguous_and_reused(autojump_clock):
+    del autojump_clock
     node = FakeNode()
     assert await node.place(ShardRequest(4, 23, "default")) == (2, 3)
     assert await node.place(ShardRequest(3, 25, "default", (Colocation(2, 4, 23),))) == (6, 3)
@@ -93,7 +94,8 @@ async def test_ranges_are_contiguous_and_reused():
     assert node.ranges() == {2: 4, 6: 3}
 
 
-async def test_groups_with_other_copies_are_shared_only_on_request():
+async def test_groups_with_other_copies_are_shared_only_on_request(autojump_clock):
+    del autojump_clock
     node, used = FakeNode(), (Colocation(2, 4, 23),)
     assert await node.place(ShardRequest(4, 23, "default", copies=1)) == (2, 1)
     assert await node.place(ShardRequest(4, 23, "default", used)) == (6, 3)
@@ -109,14 +111,18 @@ async def test_groups_with_other_copies_are_shared_only_on_request():
         (({}, UnknownOutcome("")), {2: 8}),
     ],
 )
-async def test_an_allocation_follows_what_was_stored_meanwhile(trouble, ranges):
+async def test_an_allocation_follows_what_was_stored_meanwhile(trouble, ranges, autojump_clock):
+    del autojump_clock
     node = FakeNode()
     node.troubles.append(trouble)
     assert await node.place(ShardRequest(8, 23, "default")) == (2, 3)
     assert node.ranges() == ranges
 
 
-async def test_groups_of_an_older_release_are_on_all_founders_and_each_campaigns_for_its_share():
+async def test_groups_of_an_older_release_are_on_all_founders_and_each_campaigns_for_its_share(
+    autojump_clock,
+):
+    del autojump_clock
     node = FakeNode(5)
     node.allocate({2: 6})
     await node.store.refresh()
@@ -125,14 +131,16 @@ async def test_groups_of_an_older_release_are_on_all_founders_and_each_campaigns
     assert node.founded == dict.fromkeys(range(3, 9), (1, 2, 3))
 
 
-async def test_a_node_founds_only_its_own_groups():
+async def test_a_node_founds_only_its_own_groups(autojump_clock):
+    del autojump_clock
     node = FakeNode(5)
     await node.place(ShardRequest(10, 23, "default"))
     assert len(node.founded) == 6
     assert all(1 in founders and len(founders) == 3 for founders in node.founded.values())
 
 
-async def test_other_numbers_of_copies_wait_for_the_upgrade():
+async def test_other_numbers_of_copies_wait_for_the_upgrade(autojump_clock):
+    del autojump_clock
     node = FakeNode(3)
     node.is_upgraded = False
     with pytest.raises(Refused, match="newer release"):
@@ -140,7 +148,8 @@ async def test_other_numbers_of_copies_wait_for_the_upgrade():
     assert await node.place(ShardRequest(2, 23, "default")) == (2, 3)
 
 
-async def test_shards_without_leaders_fail_the_statement(monkeypatch):
+async def test_shards_without_leaders_fail_the_statement(monkeypatch, autojump_clock):
+    del autojump_clock
     monkeypatch.setattr("phantomdb.control.sharding.groups.LEADERS_WAIT_S", 0.01)
     with pytest.raises(NoLeader):
         await FakeNode().groups.place(ShardRequest(2, 23, "default"))
