@@ -125,6 +125,7 @@ class TestSeveralNodes:
     def test_single_copies_move_and_the_last_one_is_never_given_up(self, tmp_path):
         with running_cluster(tmp_path) as cluster, session(cluster.nodes[0]) as db:
             first, _, last = cluster.nodes
+            settled(cluster.nodes)  # Only nodes that are known to be up get shards.
             [warning] = distribute(db, "single", shard_copies=1)
             assert "only one copy" in warning
             distribute(db, "triple")
