@@ -11,7 +11,7 @@ use crate::errors::shown_row;
 /// Computes the generated columns of a row from its other columns.
 ///
 /// # Errors
-/// Those of their expressions.
+/// Errors from their expressions.
 pub(crate) fn generate(
     generated: &[(u16, Expr)],
     row: &mut [Datum],

@@ -271,7 +271,7 @@ impl EntryWrites {
     /// The row that holds an entry's key; `None` if the key is free or not contended.
     ///
     /// # Errors
-    /// Those of storage.
+    /// Errors from storage.
     pub fn holder(
         &self,
         at: usize,
@@ -296,8 +296,8 @@ impl EntryWrites {
     /// Deletes a row's entry, if it has one.
     ///
     /// # Errors
-    /// Those of storage; `40001` if the index is newer than the snapshot; `XX002` if it lacks the
-    /// entry.
+    /// Errors from storage; `40001` if the index is newer than the snapshot; `XX002` if it lacks
+    /// the entry.
     pub fn leave(
         &mut self,
         at: usize,

@@ -196,7 +196,7 @@ impl Fragment {
     /// again after the end or an error.
     ///
     /// # Errors
-    /// Those of expressions and of storage; `53200` if it exceeds its memory.
+    /// Errors from expressions and storage; `53200` if it exceeds its memory.
     pub fn step(&mut self, storage: &dyn Storage, budget: StepBudget) -> Result<Step> {
         if let Some(batch) = self.next_part() {
             self.reserve_pending()?;

@@ -93,7 +93,7 @@ impl Memory {
     /// Creates a temporary file, after `try_resize` has refused.
     ///
     /// # Errors
-    /// Those of the disk.
+    /// Errors from the disk.
     pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
         let files = self.of.account.as_deref().and_then(Account::spill_files);
         Ok(files.expect("without files nothing is told to spill").create()?.into())

@@ -81,7 +81,7 @@ pub(crate) trait Operator: Send {
     /// Runs until it has a batch, the budget is spent, or it finishes.
     ///
     /// # Errors
-    /// Those of expressions and of storage; `53200` if it exceeds its memory.
+    /// Errors from expressions and storage; `53200` if it exceeds its memory.
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress>;
 
     /// How many rows its own conditions have left out.

@@ -18,7 +18,7 @@ impl SystemRows {
     /// Generates the rows from the catalog that the query sees.
     ///
     /// # Errors
-    /// Those of `CatalogView::rows`.
+    /// Errors from `CatalogView::rows`.
     pub fn of(tables: &[Arc<Table>], catalog: &CatalogView) -> Result<Self> {
         let mut all = Map::new();
         for table in tables.iter().filter(|table| table.colocation == NO_COLOCATION) {

@@ -94,7 +94,7 @@ impl Scope<'_> {
     /// The value of an expression for a row.
     ///
     /// # Errors
-    /// Those of the functions; `XX000` for an expression that the binder would not produce.
+    /// Errors from the functions; `XX000` for an expression that the binder would not produce.
     pub fn value<C: Columns + ?Sized>(&self, expr: &Expr, row: &C) -> Result<Datum> {
         match &expr.kind {
             ExprKind::Const(value) => Ok(value.clone()),

@@ -68,7 +68,7 @@ impl Analyzed {
     /// Steps the query. Its rows are counted and dropped, and at its end the plan is returned.
     ///
     /// # Errors
-    /// Those of the query.
+    /// Errors from the query.
     pub fn step(&mut self, root: &mut dyn Operator, cx: &mut StepContext<'_>) -> Result<Progress> {
         if self.has_returned_plan {
             return Ok(Progress::Done);

@@ -52,7 +52,7 @@ impl PlainExplain<'_> {
     /// Plans the statement, and returns the rows of the result.
     ///
     /// # Errors
-    /// Those of planning.
+    /// Errors from planning.
     pub fn lines(&self) -> Result<Vec<String>> {
         let Self { query, tables, known, names, eval, shows_rows, .. } = *self;
         let parameters: Vec<Datum> = self.parameters.iter().map(|ty| sample(*ty, eval)).collect();
@@ -101,7 +101,7 @@ impl Explainer<'_> {
     /// The plan of a statement.
     ///
     /// # Errors
-    /// Those of planning.
+    /// Errors from planning.
     pub fn statement(&self, query: &Query) -> Result<Step> {
         let mut step = self.done(query)?;
         if let Some(placement) = &self.report.gateway {

@@ -69,7 +69,7 @@ impl Watch {
     /// Steps the operator, and records its rows and time.
     ///
     /// # Errors
-    /// Those of the operator.
+    /// Errors from the operator.
     pub fn step(
         &mut self,
         operator: &mut dyn Operator,

@@ -133,7 +133,7 @@ impl PointRun<'_> {
     /// per row. If `defers` is set, deferred foreign keys are left to the commit.
     ///
     /// # Errors
-    /// Those of the key expressions. For a new row, `23502`, and `54000` if its key is over 8 KiB.
+    /// Errors from the key expressions. For a new row, `23502`, and `54000` for a key over 8 KiB.
     pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<Touched> {
         let rows = self.new_rows(hidden_keys)?;
         let mut keys = match &self.plan.query.command {
@@ -193,7 +193,7 @@ impl PointRun<'_> {
     /// Computes the outcome, given the row found at each of `places`.
     ///
     /// # Errors
-    /// Those of its expressions; `23505` for an INSERT of a duplicate key.
+    /// Errors from its expressions; `23505` for an INSERT of a duplicate key.
     pub fn effect(&self, touched: &Touched, found: &[Option<StoredRow>]) -> Result<Effect> {
         let places = touched.keys.len() + touched.entries.len() + touched.parents.len();
         assert_eq!(places, found.len(), "each key was looked up");

@@ -195,7 +195,7 @@ impl Program {
     /// stay charged to the meter.
     ///
     /// # Errors
-    /// Those of its functions for a selected row; `53200` if its values exceed the meter.
+    /// Errors from its functions for a selected row; `53200` if its values exceed the meter.
     pub fn run(
         &mut self,
         columns: &[Column],

@@ -265,7 +265,7 @@ impl Index {
     /// are 1: descending, 2: NULLs first.
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         let more = more_fields(self.hnsw, &self.included);
         let is_short = self.is_plain() && more == 0;
@@ -337,7 +337,7 @@ pub fn write_more<W: Write>(
 /// Writes the key expressions of an index as an array, then its predicate or null.
 ///
 /// # Errors
-/// Those of the encoder.
+/// Errors from the encoder.
 pub fn write_formulas<W: Write>(
     expressions: &[KeyExpression],
     condition: Option<&Formula>,
@@ -398,7 +398,7 @@ impl Check {
     /// Writes [oid, name, condition, condition as it is shown], and true if it is NOT VALID.
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         out.array(if self.is_unproven { 5 } else { 4 })?.u32(self.oid)?.str(&self.name)?;
         out.str(&self.condition)?.str(&self.shown)?;
@@ -419,7 +419,7 @@ impl Comment {
     /// Writes [class, oid, column, text].
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         out.array(4)?.u32(self.class)?.u32(self.oid)?.u16(self.column)?.str(&self.text)?;
         Ok(())
@@ -461,7 +461,7 @@ impl ForeignKey {
     /// `set_columns` and the flags if they are needed.
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         let fields = match (self.flags(), self.set_columns.as_slice()) {
             (0, []) => 7,

@@ -44,7 +44,7 @@ impl Sequence {
     /// it was restarted with, if there is one.
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: Write>(
         &self,
         out: &mut Encoder<W>,

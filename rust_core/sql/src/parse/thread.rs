@@ -17,7 +17,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Runs `body` on the thread, which starts at the first call. `body` must not call this function.
 ///
 /// # Errors
-/// Those of `body`; `XX000` if the thread cannot be started.
+/// Errors from `body`; `XX000` if the thread cannot be started.
 pub(crate) fn on_parser_thread<T: Send + 'static>(
     body: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

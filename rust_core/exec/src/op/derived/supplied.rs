@@ -43,7 +43,7 @@ impl SubqueryValues {
     /// The supplied batch with the values; `None` if the step ends before they are known.
     ///
     /// # Errors
-    /// Those of storage and memory. A subquery's own error is raised where its value is read.
+    /// Errors from storage and memory. A subquery's own error is raised where its value is read.
     pub fn poll(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
         match self.output.step(cx)? {
             Progress::Batch(batch) => Ok(Some(batch)),

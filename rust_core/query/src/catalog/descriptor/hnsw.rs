@@ -94,7 +94,7 @@ impl Table {
     /// Checks that the columns of its `hnsw` indexes fit them, as they may not after ALTER COLUMN.
     ///
     /// # Errors
-    /// Those of `Hnsw::check_column`.
+    /// Errors from `Hnsw::check_column`.
     pub fn check_hnsw(&self) -> Result<()> {
         let indexed = self
             .indexes

@@ -123,7 +123,7 @@ impl Column {
     /// the generation expression.
     ///
     /// # Errors
-    /// Those of the encoder.
+    /// Errors from the encoder.
     pub fn write<W: minicbor::encode::Write>(
         &self,
         out: &mut Encoder<W>,

@@ -479,7 +479,7 @@ impl CatalogView {
     /// The rows of a system catalog or view.
     ///
     /// # Errors
-    /// Those of `Relations::rows`; `XX000` where there is no catalog.
+    /// Errors from `Relations::rows`; `XX000` where there is no catalog.
     pub fn rows(&self, oid: u32) -> Result<EncodedRows> {
         if let Some((_, rows)) = self.live.iter().find(|(relation, _)| *relation == oid) {
             return Ok(Arc::clone(rows));
