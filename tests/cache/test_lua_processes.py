@@ -35,11 +35,12 @@ def has_ended(process):
         return True
 
 
+@pytest.mark.slow
 def test_a_loop_in_c_is_killed_and_rolled_back(cache_node, raw):
     assert raw("EVAL", "return 1", 0) == ":1"
     before = lua_processes(cache_node)
     reply = raw("EVAL", f"redis.call('set', 'a', 1) {ENDLESS}", 0)
-    assert reply.startswith("-ERR script exceeded 1 s of processor time")
+    assert reply.startswith("-ERR script exceeded 5 s of processor time")
     assert sum(map(has_ended, before)) == 1
     assert raw("EVAL", "return redis.call('exists', 'a')", 0) == ":0"
 
@@ -96,5 +97,5 @@ def test_processes_start_on_demand_and_end_with_a_killed_node(tmp_path):
             processes = lua_processes(node)
             node.kill()
         assert processes
-        _, alive = psutil.wait_procs(processes, timeout=5)
+        _, alive = psutil.wait_procs(processes, timeout=15)
         wait_until(node, "they have ended", lambda: all(map(has_ended, alive)))

@@ -3,9 +3,10 @@
 from phantomdb.base.budget import OverBudget
 
 DATABASES = 16
-#: A key, and a key together with a field or member. Zero bytes count twice in a row's key of 8 KiB.
+INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
+#: A key, or a channel. Zero bytes count twice in a row's key of 8 KiB.
 KEY_BYTES_MAX = 4_000
-#: A value must fit one log entry of 4 MiB.
+#: A value, field or member must fit one log entry of 4 MiB.
 VALUE_BYTES_MAX = 4_000_000
 ARGUMENTS_MAX = 65_536
 PATTERN_BYTES_MAX = 1_024
@@ -30,14 +31,14 @@ LEFT_S = 2.0
 ELEMENT_BYTES = 48
 
 SCRIPT_BYTES_MAX = 256 << 10
-SCRIPT_MEMORY_BYTES_MAX = 32 << 20
-SCRIPT_S_MAX = 5.0
-#: The processor time between two calls of the server or of `cjson`. Then Lua's process is killed.
-SCRIPT_STRETCH_S_MAX = 1.0
+SCRIPT_MEMORY_BYTES_MAX = 64 << 20
+SCRIPT_S_MAX = 20.0
+#: The processor time between two commands. Then Lua's process is killed.
+SCRIPT_STRETCH_S_MAX = 5.0
 #: The address space of one such process, which may hold several scripts and copies of their values.
 SCRIPT_PROCESS_BYTES_MAX = 2 << 30
 #: The keys and values that cross between Lua and the server at once.
-SCRIPT_VALUES_MAX = 100_000
+SCRIPT_VALUES_MAX = 1_000_000
 
 
 class ScriptOverrun(OverBudget):

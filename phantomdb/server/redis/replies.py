@@ -4,10 +4,10 @@
 below are the replies that no built-in type expresses.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
 from dataclasses import dataclass
-from itertools import chain
-from typing import TypeAlias
+from itertools import chain, islice
+from typing import TypeAlias, cast
 
 from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import PhantomError
@@ -17,6 +17,8 @@ RESP2, RESP3 = 2, 3
 OK = "OK"
 #: A piece of an encoded reply ends with the element that takes it beyond this size.
 _PIECE_BYTES = 1 << 20
+#: From this many strings on, one format call for all of them is faster than one for each.
+_RUN_MIN = 16
 
 
 class ReplyError(Exception):
@@ -44,6 +46,13 @@ class Pairs:
     """An array of pairs in RESP3, and a flat array in RESP2."""
 
     pairs: Sequence[tuple["Reply", "Reply"]]
+
+
+@dataclass(frozen=True, slots=True)
+class Keyed:
+    """A map in RESP3, and an array of pairs in RESP2."""
+
+    pairs: Sequence[tuple[bytes, "Reply"]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +86,7 @@ Reply: TypeAlias = (
     | NullArray
     | Members
     | Pairs
+    | Keyed
     | Push
     | Several
     | Verbatim
@@ -130,7 +140,7 @@ def pieces(reply: Reply, protocol: int) -> Iterator[bytes]:
     """Encode a reply in pieces, each of which takes a bounded time."""
     out: list[bytes] = []
     size_bytes = 0
-    stack: list[Iterator[Reply]] = [iter((reply,))]
+    stack: list[Iterator[Reply | bytearray]] = [iter((reply,))]
     while stack:
         for element in stack[-1]:
             if len(out) >= SLICE or size_bytes > _PIECE_BYTES:
@@ -139,15 +149,37 @@ def pieces(reply: Reply, protocol: int) -> Iterator[bytes]:
             if type(element) is bytes:
                 size_bytes += len(element)
                 out.append(b"$%d\r\n%b\r\n" % (len(element), element))
-                continue
-            head, children = split(element, is_resp3=protocol == RESP3)
-            out.append(head)
-            if children is not None:
-                stack.append(iter(children))
-                break
+            elif isinstance(element, bytearray):
+                size_bytes += max(len(element), _PIECE_BYTES // 8)
+                out.append(bytes(element))
+            else:
+                head, children = split(element, is_resp3=protocol == RESP3)
+                out.append(head)
+                if children is not None:
+                    is_short = isinstance(children, Sized) and len(children) < _RUN_MIN
+                    stack.append(iter(children) if is_short else _in_runs(iter(children)))
+                    break
         else:
             stack.pop()
     yield b"".join(out)
+
+
+def string_lengths(elements: list[Reply]) -> list[int] | None:
+    """Return the lengths of elements if all are strings, without a loop in Python."""
+    are_strings = set(map(type, elements)) == {bytes}
+    return list(map(len, cast("list[bytes]", elements))) if are_strings else None
+
+
+def _in_runs(elements: Iterator[Reply]) -> Iterator[Reply | bytearray]:
+    """Yield elements, with each long run of short strings as its encoding."""
+    while run := list(islice(elements, SLICE)):
+        lengths = string_lengths(run) if len(run) >= _RUN_MIN else None
+        if lengths is None or sum(lengths) > _PIECE_BYTES:
+            yield from run
+        else:
+            values = run * 2
+            values[::2], values[1::2] = lengths, run
+            yield bytearray(b"$%d\r\n%b\r\n" * len(run) % tuple(values))
 
 
 def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | None]:
@@ -176,6 +208,10 @@ def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | Non
             return b"*%d\r\n" % len(pairs), pairs
         case Pairs(pairs):
             return b"*%d\r\n" % (2 * len(pairs)), chain.from_iterable(pairs)
+        case Keyed(pairs) if is_resp3:
+            return b"%%%d\r\n" % len(pairs), chain.from_iterable(pairs)
+        case Keyed(pairs):
+            return b"*%d\r\n" % len(pairs), pairs
         case Several(replies):
             return b"", replies
         case Verbatim():

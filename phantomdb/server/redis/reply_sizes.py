@@ -2,7 +2,7 @@
 
 from phantomdb.base.budget import current
 from phantomdb.core.pacing import Slices
-from phantomdb.server.redis.replies import Reply, split
+from phantomdb.server.redis.replies import Reply, split, string_lengths
 
 #: The most bytes that the protocol adds to a string, and about those of a number.
 _FRAMING_BYTES = 12
@@ -19,6 +19,9 @@ async def size_of(reply: Reply) -> int:
     size_bytes = len(head)
     if children is not None:
         async for some in Slices(children):
+            if lengths := string_lengths(some):
+                size_bytes += sum(lengths) + _FRAMING_BYTES * len(some)
+                continue
             for it in some:
                 size_bytes += len(it) + _FRAMING_BYTES if type(it) is bytes else await size_of(it)
     return size_bytes

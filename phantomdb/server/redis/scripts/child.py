@@ -8,19 +8,18 @@ It must start quickly, and so imports neither trio nor the core.
 import resource
 import signal
 import socket
-import time
 from contextlib import suppress
 from typing import cast
 
 from phantomdb.server.redis.limits import (
     SCRIPT_PROCESS_BYTES_MAX,
-    SCRIPT_S_MAX,
     SCRIPT_STRETCH_S_MAX,
     ScriptOverrun,
 )
 from phantomdb.server.redis.replies import RESP2, RESP3, Reply, ReplyError, shown
 from phantomdb.server.redis.scripts import messages
-from phantomdb.server.redis.scripts.interpreter import Interpreter, Value
+from phantomdb.server.redis.scripts.functions import compute
+from phantomdb.server.redis.scripts.interpreter import Interpreter, ScriptError, Value
 from phantomdb.server.redis.scripts.messages import (
     Call,
     Compile,
@@ -31,16 +30,8 @@ from phantomdb.server.redis.scripts.messages import (
     Response,
     Resume,
     Start,
-    sha1_of,
 )
-from phantomdb.server.redis.scripts.values import (
-    ScriptError,
-    decode_json,
-    encode_json,
-    to_lua,
-    to_reply,
-    word,
-)
+from phantomdb.server.redis.scripts.values import to_lua, to_reply, word
 
 #: The interpreters that are kept between runs.
 _IDLE_MAX = 2
@@ -60,8 +51,7 @@ class _Run:
         """Pass the server's reply to the script, and run it until it needs the server again."""
         is_call = self._request in (b"call", b"pcall")
         is_ok, result = self._converted(reply) if is_call else (True, None)
-        deadline = time.process_time() + SCRIPT_S_MAX
-        while time.process_time() < deadline:
+        while True:
             state, first, second = self.interpreter.resume(result, is_ok=is_ok)
             if state != b"suspended":
                 return Done(to_reply(first) if state == b"dead" else self._failure(first, second))
@@ -69,7 +59,6 @@ class _Run:
             count = second[b"n"]
             assert isinstance(count, int), "the sandbox counts the arguments"
             self._request = first
-            _limit_stretch()
             try:
                 outcome = self._compute([second.get(at + 1) for at in range(count)])
             except ReplyError as error:
@@ -80,7 +69,6 @@ class _Run:
                 if isinstance(outcome, Call | Log):
                     return outcome
                 is_ok, result = True, outcome
-        raise ScriptOverrun(f"script exceeded {SCRIPT_S_MAX:g} seconds")
 
     def _converted(self, reply: Reply) -> tuple[bool, Value]:
         """Return whether a request has succeeded, and its result or its error."""
@@ -91,12 +79,6 @@ class _Run:
         match self._request, arguments:
             case b"call" | b"pcall", _:
                 return Call([word(argument) for argument in arguments])
-            case b"encode", [value]:
-                return encode_json(value)
-            case b"decode", [bytes() | int() | float() as text]:
-                return decode_json(word(text))
-            case b"sha1hex", [text]:
-                return sha1_of(word(text)).encode()
             case b"setresp", [int() as protocol] if protocol in (RESP2, RESP3):
                 self._protocol = protocol
                 return None
@@ -140,7 +122,7 @@ class _Runs:
         if isinstance(request, Start):
             for number in sorted(self._suspended.keys() - request.running):
                 self._keep(self._suspended.pop(number).interpreter)
-        interpreter = self._idle.pop() if self._idle else Interpreter()
+        interpreter = self._idle.pop() if self._idle else Interpreter(compute)
         failure = None
         try:
             interpreter.compile(request.body)
@@ -194,7 +176,6 @@ def main() -> None:
                 break
             _limit_stretch()
             response = messages.encode(runs.serve(cast("Request", messages.decode(payload))))
-            signal.setitimer(signal.ITIMER_PROF, 0)
             link.sendall(response)
 
 

@@ -32,11 +32,18 @@ Key: TypeAlias = bytes | float
 #: Lua's tables are read as dicts. Lists are written as tables that count from 1.
 Value: TypeAlias = "bytes | float | bool | Opaque | dict[Key, Value] | list[Value] | None"
 
+#: Takes the names of a library and a function, and the arguments. Raises `ScriptError`.
+Compute: TypeAlias = "Callable[[bytes, bytes, list[Value]], list[Value]]"
+
 _DEPTH_MAX = 100
 _COMPILED_MAX = 256
 #: Beyond the limit, for the stack of a call into Lua, where a failed allocation would abort.
 _HEADROOM_BYTES = 1 << 20
 _OUT_OF_MEMORY = f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory"
+
+
+class ScriptError(Exception):
+    """Becomes a Lua error, which the script may catch."""
 
 
 @cache
@@ -51,7 +58,9 @@ def _deny(*_: object) -> NoReturn:
 class Interpreter:
     """Runs one script at a time. After `ScriptOverrun` it must not be used again."""
 
-    def __init__(self) -> None:
+    def __init__(self, compute: Compute) -> None:
+        self._compute = compute
+        self._overrun: ScriptOverrun | None = None
         self._lua: Any = lua51.LuaRuntime(
             encoding=None,
             register_eval=False,
@@ -59,9 +68,10 @@ class Interpreter:
             attribute_filter=_deny,
             max_memory=0,
         )
-        self._sandbox = self._lua.execute(_source("sandbox.lua"))
+        self._sandbox = self._lua.execute(_source("sandbox.lua"), self._call)
         self._step: Callable[[], tuple[bytes, object, object]] = self._sandbox[b"step"]
         self._used_kib: Callable[[int], float] = self._sandbox[b"used"]
+        self._null: object = self._sandbox[b"null"]
         self._compiled: dict[bytes, object] = {}
         self._values_left = self._bytes_left = 0
 
@@ -92,7 +102,7 @@ class Interpreter:
         # Lua 5.1 does not collect when an allocation fails, so garbage must not fill the limit.
         if self._is_above(SCRIPT_MEMORY_BYTES_MAX // 2) and self._is_above(SCRIPT_MEMORY_BYTES_MAX):
             raise ScriptOverrun(_OUT_OF_MEMORY)
-        self._lua.set_max_memory(SCRIPT_MEMORY_BYTES_MAX + _HEADROOM_BYTES, total=True)
+        self._limit_memory()
         try:
             state, first, second = self._step()
         except lua51.LuaError as error:
@@ -100,9 +110,30 @@ class Interpreter:
         finally:
             self._lua.set_max_memory(0)
         if state == b"exceeded":
-            raise ScriptOverrun(_OUT_OF_MEMORY)
+            raise self._overrun or ScriptOverrun(_OUT_OF_MEMORY)
         self._renew_budget()
         return state, self._from_lua(first, 0), self._from_lua(second, 0)
+
+    def _call(self, library: bytes, name: bytes, count: int, table: object) -> object:
+        """Serve a call from Lua. Return its results, an error's text, or false at a limit."""
+        self._lua.set_max_memory(0)
+        try:
+            self._renew_budget()
+            given = self._from_lua(table, 0)
+            assert isinstance(given, dict), "the sandbox passes a table of arguments"
+            results = self._compute(library, name, [given.get(at + 1) for at in range(count)])
+            self._renew_budget()
+            return self._to_lua([len(results), *results], 0)
+        except ScriptError as error:
+            return str(error).encode(errors="replace")
+        except (ScriptOverrun, MemoryError) as error:
+            self._overrun = error if isinstance(error, ScriptOverrun) else None
+            return False
+        finally:
+            self._limit_memory()
+
+    def _limit_memory(self) -> None:
+        self._lua.set_max_memory(SCRIPT_MEMORY_BYTES_MAX + _HEADROOM_BYTES, total=True)
 
     def _is_above(self, size_bytes: int) -> bool:
         return self._used_kib(size_bytes >> 10) > size_bytes >> 10
@@ -128,7 +159,7 @@ class Interpreter:
             case dict():
                 return self._lua.table_from({k: self._to_lua(value[k], depth + 1) for k in value})
             case Opaque():
-                return self._sandbox[b"null"]
+                return self._null
             case _:
                 return value
 

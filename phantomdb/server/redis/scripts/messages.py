@@ -6,23 +6,20 @@ Both ends run the same installation, so messages are pickled, behind their lengt
 import hashlib
 import pickle
 import struct
-from dataclasses import dataclass
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from phantomdb.server.redis.replies import Reply
 
 LENGTH = struct.Struct("<Q")
 
 
-@dataclass(frozen=True)
-class Compile:
+class Compile(NamedTuple):
     """Checks a script's syntax. The response is `Done`, with an error or `None`."""
 
     body: bytes
 
 
-@dataclass(frozen=True)
-class Start:
+class Start(NamedTuple):
     """Starts a script as the run `number`. Runs that `running` omits were given up."""
 
     number: int
@@ -33,38 +30,33 @@ class Start:
     arguments: list[bytes]
 
 
-@dataclass(frozen=True)
-class Resume:
+class Resume(NamedTuple):
     """Continues a run with the reply to its `Call` or `Log`."""
 
     number: int
     reply: Reply
 
 
-@dataclass(frozen=True)
-class Call:
+class Call(NamedTuple):
     """The script calls a command."""
 
     words: list[bytes]
 
 
-@dataclass(frozen=True)
-class Log:
+class Log(NamedTuple):
     """The script logs a line at one of Redis's levels."""
 
     level: int
     text: str
 
 
-@dataclass(frozen=True)
-class Done:
+class Done(NamedTuple):
     """The script has returned or failed."""
 
     reply: Reply
 
 
-@dataclass(frozen=True)
-class Exceeded:
+class Exceeded(NamedTuple):
     """The script was ended at a limit."""
 
     message: str
@@ -72,6 +64,8 @@ class Exceeded:
 
 Request: TypeAlias = Compile | Start | Resume
 Response: TypeAlias = Call | Log | Done | Exceeded
+#: A message is pickled as a plain tuple after its type's position, which is several times as fast.
+_TYPES = (Compile, Start, Resume, Call, Log, Done, Exceeded)
 
 
 def sha1_of(body: bytes) -> str:
@@ -81,10 +75,11 @@ def sha1_of(body: bytes) -> str:
 
 def encode(message: Request | Response) -> bytes:
     """Return a message's frame."""
-    payload = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+    payload = pickle.dumps((_TYPES.index(type(message)), *message), pickle.HIGHEST_PROTOCOL)
     return LENGTH.pack(len(payload)) + payload
 
 
 def decode(payload: bytes | memoryview) -> object:
     """Return the message in a frame without its length."""
-    return pickle.loads(payload)  # noqa: S301 - only a node and its own child share the socket
+    tag, *fields = pickle.loads(payload)  # noqa: S301 - only a node and its child share the socket
+    return _TYPES[tag](*fields)

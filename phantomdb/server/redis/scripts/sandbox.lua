@@ -5,6 +5,7 @@
 --
 -- Time is not limited here: the process is killed instead, which also ends loops in C.
 
+local compute = ... -- Python's function for the libraries. No script gets hold of it.
 local create, resume, yield, status = coroutine.create, coroutine.resume, coroutine.yield, coroutine.status
 local getinfo = debug.getinfo
 local type, select, error, unpack, pairs = type, select, error, unpack, pairs
@@ -48,6 +49,21 @@ local function request(name)
   end
 end
 
+-- Returns a library whose functions Python computes. They do not yield, so they work in callbacks.
+local function computed(library, names)
+  local functions = {}
+  for name in names:gmatch("%S+") do
+    functions[name] = function(...)
+      local is_ok, results = pcall(compute, library, name, select("#", ...), { ... })
+      if is_ok and type(results) == "table" then return unpack(results, 2, results[1] + 1) end
+      if is_ok and results then error(results, 2) end
+      exceeded = "not enough memory"
+      error(exceeded, 0)
+    end
+  end
+  return functions
+end
+
 local function reply_with(field, prepare)
   return function(text)
     if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
@@ -71,11 +87,14 @@ local libraries = {
   string = string,
   table = table,
   math = math,
-  cjson = { encode = request("encode"), decode = request("decode"), null = null },
+  cjson = computed("cjson", "encode decode"),
+  cmsgpack = computed("cmsgpack", "pack unpack unpack_one unpack_limit"),
+  struct = computed("struct", "pack unpack size"),
+  bit = computed("bit", "tobit tohex bnot band bor bxor lshift rshift arshift rol ror bswap"),
   redis = {
     call = request("call"),
     pcall = request("pcall"),
-    sha1hex = request("sha1hex"),
+    sha1hex = computed("redis", "sha1hex").sha1hex,
     setresp = request("setresp"),
     log = request("log"),
     status_reply = reply_with("ok", tostring),
@@ -87,6 +106,7 @@ local libraries = {
     LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   },
 }
+libraries.cjson.null = null
 local functions = {
   assert = assert, error = error, getmetatable = getmetatable, setmetatable = setmetatable,
   ipairs = ipairs, next = next, pairs = pairs, select = select, unpack = unpack,

@@ -3,12 +3,13 @@
 import json
 import math
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import count, takewhile
 
-from phantomdb.server.redis.commands.arguments import INT_MAX, INT_MIN
-from phantomdb.server.redis.limits import SCRIPT_VALUES_MAX, ScriptOverrun
+from phantomdb.server.redis.limits import INT_MAX, INT_MIN, SCRIPT_VALUES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import (
     RESP3,
+    Keyed,
     Members,
     NullArray,
     Pairs,
@@ -16,14 +17,26 @@ from phantomdb.server.redis.replies import (
     ReplyError,
     double_text,
 )
-from phantomdb.server.redis.scripts.interpreter import NULL, Key, Opaque, Value
+from phantomdb.server.redis.scripts.interpreter import NULL, Key, Opaque, ScriptError, Value
 
 #: cjson fills the gaps of an array up to this length, or up to twice its number of elements.
 _SPARSE_LENGTH = 10
 
 
-class ScriptError(Exception):
-    """Becomes a Lua error, which the script may catch."""
+def as_string(value: Value) -> bytes:
+    """Convert an argument as Lua's functions do."""
+    if isinstance(value, bytes):
+        return value
+    return b"%.14g" % as_number(value, "string")
+
+
+def as_number(value: Value, expected: str = "number") -> float:
+    """Convert an argument as Lua's functions do."""
+    if isinstance(value, bytes | int | float) and not isinstance(value, bool):
+        is_hexadecimal = isinstance(value, bytes) and b"x" in value.lower()
+        with suppress(ValueError, OverflowError):
+            return float(int(value, 16) if isinstance(value, bytes) and is_hexadecimal else value)
+    raise ScriptError(f"bad argument ({expected} expected)")
 
 
 def elements(table: Mapping[Key, Value]) -> list[Value]:
@@ -59,6 +72,8 @@ def to_lua(reply: Reply, protocol: int) -> Value:
             return to_lua(members, protocol)
         case Pairs(pairs):
             return to_lua(pairs if is_resp3 else [it for pair in pairs for it in pair], protocol)
+        case Keyed(pairs):
+            return to_lua(dict(pairs) if is_resp3 else pairs, protocol)
         case Mapping() if is_resp3:
             return {b"map": {key: to_lua(reply[key], protocol) for key in reply}}
         case Mapping():
