@@ -27,12 +27,13 @@ from phantomdb.core.events import (
     Reply,
     decode_event,
 )
+from phantomdb.core.messages.cache import STREAMS
 from phantomdb.core.profile import Profile
 from phantomdb.core.replies import Replies
 from phantomdb.core.security import Security
 
 #: Feature bits: the formats added since the first release. Sent in every handshake.
-FEATURES: int = _core.FEATURES
+FEATURES: int = _core.FEATURES | STREAMS
 
 
 class NobodyAnswers(OSError):

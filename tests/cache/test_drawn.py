@@ -1,11 +1,12 @@
 """Drawn sequences of commands get the replies of Redis 7, with the core's shortcut on and off."""
 
 import os
+import re
 from random import Random
 
 import pytest
 from kit.cluster import running_cluster
-from kit.drawn_commands import FAMILIES, draw, large_collections
+from kit.drawn_commands import FAMILIES, VALUES, draw, large_collections
 from kit.resp import Raw, redis_server
 
 from phantomdb.tools.processes import COMMAND
@@ -25,6 +26,7 @@ UNORDERED = {
     "SRANDMEMBER",
 }
 RANDOM = {"HRANDFIELD", "ZRANDMEMBER"}
+SKETCHES = {name.encode() for name in VALUES["sketch"]}
 
 
 @pytest.fixture(scope="module")
@@ -48,6 +50,17 @@ def in_order(elements, width=1):
     return sorted((elements[at : at + width] for at in range(0, len(elements), width)), key=repr)
 
 
+def without_internals(reply):
+    """Remove times, and the sizes of Redis's own structures, from a reply of XINFO."""
+    if isinstance(reply, tuple):
+        return reply[0], without_internals(reply[1])
+    if not isinstance(reply, list):
+        return "time" if re.fullmatch(r":1[0-9]{12}", str(reply)) else reply
+    hidden = (b"idle", b"radix-tree-keys", b"radix-tree-nodes")
+    pairs = zip([None, *reply], reply, strict=False)
+    return [without_internals(it) for before, it in pairs if before not in hidden]
+
+
 def comparable(words, reply):
     """Remove from a reply what Redis leaves open: some orders, and the passing of time."""
     name = words[0]
@@ -56,6 +69,10 @@ def comparable(words, reply):
         return f"{int(reply[1:]):.1e}"
     if not isinstance(elements, list):
         return reply
+    if name == "XINFO":
+        return without_internals(reply)
+    if name == "XPENDING" and words[3:]:
+        return [[number, consumer, deliveries] for number, consumer, _idle, deliveries in reply]
     if name.endswith("SCAN"):
         return elements[0], in_order(elements[1], 2 if name in ("HSCAN", "ZSCAN") else 1)
     if name == "HGETALL":
@@ -86,6 +103,7 @@ def contents(raw):
         "+list": ("LRANGE", 0, -1),
         "+set": ("SMEMBERS",),
         "+zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+        "+stream": ("XINFO STREAM", "FULL", "COUNT", 0),
     }
     found = {}
     raw("DISCARD")
@@ -93,7 +111,9 @@ def contents(raw):
         raw("SELECT", number)
         for key in raw("KEYS", "*"):
             name, *rest = readers[raw("TYPE", key)]
-            value = comparable([name], raw(name, key, *rest))
+            # Equal sketches may differ in their bytes.
+            words = ["PFCOUNT", key] if key in SKETCHES else [*name.split(), key, *rest]
+            value = comparable(words, raw(*words))
             found[number, key] = value, comparable(["TTL"], raw("TTL", key))
     return found
 
@@ -167,6 +187,25 @@ SCRIPTS = [
     """local n = 0
     for a, b in (('(a(b))=1,'):rep(999)):gmatch('(%b())=(%d*),?') do n = n + #a + b end return n""",
     "return {string.find(('x'):rep(5000) .. 'aa]', '([^x]+)%1[]]?%s*$', -100)}",
+    "return cmsgpack.pack(1, -1, -33, 200, 2^40, -2^40, 0.5, 0.1, 1e300, 1/0, true, nil, 'a')",
+    "return cmsgpack.pack({}, {1, 2}, {a={b='\\255'}}, {[2]=1}, ('x'):rep(40), ('x'):rep(300))",
+    "local t = {} for _ = 1, 20 do t = {t} end return cmsgpack.pack(t)",
+    "return {cmsgpack.unpack(cmsgpack.pack(-5, 70000, 'a\\0', {1, {k=2}}, true))}",
+    "return {cmsgpack.unpack_one('\\1\\2\\3', 1)}",
+    "return {cmsgpack.unpack_limit('\\1\\2\\3', 2, 1)}",
+    "return {(pcall(cmsgpack.unpack, '\\146\\1')), (pcall(cmsgpack.unpack, '\\193'))}",
+    "return struct.pack('>bHi3 <Ifd !4 xlsc2c0', -1, 258, -2, 7, 0.5, 0.1, 9, 'ab', 'cde', 'fg')",
+    "return {struct.unpack('>hBc0s<I2', '\\255\\254\\2abcd\\0\\1\\2')}",
+    "return {struct.size('!bdh'), struct.unpack('B', 'ab', 2), (pcall(struct.unpack, 'i', 'a'))}",
+    "return {bit.band(-1, 255, '15'), bit.bor(2^31, 1), bit.bxor(5, 2^32 + 1), bit.bnot(0)}",
+    "return {bit.lshift(1, 33), bit.rshift(-1, 4), bit.arshift(-256, 4), bit.rol(2^31 + 2, 1)}",
+    "return {bit.ror(1, 1), bit.bswap(258), bit.tobit(2.5), bit.tohex(-1), bit.tohex(171, -3)}",
+    """local t = {'{"n":2}', '{"n":1}'}
+    table.sort(t, function(a, b) return cjson.decode(a).n < cjson.decode(b).n end) return t""",
+    "redis.call('xadd', 'x', '1-1', 'a', 1) return redis.call('xread', 'streams', 'x', 0)",
+    "redis.setresp(3) return redis.call('xread', 'streams', 'x', 0)",
+    "return redis.call('xread', 'block', 1, 'streams', 'x', 0)",
+    "return redis.call('spublish', 'c', 'm')",
 ]
 OTHERS = """
 EVAL x -1; EVAL x 2 a; EVALSHA ff 0; EVAL_RO return(redis.call('del','k')) 0; SCRIPT nosuch; SCRIPT
@@ -183,7 +222,12 @@ WATCH k; MULTI; WATCH k; SET k w; PUBLISH c m; EXEC; WATCH k; SET k x; MULTI; GE
 WATCH none; RPUSH none 1; MULTI; EXEC; WATCH k; DEL k; UNWATCH; MULTI; EXEC; MULTI; EXEC x; EXEC
 UNSUBSCRIBE; PUBSUB NUMSUB a b; PUBSUB NUMPAT; PUBSUB CHANNELS; SUBSCRIBE a
 PSUBSCRIBE a*; PING; PING x
-GET k; PUNSUBSCRIBE; UNSUBSCRIBE b; RESET; GET k"""
+GET k; PUNSUBSCRIBE; UNSUBSCRIBE b; SSUBSCRIBE s; SUNSUBSCRIBE; SUNSUBSCRIBE; RESET; GET k
+SPUBLISH s m; PUBSUB SHARDNUMSUB s; PUBSUB SHARDCHANNELS; PUBSUB SHARDCHANNELS a b
+CLUSTER SLOTS; READONLY; COMMAND GETKEYS xread count 1 streams a b 0 0
+COMMAND GETKEYS sort a store b; XREAD STREAMS a b 0; XREAD NOACK STREAMS a 0; XGROUP x; XINFO
+XREADGROUP COUNT 1 NOACK STREAMS a a 0 0; XREADGROUP GROUP g c STREAMS a b 0; XREAD BLOCK -1 a b
+ZADD names 1 ann 2 bob 3 cy; ZRANGEBYLEX names (ann [cy; ZREMRANGEBYLEX names [cy +; ZCARD names"""
 
 
 @pytest.mark.parametrize("protocol", [2, 3])

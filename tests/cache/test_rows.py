@@ -191,16 +191,22 @@ def test_dropped_tables_are_created_again(raw, db):
     assert (raw("GET", "h"), raw("HSET", "h", "a", 1)) == ("$-1", ":1")
 
 
-def test_batches_are_formed_by_the_real_shards(raw, db):
-    raw("MSET", *(part for number in range(100) for part in (b"\0%d" % number, 1)))
-    rows = db.execute(
-        "SELECT id, get_shard_id_for_distribution_column('kv.keys0', id) FROM kv.keys0"
-    )
-    assert len({(shard_of(row_id[8:]), shard) for row_id, shard in rows}) == SHARDS
+def test_a_setting_gives_new_tables_their_shards_and_leaves_existing_ones(raw, db):
+    shards = "SELECT id, get_shard_id_for_distribution_column('kv.keys{}', id) FROM kv.keys{}"
+    pairs = [part for number in range(100) for part in (b"\0%d" % number, 1)]
+    assert raw("CONFIG", "SET", "key-shards", 3) == "+OK"
+    try:
+        raw.pipeline([["MSET", *pairs], ["SELECT", 6], ["MSET", *pairs]])
+    finally:
+        raw("CONFIG", "SET", "key-shards", SHARDS)
+    assert len({shard for _, shard in db.execute(shards.format(0, 0))}) == 1
+    rows = db.execute(shards.format(6, 6))
+    assert len({(shard_of(row_id[8:], 3), shard) for row_id, shard in rows}) == 3
+    db.execute("DROP TABLE kv.keys6, kv.items6")
 
 
 def test_a_key_that_sql_has_locked_delays_no_other_key(cache_node, raw, db):
-    locked, *others = [key for key in map(bytes, range(1, 60)) if shard_of(key) == 0]
+    locked, *others = range(15)
     raw("RPUSH", locked, 1)
     with Raw(cache_node.resp.port) as waiting:
         with db.transaction():

@@ -30,6 +30,15 @@ def shard_leaders(cluster, asked):
     return [cluster.node(it.leader) for it in groups if it.id > ROWS_GROUP and it.leader]
 
 
+def a_follower(cluster):
+    """Create the key table, and return a node that does not lead its shard."""
+    first = cluster.nodes[0]
+    with client(first) as cache:
+        assert cache.hlen("none") == 0
+    wait_until(first, "the shard has a leader", lambda: shard_leaders(cluster, first))
+    return next(it for it in cluster.nodes if it not in shard_leaders(cluster, first))
+
+
 def kill_a_shard_leader(cluster, gateway):
     """Kill a node other than `gateway` that leads a shard."""
     found = []
@@ -71,7 +80,7 @@ def test_increments_sum_exactly_across_failovers(tmp_path):
         wait_until(gateway, "all counters advance", has_progressed)
 
     with running_cluster(tmp_path, serves_resp=True) as cluster, ThreadPoolExecutor(8) as pool:
-        gateway = cluster.nodes[0]
+        gateway = a_follower(cluster)
         counting = [pool.submit(count, name) for name in list(INCREMENTS) * 2]
         try:
             for _ in range(3):
@@ -118,7 +127,7 @@ def test_a_write_without_a_majority_is_never_called_failed_if_it_happens(tmp_pat
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::DeprecationWarning")
 def test_celery_finishes_every_task_while_a_leader_is_killed(tmp_path):
     with running_cluster(tmp_path, serves_resp=True) as cluster:
-        gateway = cluster.nodes[0]
+        gateway = a_follower(cluster)
         url = f"redis://{gateway.resp}"
         app = celery_tasks.application(url)
         command = [sys.executable, "-m", "celery", "-A", "celery_tasks", "worker"]

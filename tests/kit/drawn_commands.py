@@ -9,6 +9,9 @@ import re
 from random import Random
 
 _PADDED = [b"%d" % number + b"." * 3_000 for number in range(3)]
+#: Too long for a row's key, and equal in the part that would fit.
+_LONG = [b"m" + bytes(5_000) + end for end in (b"", b"\0", b"a", b"b", b"\xff" * 40)]
+_LAST_ID = f"{2**64 - 1}-{2**64 - 1}"
 VALUES = {
     "s": ["s1", "s2", b"\x00\xff\r\n", ""],
     "h": ["h1", "h2"],
@@ -16,14 +19,14 @@ VALUES = {
     "t": ["t1", "t2", "t3"],
     "z": ["z1", "z2", "z3"],
     "value": ["", "a", "b", "0", "7", "-3", "1.5", "007", 2**63 - 1, b"\x00\xff", "x" * 50],
-    "name": ["", "a", "b", "c", "ab", "1", "m7", "m150", "m299", b"a\x00", b"\xff\xff", *_PADDED],
+    "name": ["", "a", "b", "c", "ab", "1", "m7", "m150", "m299", b"a\x00", b"\xff\xff"],
     "index": [0, 0, 1, 2, 3, 9, 150, 299, 1_000, -1, -1, -2, -3, -150, -1_000],
     "count": [0, 1, 1, 2, 3, 20, 400, -1],
     "number": [1, 1, -1, 5, 0, 2**63 - 1, -(2**63)],
     "float": [1, "0.1", "-2.5", "3e3", "1e-7", "5.0e20", "inf"],
     "score": [1, 1, 2, 3, "1.1", "-2.5", "1e100", 150, "inf", "-inf", "+inf"],
     "bound": [1, 2, "(1", "(3", "-inf", "+inf", "(-inf", "1.1", 100, "(200", -5],
-    "lex": ["-", "+", "[a", "(a", "[b", "(c", "[", "[m2", "(m150"],
+    "lex": ["-", "+", "[a", "(a", "[b", "(c", "[", "[m2", "(m150", b"(" + _LONG[2]],
     "weight": [1, 2, "0.5"],
     "later": [100_000, 100_000, 0, -1, 2**63 - 1],
     "moment": [4_000_000_000, 4_100_000_000, 1, 0, -1],
@@ -31,8 +34,23 @@ VALUES = {
     "glob": ["*", "s*", "?1", "[hl]*", "[^s]?", "*[1-2]", "\\s1", "z[", "*a*", ""],
     "end": ["LEFT", "right"],
     "db": [0, 0, 1, 1, 16],
+    "x": ["x1", "x2"],
+    "group": ["g1", "g1", "g1", "g2"],
+    "reader": ["ann", "bo", ""],
+    "id": [0, 1, "1-1", "1-2", "2-0", "3", "5-1", "150", "299-1", "301", "400-0", "x", _LAST_ID],
+    "next": ["1-*", "1-*", "2-*", "5-*", "3-0", "0-0", "0-*", "301-*", "301-*", "400-*"],
+    "edge": ["-", "-", "+", "+", 1, "(1-1", 3, "(150", 300, "(0-0", "(-", f"({_LAST_ID}"],
+    "idle": [0, 0, 0, 10**9],
+    "bit": [0, 1],
+    "offset": [0, 1, 7, 8, 13, 100, 1_000],
+    "width": ["u1", "u8", "i8", "i5", "u13", "i64", "u63", "u64"],
+    "place": [0, 3, 8, "#0", "#2", 100, -1],
+    "amount": [0, 1, -1, 100, -129, 255, 2**62, 2**63 - 1, -(2**62)],
+    "sketch": ["H1", "H2", "H3"],
+    "pattern": ["#", "w*", "w*", "o*->f", "none", "w*->", "o*"],
 }
-VALUES["key"] = [key for kind in "shltz" for key in VALUES[kind]]
+VALUES["name"] += [*_PADDED, *_LONG]
+VALUES["key"] = [key for kind in "shltzx" for key in VALUES[kind]]
 _JUNK = ["x", "", "1.5", "nan", " 1", "+1", "NX", "-0", "1e", 2**63]
 
 STRINGS = """
@@ -79,6 +97,34 @@ ZRANGESTORE z z index index (|REV); ZSCAN z 0 COUNT 1000; ZRANDMEMBER z (0|1000)
 (ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE) z 2 z z; ZDIFF 2 z z (|WITHSCORES); ZINTERCARD 2 z z
 ZADD LEX 0 name 0 name; (ZRANGEBYLEX|ZREVRANGEBYLEX) LEX lex lex (|LIMIT count count)
 ZLEXCOUNT LEX lex lex; ZREMRANGEBYLEX LEX lex lex; ZRANGE LEX lex lex BYLEX (|REV)"""
+STREAMS = """
+XADD x next name value; XADD x next name value; XADD x next name value name value; XLEN x
+XADD x (|NOMKSTREAM) (MAXLEN count|MAXLEN = count|MINID id|LIMIT count) next name value
+XTRIM x (MAXLEN index|MINID id|MAXLEN ~ 0|MINID = id LIMIT 1); XDEL x id+
+(XRANGE|XREVRANGE) x edge edge (|COUNT count); XREAD (|COUNT count) (||BLOCK 2) STREAMS x (id|$|>)
+XREAD STREAMS x x id id; XSETID x (1|5-1|301|400-0) (|ENTRIESADDED index) (|MAXDELETEDID id)
+XGROUP CREATE x group (0|0|$|id) (|MKSTREAM) (||ENTRIESREAD count); XGROUP DESTROY x g2
+XGROUP CREATE x group 0 MKSTREAM; XGROUP SETID x group (0|$|id) (||ENTRIESREAD count)
+XGROUP (CREATECONSUMER|DELCONSUMER) x group reader; XACK x group id+
+XREADGROUP GROUP group reader (|COUNT count) (|||NOACK) (||BLOCK 2) STREAMS x >
+XREADGROUP GROUP group reader COUNT 2 STREAMS x x > >
+XREADGROUP GROUP group reader (|COUNT count) STREAMS x (0|id|$); XPENDING x group
+XPENDING x group (|IDLE idle) edge edge count (|reader); XINFO CONSUMERS x group
+XCLAIM x group reader idle id+ (|RETRYCOUNT count) (|FORCE) (|JUSTID) (|||LASTID id)
+XAUTOCLAIM x group reader idle edge (|COUNT count) (|JUSTID); XINFO GROUPS x; XINFO GROUPS x
+XINFO STREAM x (|FULL|FULL COUNT count)"""
+BITS = """
+SETBIT s offset bit; GETBIT s offset; SET s value; GET s; BITCOUNT s (|index index|index index BIT)
+BITPOS s bit (|index|index index|index index BIT); BITOP (AND|OR|XOR|NOT) s s+
+BITFIELD s (|OVERFLOW SAT|OVERFLOW FAIL) (SET|INCRBY) width place amount (|GET width place)
+(BITFIELD|BITFIELD_RO) s (GET width place|SET u8 0 1|)
+PFADD sketch (|name+|value+); PFCOUNT sketch+; PFMERGE sketch+; PFCOUNT s"""
+SORTS = """
+RPUSH l (count+|count+|count+|float); SADD t count+; ZADD z score count; DEL (l|t|z)
+MSET w0 5 w1 -1.5 w2 5 w3 1e3; HSET o1 f 7; HSET o20 f -7; SET w20 (1|1|1|x)
+(SORT|SORT_RO) (l|t|z) (|BY w*|BY o*->f) (|LIMIT index count) (|GET pattern|GET # GET w*) (|DESC)
+SORT (l1|z1) BY none (|LIMIT index count) (|DESC) (|STORE l)
+SORT (l|t|z) ALPHA (|DESC) (|STORE l)"""
 TRANSACTIONS = "MULTI; MULTI; EXEC; EXEC; EXEC; DISCARD; UNWATCH; NOSUCH value+"
 FAMILIES = {
     "strings": STRINGS,
@@ -86,9 +132,12 @@ FAMILIES = {
     "lists": LISTS,
     "sets": SETS,
     "sorted_sets": SORTED_SETS,
+    "streams": STREAMS,
+    "bits": BITS,
+    "sorts": SORTS,
 }
 #: Junk would make these block for ever, or choose by chance.
-_WITHOUT_JUNK = re.compile(r"B|.*RAND|SPOP|.?SCAN|.*LEX|SET|.?EXPIRE|GETEX")
+_WITHOUT_JUNK = re.compile(r"B[^I]|XREAD|SETBIT|SORT|.*RAND|SPOP|.?SCAN|.*LEX|SET|.?EXPIRE|GETEX")
 
 
 def large_collections() -> list[list]:
@@ -101,6 +150,11 @@ def large_collections() -> list[list]:
         ["SADD", "t2", *names[100:], *(f"o{name}" for name in names)],
         ["ZADD", "z1", *(part for at, name in enumerate(names) for part in (at // 2, name))],
         ["ZADD", "LEX", *(part for name in names for part in (0, name))],
+        ["ZADD", "z2", *(part for at in range(600) for part in (at // 4, f"m{at}"))],
+        *(["XADD", "x1", f"{at}-1", "n", at] for at in range(1, 301)),
+        ["XGROUP", "CREATE", "x1", "g1", 0],
+        ["XREADGROUP", "GROUP", "g1", "ann", "COUNT", 200, "STREAMS", "x1", ">"],
+        ["PFADD", "H1", *range(5_000)],
     ]
 
 
@@ -115,7 +169,9 @@ def draw(random: Random, family: str) -> list:
         for _ in range(random.randint(1, 3) if kind != word else 1):
             is_other_type = len(kind) == 1 and kind in VALUES and random.random() < 0.06
             words.append(random.choice(VALUES.get("key" if is_other_type else kind, [word])))
-    if random.random() < 0.06 and words[1:] and not _WITHOUT_JUNK.match(words[0]):
+    # A missing word could make a key of a long name.
+    allows_junk = not _WITHOUT_JUNK.match(words[0]) and not set(words) & set(_LONG)
+    if random.random() < 0.06 and words[1:] and allows_junk:
         at = random.randrange(1, len(words) + 1)
         words[at : at + 1] = random.choice([[], [random.choice(_JUNK)]])
     return words

@@ -48,9 +48,9 @@ EXTEND_EVERY_S, EXTENSION_S = 5.0, 60.0
 RECOVERY_S = 3_600.0
 
 
-def _reachable(bound: Address, pg: Address) -> str:
+def _reachable(bound: Address, pg: Address) -> Address:
     """Return a listener's address for clients. A wildcard host becomes that of `pg`."""
-    return str(Address(pg.host, bound.port) if is_any(bound.host) else bound)
+    return Address(pg.host, bound.port) if is_any(bound.host) else bound
 
 
 class Launcher:
@@ -163,7 +163,8 @@ class Launcher:
             listening=Listening(
                 settings.name,
                 listeners.resp[0].address.port if listeners.resp else 0,
-                _reachable(listeners.search[0].address, own.pg) if listeners.search else "",
+                _reachable(listeners.resp[0].address, own.pg).host if listeners.resp else "",
+                str(_reachable(listeners.search[0].address, own.pg)) if listeners.search else "",
             ),
             stopping=self._stopping,
         )
@@ -284,7 +285,7 @@ class Launcher:
         ready = {"node": own.name, "pg": own.pg, "peer": own.peer, "admin": own.admin}
         for name, optional in (("resp", listeners.resp), ("search", listeners.search)):
             for listener in optional:
-                ready[name] = _reachable(listener.address, Address.parse(own.pg))
+                ready[name] = str(_reachable(listener.address, Address.parse(own.pg)))
         try:
             say_ready(json.dumps(ready))
         except OSError as error:

@@ -145,7 +145,9 @@ class Parts:
         node, health = self.node, self.health
         metrics = health.search_metrics
         Replicas(node, layouts.lag_ms, metrics, listening.search_address).serve(self._search_peers)
-        serving = Supervisor(node, listening, self.links, layouts, metrics)
+        serving = Supervisor(
+            node, listening, self.links, layouts, metrics, self.membership.has_feature
+        )
         health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
         return serving
 

@@ -1,7 +1,7 @@
 """Pub/sub across the cluster: at most once, and in order for each publisher.
 
 A message goes to every node, which passes it to its own subscribers. The core disconnects a
-subscriber that falls too far behind.
+subscriber that falls too far behind. Shard channels are a second namespace, without patterns.
 """
 
 from collections import Counter
@@ -58,32 +58,38 @@ class Topics:
 
 
 class Broker:
-    """The subscriptions on this node."""
+    """The subscriptions on this node, to ordinary channels or to shard channels."""
 
-    def __init__(self, peers: Peers, push: Callable[[Sequence[int], bytes], None]) -> None:
+    def __init__(
+        self, peers: Peers, push: Callable[[Sequence[int], bytes], None], prefix: str = ""
+    ) -> None:
+        """`prefix` starts the type of each message, and the topics between nodes."""
         self._peers = peers
         self._push = push
+        self._prefix = prefix
         self.channels = Topics()
         self.patterns = Topics()
         #: By peer, the first pieces of a message.
         self._pieces: dict[int, list[bytes]] = {}
         peers.handlers |= {
-            "publish": self._on_piece,
-            "channels": lambda _, values: self._own_channels(strings(values)[:1]),
-            "patterns": lambda _, _values: _fitting(list(self.patterns.subscribers)),
-            "subscribers": lambda _, values: self._own_counts(strings(values)),
+            f"{prefix}publish": self._on_piece,
+            f"{prefix}channels": lambda _, values: self._own_channels(strings(values)[:1]),
+            f"{prefix}patterns": lambda _, _values: _fitting(list(self.patterns.subscribers)),
+            f"{prefix}subscribers": lambda _, values: self._own_counts(strings(values)),
         }
 
     async def publish(self, channel: bytes, message: bytes) -> int:
         """Deliver a message, and return the number of subscriptions that it reached."""
-        count = self._deliver(channel, message)
-        answers = await self._peers.ask("publish", self._send_all_but_last(channel, message))
+        count = self.deliver(channel, message)
+        answers = await self._peers.ask(
+            f"{self._prefix}publish", self._send_all_but_last(channel, message)
+        )
         return count + sum(sum(integers(answer)) for answer in answers)
 
     def publish_without_waiting(self, channel: bytes, message: bytes) -> None:
         """Deliver a message."""
-        self._deliver(channel, message)
-        self._peers.notify("publish", self._send_all_but_last(channel, message))
+        self.deliver(channel, message)
+        self._peers.notify(f"{self._prefix}publish", self._send_all_but_last(channel, message))
 
     def own_receivers(self, channel: bytes) -> int:
         """Return the number of subscriptions on this node that a message would reach."""
@@ -96,17 +102,20 @@ class Broker:
             Slices(list(self.channels.subscribers), _MATCHED_AT_ONCE),
         )
         own = _fitting([name async for some in slices for name in some if matches(name)])
-        answers = [own, *await self._peers.ask("channels", [pattern])]
+        answers = [own, *await self._peers.ask(f"{self._prefix}channels", [pattern])]
         return sorted({name for answer in answers for name in strings(answer)})
 
     async def pattern_count(self) -> int:
         """Return the number of distinct patterns on all nodes."""
-        answers = await self._peers.ask("patterns", [])
+        answers = await self._peers.ask(f"{self._prefix}patterns", [])
         return len(self.patterns.subscribers.keys() | {it for one in answers for it in one})
 
     async def subscriber_counts(self, channels: list[bytes]) -> list[int]:
         """Return the number of subscribers of each channel, on all nodes."""
-        answers = [self._own_counts(channels), *await self._peers.ask("subscribers", channels)]
+        answers = [
+            self._own_counts(channels),
+            *await self._peers.ask(f"{self._prefix}subscribers", channels),
+        ]
         whole = [integers(it) for it in answers if len(integers(it)) == len(channels)]
         return [sum(counts) for counts in zip(*whole, strict=True)]
 
@@ -117,7 +126,7 @@ class Broker:
             for at, start in enumerate(starts)
         ]
         for values in pieces[:-1]:
-            self._peers.notify("publish", values)
+            self._peers.notify(f"{self._prefix}publish", values)
         return pieces[-1]
 
     def _on_piece(self, peer: int, values: Values) -> Values:
@@ -129,17 +138,20 @@ class Broker:
         if len(pieces) < count:
             self._pieces[peer] = pieces
             return []
-        return [self._deliver(channel, b"".join(pieces))]
+        return [self.deliver(channel, b"".join(pieces))]
 
     def _matching(self, channel: bytes) -> list[tuple[list[bytes], dict[int, Subscriber]]]:
         """Return the first words of each message, with its receivers."""
-        found = [([b"message"], self.channels.subscribers.get(channel, {}))]
+        found = [
+            ([b"%bmessage" % self._prefix.encode()], self.channels.subscribers.get(channel, {}))
+        ]
         for pattern, matches in self.patterns.matchers.items():
             if matches(channel):
                 found.append(([b"pmessage", pattern], self.patterns.subscribers[pattern]))
         return found
 
-    def _deliver(self, channel: bytes, message: bytes) -> int:
+    def deliver(self, channel: bytes, message: bytes) -> int:
+        """Pass a message to the subscribers on this node, and return their number."""
         matching = self._matching(channel)
         pushed: Counter[int] = Counter()
         for head, subscribers in matching:

@@ -33,17 +33,20 @@ class Maintenance:
         self._store = store
         self._peers = peers
         self.settings = Settings(pool, store.tables)
-        self._sweeper = Sweeper(pool, store.counts)
+        self._sweeper = Sweeper(pool, store)
         self._evictor = Evictor(pool, store, self._uses, self._sweeper.large_bytes)
         self._reported_bytes = 0
+        self._is_clock_fast = False
         self._changed = trio.Event()
         peers.handlers |= {"report": self._on_report, "settings": self._on_settings}
         peers.handlers["uses"] = self._on_uses
 
     async def load(self) -> None:
         """Read the settings."""
+        self._watch_clock()
         await self.settings.read()
         self._apply()
+        await self._store.tables.count_shards()
 
     async def refresh(self) -> None:
         """Read the settings again."""
@@ -59,6 +62,7 @@ class Maintenance:
 
     async def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
+        self._watch_clock()
         written_bytes = self._store.counts.bytes_written + self._resp.counters()["bytes_written"]
         new_bytes, self._reported_bytes = written_bytes - self._reported_bytes, written_bytes
         self._evictor.add_written(new_bytes)
@@ -80,7 +84,8 @@ class Maintenance:
         """Delete expired keys, if that is this node's job."""
         await trio.sleep(SWEEP_S)
         for number in await self._swept():
-            await self._sweeper.sweep_keys(number)
+            is_awaited = bool(self.settings.channels_of("expired"))
+            await self._sweeper.sweep_keys(number, is_awaited=is_awaited)
 
     async def sweep_items(self) -> None:
         """Delete orphaned items, if that is this node's job."""
@@ -111,7 +116,16 @@ class Maintenance:
 
     def _configure(self, *, is_full: bool) -> None:
         self._store.is_full = is_full and self.settings.limit.size_bytes > 0
-        self._resp.configure(is_full=self._store.is_full, tracks_uses=self._tracks_uses())
+        # The shortcut cannot lengthen a time to live, so it leaves writes to Python then too.
+        defers_writes = self._store.is_full or self._is_clock_fast
+        self._resp.configure(is_full=defers_writes, tracks_uses=self._tracks_uses())
+
+    def _watch_clock(self) -> None:
+        clock = self._store.clock
+        clock.observe(trio.current_time())
+        if self._is_clock_fast != (clock.gain_ms() > 0):
+            self._is_clock_fast = not self._is_clock_fast
+            self._configure(is_full=self._store.is_full)
 
     async def _uses(self, ids: list[bytes]) -> list[tuple[int, int]]:
         """Return each key's latest use and highest frequency on any node."""

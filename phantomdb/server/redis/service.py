@@ -32,9 +32,11 @@ from phantomdb.server.redis.replies import ReplyError, encode
 from phantomdb.server.redis.scripts.evaluation import Evaluator
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.bindings import FILL_S, Bindings, Misses, select_json
+from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import Tables
+from phantomdb.server.redis.topology import Topology
 from phantomdb.server.redis.waiters import Waiters
 
 logger = logging.getLogger("phantomdb.caching.service")
@@ -43,8 +45,8 @@ logger = logging.getLogger("phantomdb.caching.service")
 RETRY_S = 1.0
 #: The interval at which the roles of open connections are read again.
 ROLES_S = 1.0
-#: Clocks that differ by less are treated as equal, so that EXPIRETIME returns what EXPIREAT set.
-CLOCK_LAG_MS_MIN = 1_000
+#: The interval at which a node announces its address, and looks for a new primary.
+ANNOUNCE_S = 1.0
 
 
 class CacheService:
@@ -56,14 +58,19 @@ class CacheService:
         random: Random,
         linked: Callable[[], Collection[int]],
         *,
-        port: int,
+        address: tuple[str, int],
         is_restart: bool,
+        is_upgraded: Callable[[], bool],
     ) -> None:
-        """`linked` returns the connected peers that read the cache's control messages."""
+        """`linked` returns the connected peers that read the cache's control messages.
+
+        `address` is the listener's, for clients. `is_upgraded` is as in `Store`.
+        """
         self._node = node
         self._nursery: trio.Nursery | None = None
         peers = self.peers = Peers(node.id, linked, node.send_control)
-        pool, waiters, broker = Pool(node, SUPERUSER), Waiters(peers), Broker(peers, node.resp.push)
+        pool, waiters = Pool(node, SUPERUSER), Waiters(peers)
+        broker, shard_broker = (Broker(peers, node.resp.push, it) for it in ("", "s"))
         tables = Tables(pool)
         # Clients may still hold misses from before a restart.
         misses = Misses(trio.current_time() + FILL_S * is_restart)
@@ -71,24 +78,29 @@ class CacheService:
             tables,
             Bindings(pool, misses),
             random,
-            self._clock_lag_ms,
+            ExpiryClock(self._clock_lag_ms),
             waiters.on_created,
+            waiters.on_appended,
+            self._notify_removal,
+            is_upgraded,
             lambda ids: maintenance.touch(ids),  # noqa: PLW0108 - it is assigned below
         )
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store), Library(pool, tables, peers)
+        evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, node.now)
         self._server = Server(
             node,
-            port,
+            Topology(node, peers, *address, lambda: len(linked())),
             pool,
             store,
             runner,
             Logins(node, runner.close_sessions),
             broker,
+            shard_broker,
             waiters,
             scripts,
             maintenance,
-            execute.COMMANDS | Evaluator(scripts, broker, node.now).commands,
+            execute.COMMANDS | evaluator.commands,
             dispatch.COMMANDS,
         )
 
@@ -104,6 +116,7 @@ class CacheService:
                 ("delete expired keys", maintenance.sweep_keys),
                 ("delete orphaned items", maintenance.sweep_items),
                 ("read the roles of Redis clients", self._refresh_roles),
+                ("announce the Redis listener", self._announce),
             ):
                 self._nursery.start_soon(self._repeat, what, step)
             task_status.started()
@@ -183,6 +196,26 @@ class CacheService:
             if client.login is login and (not known or client.has_lost_channels()):
                 client.kill()
 
+    async def _announce(self) -> None:
+        """Send peers this node's address, and tell clients of Sentinel about a new primary."""
+        server = self._server
+        server.topology.announce()
+        name = server.maintenance.settings.values["sentinel-master-name"].encode()
+        if name and (switch := server.topology.take_switch()):
+            addresses = (b"%b %d" % (it.host, it.port) for it in switch)
+            server.broker.deliver(b"+switch-master", b" ".join([name, *addresses]))
+        await trio.sleep(ANNOUNCE_S)
+
+    def _notify_removal(self, number: int, event: str, keys: list[bytes]) -> None:
+        """Publish the keyspace notifications that the settings enable."""
+        channels, name = self._server.maintenance.settings.channels_of(event), event.encode()
+        publish = self._server.broker.publish_without_waiting
+        for key in keys if channels else ():
+            if "K" in channels:
+                publish(b"__keyspace@%d__:%b" % (number, key), name)
+            if "E" in channels:
+                publish(b"__keyevent@%d__:%b" % (number, name), key)
+
     async def _repeat(self, what: str, step: Callable[[], Awaitable[None]]) -> None:
         has_failed = False
         while True:
@@ -193,8 +226,7 @@ class CacheService:
 
     def _clock_lag_ms(self) -> int:
         stats = self._node.stats()
-        lag_ms = stats["wall_clock_ms"] - stats["clock_ms"]
-        return lag_ms if abs(lag_ms) >= CLOCK_LAG_MS_MIN else 0
+        return stats["wall_clock_ms"] - stats["clock_ms"]
 
 
 async def _has_run(

@@ -35,6 +35,8 @@ class Setup(NamedTuple):
     identity: tuple[int, int, int]
     #: The port of the Redis listener; 0 if there is none.
     resp_port: int
+    #: The host under which clients reach that listener.
+    resp_host: str
     has_shortcut: bool
     #: The advertised address of the search listener; empty if there is none.
     search_address: str

@@ -2,6 +2,7 @@
 
 import gc
 import logging
+import math
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -110,6 +111,7 @@ class Child:
         node.resp.has_shortcut = setup.has_shortcut
         #: The linked nodes whose releases have search, and the cache.
         self._searching = self._caching = frozenset[int]()
+        self._ask_node, self._is_upgraded, self._asked_at = ask_node, False, -math.inf
         self._metrics = SearchMetrics()
         self._peers = Peers(node, lambda: self._searching, world.random)
         Replicas(node, layout.lag_ms, self._metrics, setup.search_address).serve(self._peers)
@@ -140,9 +142,16 @@ class Child:
             self._node,
             self._world.random,
             lambda: self._caching,
-            port=setup.resp_port,
+            address=(setup.resp_host, setup.resp_port),
             is_restart=self._node.incarnation > 1 or setup.generation > 1,
+            is_upgraded=self._has_streams,
         )
+
+    def _has_streams(self) -> bool:
+        """Whether all members have the feature `STREAMS`. No older node can join after that."""
+        if not self._is_upgraded and trio.current_time() >= self._asked_at + REPORT_S:
+            self._is_upgraded, self._asked_at = self._ask_node("has_streams"), trio.current_time()
+        return self._is_upgraded
 
     async def run(self) -> None:
         """Start the services, and tell the node that they are ready."""
@@ -190,6 +199,7 @@ class Child:
 
     def _on_links(self, searching: list[int], caching: list[int], changed: int) -> None:
         self._searching, self._caching = frozenset(searching), frozenset(caching)
+        self._asked_at = -math.inf
         self._layout.invalidate()
         self._peers.on_link_changed(changed)
 

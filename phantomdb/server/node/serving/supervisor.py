@@ -16,7 +16,7 @@ import trio
 from phantomdb.base.errors import Refused
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node
-from phantomdb.core.messages.cache import CACHE
+from phantomdb.core.messages.cache import CACHE, STREAMS
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.core.remote import VERSION, Route
 from phantomdb.server.admin.search_metrics import SearchMetrics
@@ -48,6 +48,7 @@ class Listening:
     name: str
     #: 0 without a Redis listener.
     resp_port: int
+    resp_host: str
     #: The advertised address; empty without a search listener.
     search_address: str
 
@@ -68,7 +69,10 @@ class Supervisor:
         links: Links,
         layouts: Layouts,
         search_metrics: SearchMetrics,
+        has_feature: Callable[[int], bool],
     ) -> None:
+        """`has_feature` tests whether all members have announced a feature."""
+        self._has_feature = has_feature
         self._node = node
         self._listening = listening
         self._links = links
@@ -226,6 +230,7 @@ class Supervisor:
         calls.on_note |= {
             "setup": lambda: answers.append(self._setup(generation)),
             "layout": lambda known: answers.append(self._layouts.current(known)),
+            "has_streams": lambda: answers.append(self._has_feature(STREAMS)),
             "alive": watchdog.heard,
             "report": on_report,
             "ready": self._on_ready,
@@ -258,6 +263,7 @@ class Supervisor:
             generation,
             (node.cluster, node.id, node.incarnation),
             listening.resp_port,
+            listening.resp_host,
             node.resp.has_shortcut,
             listening.search_address,
             self._points,

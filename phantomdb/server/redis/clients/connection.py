@@ -92,7 +92,7 @@ async def _hello(client: Client, args: Args) -> Reply:
         b"version": REDIS_VERSION.encode(),
         b"proto": protocol,
         b"id": client.number,
-        b"mode": b"standalone",
+        b"mode": client.server.maintenance.settings.mode.encode(),
         b"role": b"master",
         b"modules": [],
     }
@@ -172,6 +172,7 @@ def _described(client: Client) -> str:
         "db": client.database,
         "sub": len(client.channels),
         "psub": len(client.patterns),
+        "ssub": len(client.shard_channels),
         "multi": len(client.queue.commands) if client.queue else -1,
         "cmd": client.last_command,
         "user": "_".join(_user(client).split()),

@@ -1,9 +1,10 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
 from phantomdb.core.pacing import Slices
-from phantomdb.server.redis.clients import connection, multi, pubsub, server
+from phantomdb.server.redis.clients import connection, failover, multi, pubsub, server
+from phantomdb.server.redis.clients.blocking import may_block, run_blocking
 from phantomdb.server.redis.clients.connection import NO_AUTH
-from phantomdb.server.redis.clients.jobs import job_of, run_blocking, run_some
+from phantomdb.server.redis.clients.jobs import job_of, run_some
 from phantomdb.server.redis.clients.logins import roles_for
 from phantomdb.server.redis.clients.state import Client, Server
 from phantomdb.server.redis.commands.execute import out_of_memory
@@ -15,15 +16,19 @@ from phantomdb.server.redis.store.lanes import BATCH_MAX
 from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.transaction import Access
 
-_TABLES = (connection.TABLE, multi.TABLE, pubsub.TABLE, server.TABLE, server.SCRIPT_TABLE)
+_TABLES = (
+    *(connection.TABLE, failover.TABLE, multi.TABLE, pubsub.TABLE),
+    *(server.TABLE, server.SCRIPT_TABLE),
+)
 COMMANDS = {name: command for table in _TABLES for name, command in table.commands.items()}
 
 #: The commands that have subcommands.
 _CONTAINERS = frozenset(
-    {b"client", b"command", b"config", b"memory", b"object", b"pubsub", b"script"}
+    b"client cluster command config memory object pubsub script sentinel xgroup xinfo".split()
 )
 _WHILE_SUBSCRIBED = frozenset(
-    {"subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"}
+    {"ping", "quit", "reset"}
+    | {f"{kind}{verb}" for kind in ("", "p", "s") for verb in ("subscribe", "unsubscribe")}
 )
 _ECHOED_MAX = 128
 
@@ -56,7 +61,7 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
         return
     name = command.name.encode()
     on_keys = client.server.key_commands.get(name)
-    if on_keys is not None and "blocking" not in on_keys.flags:
+    if on_keys is not None and not may_block(on_keys, words):
         job = job_of(client, on_keys, words, client.database)
         is_alone = not _can_share(client, job)
         if is_alone:

@@ -1,9 +1,17 @@
 """The commands of pub/sub."""
 
 from phantomdb.core.pacing import Slices
+from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.clients.state import Client
-from phantomdb.server.redis.commands.arguments import check_fields, check_values
-from phantomdb.server.redis.commands.table import NO_KEY, Args, Table
+from phantomdb.server.redis.commands.arguments import check_names, check_values
+from phantomdb.server.redis.commands.table import (
+    ALL_KEYS,
+    NO_KEY,
+    ONE_KEY,
+    Args,
+    Table,
+    bad_subcommand,
+)
 from phantomdb.server.redis.limits import PATTERNS_COST_MAX, PATTERNS_MAX, SUBSCRIPTIONS_MAX
 from phantomdb.server.redis.patterns import cost_of, matcher
 from phantomdb.server.redis.replies import Push, Reply, ReplyError, Several, encode
@@ -20,13 +28,23 @@ def _confirm(client: Client, confirmations: list[Push]) -> None:
     client.flush(encode(Several(confirmations), client.protocol))
 
 
-@TABLE.add("subscribe", -2, NO_MULTI, command=b"subscribe")
-@TABLE.add("psubscribe", -2, NO_MULTI, command=b"psubscribe")
-async def _subscribe(client: Client, args: Args, *, command: bytes) -> Reply:
-    broker, is_pattern = client.server.broker, command.startswith(b"p")
-    topics = broker.patterns if is_pattern else broker.channels
-    own = client.patterns if is_pattern else client.channels
-    check_fields(b"", args)
+def _count(client: Client, prefix: bytes) -> int:
+    """Return the number in a confirmation. Shard channels are counted apart."""
+    sharded = len(client.shard_channels)
+    return sharded if prefix == b"s" else client.subscriptions - sharded
+
+
+def _broker(client: Client, *, is_sharded: bool) -> Broker:
+    return client.server.shard_broker if is_sharded else client.server.broker
+
+
+@TABLE.add("subscribe", -2, NO_MULTI, prefix=b"")
+@TABLE.add("psubscribe", -2, NO_MULTI, prefix=b"p")
+@TABLE.add("ssubscribe", -2, NO_MULTI, ALL_KEYS, prefix=b"s")
+async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
+    command, is_pattern = prefix + b"subscribe", prefix == b"p"
+    topics, own = client.topics(prefix)
+    check_names(args)
     if client.subscriptions + len(set(args) - own.keys()) > SUBSCRIPTIONS_MAX:
         raise ReplyError(f"ERR a connection may have {SUBSCRIPTIONS_MAX} subscriptions")
     if is_pattern and len(topics.subscribers.keys() | args) > PATTERNS_MAX:
@@ -43,45 +61,47 @@ async def _subscribe(client: Client, args: Args, *, command: bytes) -> Reply:
         for name in names:
             topics.add(name, client, matchers.get(name))
             own[name] = None
-            confirmations.append(Push([command, name, client.subscriptions]))
+            confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
     return Several([])
 
 
-@TABLE.add("unsubscribe", -1, NO_MULTI, command=b"unsubscribe")
-@TABLE.add("punsubscribe", -1, NO_MULTI, command=b"punsubscribe")
-async def _unsubscribe(client: Client, args: Args, *, command: bytes) -> Reply:
-    broker, is_pattern = client.server.broker, command.startswith(b"p")
-    topics = broker.patterns if is_pattern else broker.channels
-    own = client.patterns if is_pattern else client.channels
+@TABLE.add("unsubscribe", -1, NO_MULTI, prefix=b"")
+@TABLE.add("punsubscribe", -1, NO_MULTI, prefix=b"p")
+@TABLE.add("sunsubscribe", -1, NO_MULTI, ALL_KEYS, prefix=b"s")
+async def _unsubscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
+    command = prefix + b"unsubscribe"
+    topics, own = client.topics(prefix)
     if not args and not own:
-        return Push([command, None, client.subscriptions])
+        return Push([command, None, _count(client, prefix)])
     async for names in Slices(args or list(own)):
         confirmations = []
         for name in names:
             if name in own:
                 del own[name]
                 topics.remove(name, client)
-            confirmations.append(Push([command, name, client.subscriptions]))
+            confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
     return Several([])
 
 
-@TABLE.add("publish", 3)
-async def _publish(client: Client, args: Args) -> Reply:
-    check_fields(args[0], [])
+@TABLE.add("publish", 3, is_sharded=False)
+@TABLE.add("spublish", 3, "", ONE_KEY, is_sharded=True)
+async def _publish(client: Client, args: Args, *, is_sharded: bool) -> Reply:
+    check_names(args[:1])
     check_values(args)
     client.server.store.counts.published += 1
-    return await client.server.broker.publish(*args)
+    return await _broker(client, is_sharded=is_sharded).publish(*args)
 
 
-@TABLE.add("pubsub|channels", -2)
-async def _channels(client: Client, args: Args) -> Reply:
+@TABLE.add("pubsub|channels", -2, is_sharded=False)
+@TABLE.add("pubsub|shardchannels", -2, is_sharded=True)
+async def _channels(client: Client, args: Args, *, is_sharded: bool) -> Reply:
     if args[2:]:
-        raise ReplyError(
-            "ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP."
-        )
-    return await client.server.broker.active_channels(args[1] if args[1:] else b"*")
+        raise bad_subcommand("PUBSUB", args[0])
+    return await _broker(client, is_sharded=is_sharded).active_channels(
+        args[1] if args[1:] else b"*"
+    )
 
 
 @TABLE.add("pubsub|numpat", 2)
@@ -89,11 +109,12 @@ async def _numpat(client: Client, _args: Args) -> Reply:
     return await client.server.broker.pattern_count()
 
 
-@TABLE.add("pubsub|numsub", -2)
-async def _numsub(client: Client, args: Args) -> Reply:
-    check_fields(b"", args)
+@TABLE.add("pubsub|numsub", -2, is_sharded=False)
+@TABLE.add("pubsub|shardnumsub", -2, is_sharded=True)
+async def _numsub(client: Client, args: Args, *, is_sharded: bool) -> Reply:
+    check_names(args)
     reply: list[Reply] = []
     async for channels in Slices(args[1:], _NAMES_AT_ONCE):
-        counts = await client.server.broker.subscriber_counts(channels)
+        counts = await _broker(client, is_sharded=is_sharded).subscriber_counts(channels)
         reply += [part for pair in zip(channels, counts, strict=True) for part in pair]
     return reply

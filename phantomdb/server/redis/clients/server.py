@@ -13,7 +13,7 @@ from phantomdb.server.redis.clients.logins import ADMIN
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.server.redis.commands.arguments import integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Command, Table
-from phantomdb.server.redis.limits import DATABASES, SCRIPT_S_MAX, VALUE_BYTES_MAX
+from phantomdb.server.redis.limits import DATABASES, SCRIPT_STRETCH_S_MAX, VALUE_BYTES_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, Verbatim, shown
 from phantomdb.server.redis.space.settings import PARSERS
@@ -27,10 +27,8 @@ SCRIPT_TABLE = Table[Client]("scripting", NO_KEY)
 _FIXED = {
     "appendfsync": "always",
     "appendonly": "yes",
-    "cluster-enabled": "no",
     "databases": str(DATABASES),
-    "lua-time-limit": str(round(SCRIPT_S_MAX * 1_000)),
-    "notify-keyspace-events": "",
+    "lua-time-limit": str(round(SCRIPT_STRETCH_S_MAX * 1_000)),
     "proto-max-bulk-len": str(VALUE_BYTES_MAX),
     "save": "",
     "timeout": "0",
@@ -73,17 +71,18 @@ async def _usages(server: Server) -> dict[int, Usage] | None:
 
 
 def _sections(server: Server, usages: dict[int, Usage] | None) -> dict[str, Mapping[str, object]]:
-    node, limit, counts = server.node, server.maintenance.settings.limit, totals(server)
+    node, settings, counts = server.node, server.maintenance.settings, totals(server)
+    limit = settings.limit
     uptime_s = node.stats()["uptime_ms"] // 1_000
     used = sum(usage.size_bytes for usage in (usages or {}).values())
     return {
         "Server": {
             "redis_version": REDIS_VERSION,
             "phantomdb_version": version("phantomdb"),
-            "redis_mode": "standalone",
+            "redis_mode": settings.mode,
             "arch_bits": 64,
             "run_id": f"{node.cluster:024x}{node.id:08x}{node.incarnation:08x}",
-            "tcp_port": server.port,
+            "tcp_port": server.topology.own.port,
             "uptime_in_seconds": uptime_s,
             "uptime_in_days": uptime_s // 86_400,
         },
@@ -102,9 +101,10 @@ def _sections(server: Server, usages: dict[int, Usage] | None) -> dict[str, Mapp
             **{name: counts[it] - server.baseline.get(it, 0) for name, it in _STATS.items()},
             "pubsub_channels": len(server.broker.channels.subscribers),
             "pubsub_patterns": len(server.broker.patterns.subscribers),
+            "pubsubshard_channels": len(server.shard_broker.channels.subscribers),
         },
         "Replication": {"role": "master", "connected_slaves": 0},
-        "Cluster": {"cluster_enabled": 0},
+        "Cluster": {"cluster_enabled": int(settings.is_cluster)},
         "Keyspace": {
             f"db{number}": f"keys={it.keys},expires={it.expiring},avg_ttl={it.average_ttl_ms}"
             for number, it in (usages or {}).items()
@@ -176,6 +176,8 @@ async def _config_set(client: Client, args: Args) -> Reply:
             values[name] = PARSERS[name](value)
         except ValueError as error:
             raise ReplyError(f"{failed}{error}") from error
+    if not all(name.startswith("maxmemory") for name in values):
+        client.server.store.require_upgrade("settings other than those of eviction")
     await client.server.maintenance.change(values)
     return OK
 
@@ -200,7 +202,7 @@ def _command_info(server: Server, name: bytes) -> Reply:
     none = Members([])
     if (command := commands.get(name)) is None:
         return [name, -2, none, 0, 0, 0, none, none, none, children] if children else None
-    flags = Members(sorted(command.flags) + ["movablekeys"] * bool(command.counted_at))
+    flags = Members(sorted(command.flags) + ["movablekeys"] * command.has_movable_keys)
     categories = Members([f"@{command.group}"])
     return [name, command.arity, flags, *command.positions, categories, none, none, children]
 
@@ -236,7 +238,7 @@ async def _command_getkeys(client: Client, args: Args) -> Reply:
     command = commands.get(words[0].lower()) or commands.get(b"|".join(words[:2]).lower())
     if command is None:
         raise ReplyError("ERR Invalid command specified")
-    if command.positions == NO_KEY and not command.counted_at:
+    if command.positions == NO_KEY and not command.has_movable_keys:
         raise ReplyError("ERR The command has no key arguments")
     if not command.accepts(words):
         raise ReplyError("ERR Invalid number of arguments specified for command")

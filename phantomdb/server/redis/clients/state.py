@@ -11,7 +11,7 @@ from phantomdb.core import Node
 from phantomdb.core.pacing import Turn
 from phantomdb.core.resp import Mode, RespOpened
 from phantomdb.core.sql.pool import Pool
-from phantomdb.server.redis.broker import Broker
+from phantomdb.server.redis.broker import Broker, Topics
 from phantomdb.server.redis.clients.logins import Login, Logins
 from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.limits import LEFT_S
@@ -21,6 +21,7 @@ from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Keyspace, Store
 from phantomdb.server.redis.store.runner import Key, Runner
 from phantomdb.server.redis.store.tables import KEYS_ROLE
+from phantomdb.server.redis.topology import Topology
 from phantomdb.server.redis.waiters import Waiter, Waiters
 
 #: The version of Redis whose behaviour is followed.
@@ -37,13 +38,14 @@ class Server:
     """The services of a node."""
 
     node: Node
-    port: int
+    topology: Topology
     #: Sessions of the superuser, for the cache's own statements.
     pool: Pool
     store: Store
     runner: Runner
     logins: Logins
     broker: Broker
+    shard_broker: Broker
     waiters: Waiters
     scripts: Library
     maintenance: Maintenance
@@ -84,6 +86,7 @@ class Client:
         self.watched: dict[Key, Version] = {}
         self.channels: dict[bytes, None] = {}
         self.patterns: dict[bytes, None] = {}
+        self.shard_channels: dict[bytes, None] = {}
         #: The number of coming replies to drop; infinite after CLIENT REPLY OFF.
         self.muted: float = 0
         self.waiter: Waiter | None = None
@@ -105,7 +108,14 @@ class Client:
     @property
     def subscriptions(self) -> int:
         """The number of channels and patterns."""
-        return len(self.channels) + len(self.patterns)
+        return len(self.channels) + len(self.patterns) + len(self.shard_channels)
+
+    def topics(self, prefix: bytes) -> tuple[Topics, dict[bytes, None]]:
+        """Return the node's subscriptions and its own, by the letter before SUBSCRIBE."""
+        if prefix == b"s":
+            return self.server.shard_broker.channels, self.shard_channels
+        broker = self.server.broker
+        return (broker.patterns, self.patterns) if prefix else (broker.channels, self.channels)
 
     def mode(self) -> Mode:
         """Return what the core's shortcut must know of this connection."""
@@ -176,8 +186,7 @@ class Client:
 
     def unsubscribe_all(self) -> None:
         """Drop all subscriptions, silently."""
-        broker = self.server.broker
-        for topics, names in ((broker.channels, self.channels), (broker.patterns, self.patterns)):
+        for topics, names in map(self.topics, (b"", b"p", b"s")):
             for name in names:
                 topics.remove(name, self)
             names.clear()

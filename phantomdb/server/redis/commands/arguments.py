@@ -6,12 +6,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
-from phantomdb.core.pacing import SLICE
-from phantomdb.server.redis.limits import DATABASES, KEY_BYTES_MAX, VALUE_BYTES_MAX
+from phantomdb.server.redis.limits import (
+    DATABASES,
+    INT_MAX,
+    INT_MIN,
+    KEY_BYTES_MAX,
+    VALUE_BYTES_MAX,
+)
 from phantomdb.server.redis.patterns import Matcher, matcher
 from phantomdb.server.redis.replies import ReplyError
+from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.tables import PAGE_ROWS
 
-INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 NOT_INTEGER = "value is not an integer or out of range"
 NOT_FLOAT = "value is not a valid float"
 NOT_POSITIVE = "value is out of range, must be positive"
@@ -119,10 +125,18 @@ def check_length(length: int) -> None:
         raise ReplyError(f"ERR string exceeds maximum allowed size ({VALUE_BYTES_MAX} bytes)")
 
 
-def check_fields(key: bytes, fields: Sequence[bytes]) -> None:
-    """Refuse fields or members that do not fit a row's key."""
-    if len(key) + max(map(len, fields), default=0) > KEY_BYTES_MAX:
-        raise ReplyError(f"ERR key and field or member are longer than {KEY_BYTES_MAX} bytes")
+def check_fields(db: Keyspace, key: bytes, fields: Sequence[bytes]) -> None:
+    """Refuse fields or members that do not fit a row."""
+    longest = max(map(len, fields), default=0)
+    if len(key) + longest > KEY_BYTES_MAX:
+        check_length(longest)
+        db.store.require_upgrade(f"a key and a field or member of over {KEY_BYTES_MAX} bytes")
+
+
+def check_names(names: Sequence[bytes]) -> None:
+    """Refuse names of channels, consumer groups or consumers that are longer than a key may be."""
+    if max(map(len, names), default=0) > KEY_BYTES_MAX:
+        raise ReplyError(f"ERR name is longer than {KEY_BYTES_MAX} bytes")
 
 
 def multi_pop(args: list[bytes], ends: tuple[bytes, bytes]) -> tuple[list[bytes], bytes, int]:
@@ -131,14 +145,11 @@ def multi_pop(args: list[bytes], ends: tuple[bytes, bytes]) -> tuple[list[bytes]
     match [word.lower() for word in args[1 + keys :]]:
         case [end] if end in ends:
             return args[1 : 1 + keys], end, 1
-        case [end, b"count", count] if end in ends:
-            return (
-                args[1 : 1 + keys],
-                end,
-                integer(count, "count should be greater than 0", least=1),
-            )
-        case _:
-            raise syntax_error()
+        case [end, b"count", text, *rest] if end in ends:
+            count = integer(text, "count should be greater than 0", least=1)
+            if not rest:
+                return args[1 : 1 + keys], end, count
+    raise syntax_error()
 
 
 def cursor(text: bytes) -> bytes:
@@ -163,7 +174,7 @@ class ScanOptions:
         for at in range(0, len(words), 2):
             match [words[at].lower(), *words[at + 1 : at + 2]]:
                 case [b"count", count]:
-                    options.count = min(integer(count), SLICE)
+                    options.count = min(integer(count), PAGE_ROWS)
                     if options.count < 1:
                         raise syntax_error()
                 case [b"match", pattern]:

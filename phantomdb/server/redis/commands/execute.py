@@ -1,18 +1,34 @@
 """Runs one command on keys within a transaction, for a client or a script."""
 
-from phantomdb.server.redis.commands import hashes, keys, lists, rows, sets, strings
+from phantomdb.server.redis.commands import (
+    bitmaps,
+    hashes,
+    hyperloglog,
+    keys,
+    lists,
+    rows,
+    sets,
+    sort,
+    strings,
+)
 from phantomdb.server.redis.commands.arguments import check_values
 from phantomdb.server.redis.commands.sorted_sets import algebra, members, ranges
+from phantomdb.server.redis.commands.streams import entries, groups, pending, reading
 from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
 from phantomdb.server.redis.replies import OK, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.transaction import Access, Restart
 
-_MODULES = (strings, keys, hashes, lists, sets, members, ranges, algebra)
+_MODULES = (
+    *(strings, bitmaps, hyperloglog, keys, sort, hashes, lists, sets),
+    *(members, ranges, algebra, entries, groups, pending, reading),
+)
 COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
 
 #: Commands that treat each of their keys alike, so that bound and other keys can be mixed.
 _FOR_EACH_KEY = ("mget", "mset", "exists", "touch", "del", "unlink")
+#: The groups of commands that create no collection.
+_ON_STRINGS = ("string", "bitmap", "hyperloglog", "keyspace")
 
 
 def out_of_memory() -> ReplyError:
@@ -41,7 +57,7 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
     followed = (
         [it for it in named if bindings.is_followed(db.number, it)] if bindings.followed else []
     )
-    if followed and command.writes and command.group not in ("string", "keyspace"):
+    if followed and command.writes and command.group not in _ON_STRINGS:
         raise ReplyError("ERR a key that follows a table can only hold a string")
     await db.load(named)
     if not command.writes or command.name == "getex":
@@ -50,7 +66,7 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
         store.counts.misses += len(named) - hits
         for key in followed:
             if not db[key].exists:
-                bindings.on_miss(db[key])
+                await bindings.on_miss(db[key], db.databases.caller.number)
     try:
         reply = await command.run(db, args)
     except ReplyError as error:
@@ -58,7 +74,8 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
     await db.end_command()
     for key in followed:
         if db[key].exists and db[key].follows is None:
-            store.counts.dropped_fills += not bindings.accept_fill(db[key])
+            is_kept = await bindings.accept_fill(db[key], db.databases.caller.number)
+            store.counts.dropped_fills += not is_kept
     store.touch([db[key].id for key in named if db[key].exists])
     return reply
 

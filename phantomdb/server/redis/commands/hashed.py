@@ -8,15 +8,15 @@ from phantomdb.base.world import Random
 from phantomdb.core.pacing import SLICE, Slices
 from phantomdb.server.redis.commands.arguments import (
     CURSOR_BYTES,
-    INT_MAX,
     ScanOptions,
     integer,
     syntax_error,
 )
 from phantomdb.server.redis.commands.arguments import cursor as parse_cursor
-from phantomdb.server.redis.limits import ELEMENTS_MAX, READ_BYTES_MAX
+from phantomdb.server.redis.limits import ELEMENTS_MAX, INT_MAX, READ_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.store.entry import END, Item, Items
+from phantomdb.server.redis.store.entry import END, Items
+from phantomdb.server.redis.store.item_rows import Item
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
 

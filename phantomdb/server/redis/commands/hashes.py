@@ -1,10 +1,13 @@
 """Commands on hashes."""
 
+from operator import add
+
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands import hashed
 from phantomdb.server.redis.commands.arguments import (
     added,
     check_fields,
+    check_length,
     check_values,
     integer,
     long_double,
@@ -12,6 +15,7 @@ from phantomdb.server.redis.commands.arguments import (
 )
 from phantomdb.server.redis.commands.hashed import field_of, fields_of, named
 from phantomdb.server.redis.commands.table import GROW, READ, WRITE, Args, Table, wrong_arity
+from phantomdb.server.redis.limits import KEY_BYTES_MAX
 from phantomdb.server.redis.replies import OK, Pairs, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
@@ -30,8 +34,10 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset") -> Reply:
     if len(names) != len(values):
         raise wrong_arity(command)
     items = db.items(key, Kind.HASH)
-    check_fields(key, names)
+    check_fields(db, key, names)
     check_values(values)
+    if max(map(len, names)) > KEY_BYTES_MAX:
+        check_length(max(map(add, map(len, names), map(len, values))))  # They share a row.
     fields = await fields_of(names)
     await items.get_many(fields)
     slices = Slices(zip(fields, values, strict=True))

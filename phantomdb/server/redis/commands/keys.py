@@ -3,12 +3,10 @@
 from typing import cast
 
 from phantomdb.base.budget import charge
-from phantomdb.core.pacing import SLICE, Slices
+from phantomdb.core.pacing import Slices
 from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.commands.arguments import (
     CURSOR_BYTES,
-    INT_MAX,
-    INT_MIN,
     ScanOptions,
     cursor,
     database,
@@ -26,11 +24,11 @@ from phantomdb.server.redis.commands.table import (
     Args,
     Table,
 )
-from phantomdb.server.redis.limits import KEYS_MAX
+from phantomdb.server.redis.limits import INT_MAX, INT_MIN, KEYS_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Reply, ReplyError, shown
 from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, Kind
+from phantomdb.server.redis.store.tables import HASH_BYTES, LIVE, PAGE_ROWS, Kind
 
 TABLE = Table[Keyspace]("keyspace")
 #: The row IDs and kinds of keys.
@@ -42,6 +40,7 @@ _ENCODINGS = {
     Kind.LIST: (b"quicklist", b"quicklist"),
     Kind.SET: (b"hashtable", b"hashtable"),
     Kind.ZSET: (b"listpack", b"skiplist"),
+    Kind.STREAM: (b"stream", b"stream"),
 }
 _EMBEDDED_BYTES_MAX = 44
 
@@ -53,6 +52,8 @@ async def _delete(db: Keyspace, args: Args) -> Reply:
     async for keys in Slices(args):
         for key in keys:
             count += db[key].exists
+            if db[key].kind is Kind.STREAM:
+                db.wake_readers(key)
             db[key].reset()
     return count
 
@@ -75,7 +76,8 @@ async def _type(db: Keyspace, args: Args) -> Reply:
 async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
     options = _expire_options(args[2:])
     given_ms = integer(args[1]) * (1 if command.startswith("p") else 1_000)
-    expires = given_ms + (-db.store.clock_lag_ms() if command.endswith("at") else db.now_ms)
+    clock = db.store.clock
+    expires = (clock.expiry_at if command.endswith("at") else clock.expiry_in)(db.now_ms, given_ms)
     if given_ms < INT_MIN or max(given_ms, expires) > INT_MAX:
         raise ReplyError(f"ERR invalid expire time in '{command}' command")
     entry = db[args[0]]
@@ -115,7 +117,8 @@ async def _ttl(db: Keyspace, args: Args, *, unit_ms: int, is_absolute: bool) -> 
     entry = db[args[0]]
     if entry.expires is None:
         return -1 if entry.exists else -2
-    time_ms = entry.expires + (db.store.clock_lag_ms() if is_absolute else -db.now_ms)
+    clock = db.store.clock
+    time_ms = (clock.wall_ms if is_absolute else clock.left_ms)(db.now_ms, entry.expires)
     return min((time_ms + unit_ms // 2) // unit_ms, INT_MAX)
 
 
@@ -134,6 +137,8 @@ async def _copy_entry(db: Keyspace, key: bytes, to_db: Keyspace, to_key: bytes) 
         to_db[to_key].reset(Kind.STRING, source.value)
     else:
         await to_db.replace(to_key, source.kind).copy_from(db.items(key, source.kind))
+    if source.kind is Kind.STREAM:
+        to_db.wake_readers(to_key)
     to_db[to_key].expire(source.expires)
 
 
@@ -250,13 +255,13 @@ async def _keys(db: Keyspace, args: Args) -> Reply:
     options, start = ScanOptions(matches=matcher(args[0])), b""
     keys: Args = []
     while True:
-        rows = await _listed(db, start, SLICE)
+        rows = await _listed(db, start, PAGE_ROWS)
         found = await _visible(db, rows, options)
         charge(sum(map(len, found)))
         keys += found
         if len(keys) > KEYS_MAX:
             raise ReplyError(f"ERR more than {KEYS_MAX} keys match; use SCAN")
-        if len(rows) < SLICE:
+        if len(rows) < PAGE_ROWS:
             return keys
         start = rows[-1][0] + b"\0"
 

@@ -26,7 +26,8 @@ from phantomdb.server.redis.commands.table import (
     wrong_arity,
 )
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError
-from phantomdb.server.redis.store.entry import POINTS_MAX, Entry
+from phantomdb.server.redis.store.entry import Entry
+from phantomdb.server.redis.store.item_rows import POINTS_MAX
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
 
@@ -34,6 +35,8 @@ TABLE = Table[Keyspace]("list")
 _ENDS = (b"left", b"right")
 #: Added to positions, so that negative ones sort first.
 _MIDDLE = 1 << 63
+#: The elements that a search reads at once: at first, and at most.
+_FIRST_PAGE, _PAGE_MAX = 16, 8_192
 
 
 def field_at(entry: Entry, index: int) -> bytes:
@@ -41,7 +44,7 @@ def field_at(entry: Entry, index: int) -> bytes:
     return (_MIDDLE + entry.head + index).to_bytes(8)
 
 
-class _List:
+class Elements:
     """A list, by index."""
 
     def __init__(self, db: Keyspace, key: bytes) -> None:
@@ -51,25 +54,42 @@ class _List:
     def __len__(self) -> int:
         return len(self._items)
 
-    async def read(self, indexes: range | None = None) -> Args:
-        indexes = range(len(self)) if indexes is None else indexes
+    async def read(self, indexes: range) -> Args:
+        """Return consecutive elements."""
         if len(indexes) <= POINTS_MAX:
             found = await self._items.get_many([self._field(index) for index in indexes])
             return [value for value in found if value is not None]
-        items = await self._items.scan(self._field(indexes.start), self._field(indexes.stop))
-        return [value for _, value in items]
+        first = _MIDDLE + self._entry.head
+        return await self._items.values_at(range(first + indexes.start, first + indexes.stop))
+
+    async def find(self, wanted: bytes, most: int, *, reverse: bool, within: int = 0) -> list[int]:
+        """Return the first `most` indexes of a value from one end, among `within` elements.
+
+        For both, 0 is no limit. The pages grow, so at most twice the distance is read.
+        """
+        rest = (range(len(self))[::-1] if reverse else range(len(self)))[: within or None]
+        found: list[int] = []
+        size = _FIRST_PAGE
+        while rest and not 0 < most <= len(found):
+            page, rest, size = rest[:size], rest[size:], min(2 * size, _PAGE_MAX)
+            values = await self.read(page[::-1] if reverse else page)
+            pairs = zip(page, reversed(values) if reverse else values, strict=True)
+            found += [at for at, value in pairs if value == wanted]
+        return found[: most or None]
 
     def overwrite(self, index: int, value: bytes) -> None:
         """Replace an element that was read."""
         self._items.put(self._field(index), value)
 
     async def push(self, values: Sequence[bytes], *, left: bool) -> None:
+        """Add elements at one end, one after the other."""
         async for some in Slices(values):
             for value in some:
                 self._entry.head -= left
                 self._items.put(self._field(0 if left else len(self)), value)
 
     async def pop(self, count: int, *, left: bool) -> Args:
+        """Remove and return elements from one end, the outermost first."""
         count = min(count, len(self))
         indexes = range(count) if left else range(len(self) - count, len(self))
         values = await self.read(indexes)
@@ -79,15 +99,15 @@ class _List:
         self._entry.head += count if left else 0
         return values if left else values[::-1]
 
-    async def rewrite(self, old: Args, new: Args, changed: range) -> None:
-        """Replace the elements `old`, which differ from `new` only at `changed`."""
-        kept_left, kept_right = changed.start, len(old) - changed.stop
-        if kept_left < kept_right:
-            await self.pop(changed.stop, left=True)
-            await self.push(new[: len(new) - kept_right][::-1], left=True)
+    async def splice(self, changed: range, new: Args) -> None:
+        """Replace some elements, and move the shorter part of the others."""
+        if changed.start < len(self) - changed.stop:
+            kept = (await self.pop(changed.stop, left=True))[: changed.start]
+            await self.push((kept + new)[::-1], left=True)
         else:
-            await self.pop(len(old) - kept_left, left=False)
-            await self.push(new[kept_left:], left=False)
+            moved = len(self) - changed.stop
+            kept = (await self.pop(len(self) - changed.start, left=False))[:moved]
+            await self.push(new + kept[::-1], left=False)
 
     def _field(self, index: int) -> bytes:
         return field_at(self._entry, index)
@@ -104,7 +124,7 @@ def _is_left(word: bytes) -> bool:
 @TABLE.add("lpushx", -3, GROW, left=True, creates=False)
 @TABLE.add("rpushx", -3, GROW, left=False, creates=False)
 async def _push(db: Keyspace, args: Args, *, left: bool, creates: bool) -> Reply:
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     check_values(args[1:])
     if elements or creates:
         await elements.push(args[1:], left=left)
@@ -117,7 +137,7 @@ async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     if args[2:]:
         raise wrong_arity("lpop" if left else "rpop")
     count = integer(args[1], NOT_POSITIVE, least=0) if args[1:] else 1
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     if not elements:
         return NULL_ARRAY if args[1:] else None
     values = await elements.pop(count, left=left)
@@ -129,7 +149,7 @@ async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
 async def _blocking_pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     timeout_s(args[-1])
     for key in args[:-1]:
-        if elements := _List(db, key):
+        if elements := Elements(db, key):
             return [key, *await elements.pop(1, left=left)]
     return NULL_ARRAY
 
@@ -141,7 +161,7 @@ async def _lmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
     if blocks:
         timeout_s(args[0])
     for key in keys:
-        if elements := _List(db, key):
+        if elements := Elements(db, key):
             return [key, await elements.pop(count, left=end == b"left")]
     return NULL_ARRAY
 
@@ -152,10 +172,10 @@ async def _lmove(db: Keyspace, args: Args) -> Reply:
     from_left, to_left = _is_left(args[2]), _is_left(args[3])
     if args[4:]:
         timeout_s(args[4])
-    source = _List(db, args[0])
+    source = Elements(db, args[0])
     if not source:
         return None
-    target = _List(db, args[1])
+    target = Elements(db, args[1])
     values = await source.pop(1, left=from_left)
     await target.push(values, left=to_left)
     return values[0]
@@ -169,30 +189,30 @@ async def _rpoplpush(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("llen", 2, READ)
 async def _llen(db: Keyspace, args: Args) -> Reply:
-    return len(_List(db, args[0]))
+    return len(Elements(db, args[0]))
 
 
 @TABLE.add("lrange", 4, READ)
 async def _lrange(db: Keyspace, args: Args) -> Reply:
     start, stop = integer(args[1]), integer(args[2])
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     return await elements.read(index_range(start, stop, len(elements)))
 
 
-def _index(elements: _List, text: bytes) -> range:
+def _index(elements: Elements, text: bytes) -> range:
     index = integer(text)
     return range(0) if index < -len(elements) else index_range(index, index, len(elements))
 
 
 @TABLE.add("lindex", 3, READ)
 async def _lindex(db: Keyspace, args: Args) -> Reply:
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     return next(iter(await elements.read(_index(elements, args[1]))), None) if elements else None
 
 
 @TABLE.add("lset", 4, GROW)
 async def _lset(db: Keyspace, args: Args) -> Reply:
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     if not elements:
         raise ReplyError("ERR no such key")
     indexes = _index(elements, args[1])
@@ -206,7 +226,7 @@ async def _lset(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("ltrim", 4, WRITE)
 async def _ltrim(db: Keyspace, args: Args) -> Reply:
     start, stop = integer(args[1]), integer(args[2])
-    elements = _List(db, args[0])
+    elements = Elements(db, args[0])
     kept = index_range(start, stop, len(elements))
     if not kept:
         db[args[0]].reset()
@@ -224,31 +244,23 @@ async def _linsert(db: Keyspace, args: Args) -> Reply:
     if side.lower() not in (b"before", b"after"):
         raise syntax_error()
     check_values([value])
-    elements = _List(db, key)
-    old = await elements.read()
-    if pivot not in old:
-        return -1 if old else 0
-    at = old.index(pivot) + (side.lower() == b"after")
-    await elements.rewrite(old, [*old[:at], value, *old[at:]], range(at, at))
+    elements = Elements(db, key)
+    found = await elements.find(pivot, 1, reverse=False)
+    if not found:
+        return -1 if elements else 0
+    at = found[0] + (side.lower() == b"after")
+    await elements.splice(range(at, at), [value])
     return len(elements)
-
-
-async def _indexes_of(values: Args, wanted: bytes) -> list[int]:
-    slices = Slices(enumerate(values))
-    return [at async for some in slices for at, value in some if value == wanted]
 
 
 @TABLE.add("lrem", 4, WRITE)
 async def _lrem(db: Keyspace, args: Args) -> Reply:
     count = integer(args[1])
-    elements = _List(db, args[0])
-    old = await elements.read()
-    found = await _indexes_of(old, args[2])
-    found = found[count:] if count < 0 else found[: count or None]
+    elements = Elements(db, args[0])
+    found = await elements.find(args[2], abs(count), reverse=count < 0)
     if found:
-        first, last = found[0], found[-1]
-        between = [value for value in old[first:last] if value != args[2]]
-        await elements.rewrite(old, old[:first] + between + old[last + 1 :], range(first, last + 1))
+        changed = range(min(found), max(found) + 1)
+        await elements.splice(changed, [it for it in await elements.read(changed) if it != args[2]])
     return len(found)
 
 
@@ -269,10 +281,8 @@ async def _lpos(db: Keyspace, args: Args) -> Reply:
                 length_max = integer(text, "MAXLEN can't be negative", least=0)
             case _:
                 raise syntax_error()
-    elements = _List(db, args[0])
-    ends = (0, length_max - 1) if rank > 0 else (-length_max, -1)
-    searched = index_range(*ends, len(elements))
-    indexes = await _indexes_of(await elements.read(searched), args[1])
-    found = [searched.start + at for at in (indexes if rank > 0 else reversed(indexes))]
+    elements = Elements(db, args[0])
+    most = 0 if count == 0 else abs(rank) - 1 + (count or 1)
+    found = await elements.find(args[1], most, reverse=rank < 0, within=length_max)
     found = found[abs(rank) - 1 :]
-    return next(iter(found), None) if count is None else found[: count or None]
+    return next(iter(found), None) if count is None else found

@@ -3,8 +3,10 @@
 from phantomdb.server.redis.commands.hashed import field_of
 from phantomdb.server.redis.commands.lists import field_at
 from phantomdb.server.redis.commands.sorted_sets.model import BY_NAME
+from phantomdb.server.redis.commands.streams.model import HEADER
 from phantomdb.server.redis.commands.table import Args
-from phantomdb.server.redis.store.entry import POINTS_MAX, Entry
+from phantomdb.server.redis.store.entry import Entry
+from phantomdb.server.redis.store.item_rows import POINTS_MAX
 from phantomdb.server.redis.store.tables import Kind
 
 #: The words that name a field or member.
@@ -22,5 +24,7 @@ def expected_fields(name: str, words: Args, entry: Entry, earlier: int) -> list[
         return [field_at(entry, earlier)]
     if name in ("rpop", "brpop"):
         return [field_at(entry, entry.count - 1 - earlier)]
+    if entry.kind is Kind.STREAM:
+        return [HEADER]
     prefix = BY_NAME if entry.kind is Kind.ZSET else b""
     return [prefix + field_of(it) for it in words[_NAMES.get(name, slice(0))][:POINTS_MAX]]

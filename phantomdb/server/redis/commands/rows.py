@@ -24,6 +24,7 @@ _Json: TypeAlias = "str | bool | list[_Json] | dict[str, _Json] | None"
 _Texts: TypeAlias = list[str | None]
 
 _INVALID_DATA = "22"
+_JSON_TYPES = ("json", "jsonb")
 
 
 class _Number(str):
@@ -114,6 +115,16 @@ class Row:
             raise ReplyError(f'ERR column "{given}" of table "{self._binding.name}" does not exist')
         return text
 
+    async def with_json_nulls(self, values: dict[str, str | None]) -> dict[str, str | None]:
+        """Keep JSON's null in the columns that hold it. A row's JSON shows it like SQL's NULL."""
+        nulls = [it for it in values if values[it] is None and self._types[it] in _JSON_TYPES]
+        if not nulls:
+            return values
+        tests = ", ".join(f"({quote_identifier(it)}::jsonb = 'null')::text" for it in nulls)
+        text = f"SELECT {tests} FROM {self._table} {self._where} FOR UPDATE"
+        found = zip(nulls, await self._if_valid_key(self._query, text), strict=False)
+        return values | {name: "null" for name, is_null in found if is_null == "true"}
+
     def parse(self, value: bytes) -> dict[str, str | None]:
         """Return the columns of a JSON object, each in the text form of its type."""
         check_values([value])
@@ -164,7 +175,7 @@ def _sql_text(value: _Json, type_name: str) -> str | None:
         return None
     if isinstance(value, list) and type_name.endswith("[]"):
         return _array_text(value, type_name.removesuffix("[]"))
-    if isinstance(value, str) and type_name not in ("json", "jsonb"):
+    if isinstance(value, str) and type_name not in _JSON_TYPES:
         return str(value)
     return _json_text(value)
 
@@ -172,7 +183,7 @@ def _sql_text(value: _Json, type_name: str) -> str | None:
 def _array_text(values: Sequence[_Json], element_type: str) -> str:
     elements = []
     for value in values:
-        if isinstance(value, list) and element_type not in ("json", "jsonb"):
+        if isinstance(value, list) and element_type not in _JSON_TYPES:
             elements.append(_array_text(value, element_type))
         elif (text := _sql_text(value, element_type)) is None:
             elements.append("NULL")
@@ -233,7 +244,7 @@ async def _set(row: Row, name: str, args: Args) -> Reply:
         raise ReplyError("ERR a key that is bound to a table cannot expire")
     old = await row.as_json() if b"get" in options else None
     is_written = await row.store(
-        row.parse(args[0]),
+        await row.with_json_nulls(row.parse(args[0])),
         updates=b"nx" not in options and name != "setnx",
         inserts=b"xx" not in options,
     )

@@ -22,7 +22,8 @@ from phantomdb.server.redis.commands.table import (
     Table,
 )
 from phantomdb.server.redis.replies import Members, Reply, ReplyError
-from phantomdb.server.redis.store.entry import Item, Items
+from phantomdb.server.redis.store.entry import Items
+from phantomdb.server.redis.store.item_rows import Item
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
 
@@ -41,7 +42,7 @@ async def _put(items: Items, fields: Sequence[bytes]) -> int:
 @TABLE.add("sadd", -3, GROW)
 async def _sadd(db: Keyspace, args: Args) -> Reply:
     items = db.items(args[0], Kind.SET)
-    check_fields(args[0], args[1:])
+    check_fields(db, args[0], args[1:])
     fields = await fields_of(args[1:])
     found = await items.get_many(fields)
     return await _put(items, [it for it, old in zip(fields, found, strict=True) if old is None])
@@ -149,7 +150,7 @@ async def _combine(db: Keyspace, args: Args, *, operation: str) -> Reply:
 @TABLE.add("sdiffstore", -3, GROW, ALL_KEYS, operation="diff")
 async def _combine_and_store(db: Keyspace, args: Args, *, operation: str) -> Reply:
     result = await _combined(db, args[1:], operation)
-    check_fields(args[0], await members_of(result))
+    check_fields(db, args[0], await members_of(result))
     return await _put(db.replace(args[0], Kind.SET), [field for field, _ in result])
 
 

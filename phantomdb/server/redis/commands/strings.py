@@ -3,8 +3,6 @@
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
-    INT_MAX,
-    INT_MIN,
     added,
     check_length,
     check_values,
@@ -22,6 +20,7 @@ from phantomdb.server.redis.commands.table import (
     Table,
     wrong_arity,
 )
+from phantomdb.server.redis.limits import INT_MAX, INT_MIN
 from phantomdb.server.redis.replies import OK, Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
@@ -52,10 +51,11 @@ def _expiry(db: Keyspace, options: dict[bytes, bytes], name: str) -> int | None:
     if unit is None:
         return None
     given_ms = integer(options[unit]) * (1_000 if unit.startswith(b"e") else 1)
-    base_ms = -db.store.clock_lag_ms() if unit.endswith(b"at") else db.now_ms
-    if given_ms <= 0 or max(given_ms, given_ms + base_ms) > INT_MAX:
+    clock = db.store.clock
+    expires = (clock.expiry_at if unit.endswith(b"at") else clock.expiry_in)(db.now_ms, given_ms)
+    if given_ms <= 0 or max(given_ms, expires) > INT_MAX:
         raise ReplyError(f"ERR invalid expire time in '{name}' command")
-    return given_ms + base_ms
+    return expires
 
 
 def _store(db: Keyspace, key: bytes, value: bytes, expires: int | None = None) -> None:
@@ -66,7 +66,7 @@ def _store(db: Keyspace, key: bytes, value: bytes, expires: int | None = None) -
         db[key].reset(Kind.STRING, value, expires)
 
 
-def _update(db: Keyspace, key: bytes, value: bytes) -> None:
+def update(db: Keyspace, key: bytes, value: bytes) -> None:
     """Change a value, and keep everything else about its key."""
     entry = db[key]
     charge(max(0, len(value) - len(entry.value)))
@@ -156,7 +156,7 @@ async def _getex(db: Keyspace, args: Args) -> Reply:
 async def _append(db: Keyspace, args: Args) -> Reply:
     value = (db.string(args[0]) or b"") + args[1]
     check_length(len(value))
-    _update(db, args[0], value)
+    update(db, args[0], value)
     return len(value)
 
 
@@ -185,7 +185,7 @@ async def _setrange(db: Keyspace, args: Args) -> Reply:
     if patch:
         check_length(offset + len(patch))
         value = value[:offset].ljust(offset, b"\0") + patch + value[offset + len(patch) :]
-        _update(db, key, value)
+        update(db, key, value)
     return len(value)
 
 
@@ -199,7 +199,7 @@ async def _incr(db: Keyspace, args: Args, *, sign: int) -> Reply:
         raise ReplyError("ERR decrement would overflow")
     old = db.string(args[0])
     number = added(0 if old is None else integer(old), sign * increment)
-    _update(db, args[0], b"%d" % number)
+    update(db, args[0], b"%d" % number)
     return number
 
 
@@ -207,5 +207,5 @@ async def _incr(db: Keyspace, args: Args, *, sign: int) -> Reply:
 async def _incrbyfloat(db: Keyspace, args: Args) -> Reply:
     old = db.string(args[0])
     value = long_double_sum(long_double(b"0" if old is None else old), long_double(args[1]))
-    _update(db, args[0], value)
+    update(db, args[0], value)
     return value

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Concatenate, Generic, ParamSpec, TypeVar
 
-from phantomdb.server.redis.replies import Reply, ReplyError
+from phantomdb.server.redis.replies import Reply, ReplyError, shown
 
 _C = TypeVar("_C")
 _P = ParamSpec("_P")
@@ -29,6 +29,14 @@ def wrong_arity(name: str) -> ReplyError:
     return ReplyError(f"ERR wrong number of arguments for '{name}' command")
 
 
+def bad_subcommand(container: str, name: bytes) -> ReplyError:
+    """Return the error for a subcommand with wrong options."""
+    return ReplyError(
+        f"ERR unknown subcommand or wrong number of arguments for '{shown(name)}'. "
+        f"Try {container} HELP."
+    )
+
+
 @dataclass(frozen=True, slots=True)
 class Command(Generic[_C]):
     """A command that runs in a context of the type `_C`."""
@@ -42,6 +50,13 @@ class Command(Generic[_C]):
     #: The position of an argument that counts further keys, which follow it; 0 for none.
     counted_at: int
     run: Callable[[_C, Args], Awaitable[Reply]]
+    #: Returns the keys among the words, if options decide where they are.
+    find_keys: Callable[[Args], Args] | None = None
+
+    @property
+    def has_movable_keys(self) -> bool:
+        """Whether `positions` do not name all keys."""
+        return bool(self.counted_at or self.find_keys)
 
     @property
     def writes(self) -> bool:
@@ -54,6 +69,8 @@ class Command(Generic[_C]):
 
     def keys(self, words: Args) -> Args:
         """Return the keys among the words. A count that is invalid names none."""
+        if self.find_keys:
+            return self.find_keys(words)
         first, last, step = self.positions
         keys = words[first : last + 1 or None : step] if first else []
         if self.counted_at:
@@ -79,6 +96,7 @@ class Table(Generic[_C]):
         positions: Positions | None = None,
         *,
         counted_at: int = 0,
+        find_keys: Callable[[Args], Args] | None = None,
         **options: object,
     ) -> Callable[
         [Callable[Concatenate[_C, Args, _P], Awaitable[Reply]]],
@@ -97,6 +115,7 @@ class Table(Generic[_C]):
                 positions or self._positions,
                 counted_at,
                 partial(run, **options),  # type: ignore[arg-type]
+                find_keys,
             )
             return run
 

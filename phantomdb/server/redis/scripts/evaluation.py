@@ -12,8 +12,9 @@ import trio
 
 from phantomdb.base.budget import charge, check_time
 from phantomdb.server.redis.broker import Broker
-from phantomdb.server.redis.commands.arguments import check_fields, check_values, database, integer
+from phantomdb.server.redis.commands.arguments import check_names, check_values, database, integer
 from phantomdb.server.redis.commands.execute import COMMANDS, execute, out_of_memory
+from phantomdb.server.redis.commands.streams.reading import would_block
 from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Table
 from phantomdb.server.redis.limits import (
     ELEMENT_BYTES,
@@ -26,7 +27,9 @@ from phantomdb.server.redis.reply_sizes import size_of
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.scripts.messages import Call, Done, Log, Resume, Start
 from phantomdb.server.redis.scripts.processes import LuaProcess
+from phantomdb.server.redis.scripts.read_ahead import ReadAhead
 from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.tables import KEYS_ROLE
 
 logger = logging.getLogger("phantomdb.caching.scripts.evaluation")
 
@@ -39,10 +42,12 @@ _KEYLESS = {
     b"time": (1, 1),
     b"select": (2, 2),
     b"publish": (3, 3),
+    b"spublish": (3, 3),
 }
 _FORBIDDEN = frozenset(
     b"auth client config discard eval eval_ro evalsha evalsha_ro exec hello multi psubscribe "
-    b"punsubscribe quit reset role script subscribe unsubscribe unwatch wait watch".split()
+    b"punsubscribe quit reset role script ssubscribe subscribe sunsubscribe unsubscribe unwatch "
+    b"wait watch".split()
 )
 _WARNING = 3
 
@@ -50,9 +55,12 @@ _WARNING = 3
 class Evaluator:
     """The commands that run scripts."""
 
-    def __init__(self, library: Library, broker: Broker, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, library: Library, brokers: dict[bytes, Broker], now: Callable[[], datetime]
+    ) -> None:
+        """`brokers` are by the command that publishes through them."""
         self._library = library
-        self.broker = broker
+        self.brokers = brokers
         self.now = now
         table = Table[Keyspace]("scripting", NO_KEY)
         for name in ("eval", "evalsha", "eval_ro", "evalsha_ro"):
@@ -87,6 +95,7 @@ class _Run:
         self._db = db
         self._may_write = may_write
         self._has_written = False
+        self._ahead = ReadAhead()
 
     async def run(self, process: LuaProcess, start: Start) -> Reply:
         paused_at = trio.current_time()
@@ -122,15 +131,19 @@ class _Run:
             raise ReplyError("ERR Please specify at least one argument for this redis lib call")
         name = words[0].lower()
         command = COMMANDS.get(name) or COMMANDS.get(b"|".join(words[:2]).lower())
-        if name in _FORBIDDEN or (command and "blocking" in command.flags):
+        is_stream = name in (b"xread", b"xreadgroup")
+        if is_stream and would_block(words):
+            given = words[0].decode()
+            raise ReplyError(f"ERR {given} command is not allowed with BLOCK option from scripts")
+        if name in _FORBIDDEN or (command and "blocking" in command.flags and not is_stream):
             raise ReplyError("ERR This Redis command is not allowed from script")
         wrong_count = ReplyError("ERR Wrong number of args calling Redis command from script")
         if name in _KEYLESS:
             least, most = _KEYLESS[name]
             if not least <= len(words) <= most:
                 raise wrong_count
-            if name == b"publish":
-                await self._db.databases.authorize_publish()
+            if name in self._evaluator.brokers:
+                await self._db.databases.caller.require(name.decode(), KEYS_ROLE)
             return self._call_keyless(name, words[1:])
         if command is None or b"|" in name:
             raise ReplyError("ERR Unknown Redis command called from script")
@@ -142,7 +155,10 @@ class _Run:
         if self._db.store.is_full and "denyoom" in command.flags and not self._has_written:
             raise out_of_memory()
         self._has_written |= command.writes
-        return await execute(self._db, command, words)
+        await self._ahead.load(self._db, command.keys(words))
+        reply = await execute(self._db, command, words)
+        self._ahead.note(reply)
+        return reply
 
     def _call_keyless(self, name: bytes, args: Args) -> Reply:
         match name:
@@ -152,11 +168,11 @@ class _Run:
             case b"select":
                 self._db = self._db.databases[database(args[0])]
                 return OK
-            case b"publish":
-                check_fields(args[0], [])
+            case b"publish" | b"spublish":
+                check_names(args[:1])
                 check_values(args)
                 charge(sum(map(len, args)) + ELEMENT_BYTES)
-                broker = self._evaluator.broker
+                broker = self._evaluator.brokers[name]
                 self._db.transaction.on_commit.append(
                     partial(broker.publish_without_waiting, *args)
                 )

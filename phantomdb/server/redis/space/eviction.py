@@ -129,12 +129,14 @@ class Evictor:
             own = [candidate for candidate in chosen if candidate.number == number]
             deleted = await self._pool.query(
                 f"DELETE FROM kv.keys{number} WHERE id = ANY($1) "
-                f"AND coalesce(version, 0) = ANY($2) RETURNING {SIZE}, generation",
+                f"AND coalesce(version, 0) = ANY($2) RETURNING id, {SIZE}, generation",
                 [candidate.id for candidate in own],
                 [candidate.version for candidate in own],
             )
             self._store.counts.evicted += deleted.count
-            for size_bytes, generation in cast("list[tuple[int, int | None]]", deleted.rows):
+            rows = cast("list[tuple[bytes, int, int | None]]", deleted.rows)
+            self._store.on_removed(number, "evicted", [row[0][HASH_BYTES:] for row in rows])
+            for _, size_bytes, generation in rows:
                 freed_bytes += size_bytes
                 if generation is not None and number in self._large_bytes:
                     self._large_bytes[number] = max(0, self._large_bytes[number] - size_bytes)

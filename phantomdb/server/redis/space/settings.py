@@ -4,9 +4,10 @@ import logging
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from phantomdb.core.sql.pool import Pool, text_rows
-from phantomdb.server.redis.store.tables import Tables, values_list
+from phantomdb.server.redis.store.tables import SHARDS, Tables, values_list
 
 logger = logging.getLogger("phantomdb.caching.space.settings")
 
@@ -22,6 +23,9 @@ POLICIES = (
 )
 _UNITS = {"": 1, "b": 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 _SAMPLES_MAX = (1 << 31) - 1
+_SHARDS_MAX = 256
+#: The letters of `notify-keyspace-events` that are implemented, in Redis's order.
+_EVENT_FLAGS = "xeKE"
 
 
 def _memory(text: str) -> str:
@@ -37,21 +41,51 @@ def _policy(text: str) -> str:
     return text.lower()
 
 
-def _samples(text: str) -> str:
+def _count(most: int, text: str) -> str:
     if not re.fullmatch(r"-?[0-9]{1,18}", text):
         raise ValueError("argument couldn't be parsed into an integer")
-    if not 1 <= int(text) <= _SAMPLES_MAX:
-        raise ValueError(f"argument must be between 1 and {_SAMPLES_MAX} inclusive")
+    if not 1 <= int(text) <= most:
+        raise ValueError(f"argument must be between 1 and {most} inclusive")
     return str(int(text))
+
+
+def _switch(text: str) -> str:
+    if text.lower() not in ("yes", "no"):
+        raise ValueError("argument must be 'yes' or 'no'")
+    return text.lower()
+
+
+def _master_name(text: str) -> str:
+    if not re.fullmatch(r"[!-~]{0,100}", text):
+        raise ValueError("argument must have at most 100 characters, and no spaces")
+    return text
+
+
+def _events(text: str) -> str:
+    if not set(text) <= set(_EVENT_FLAGS):
+        raise ValueError("only the events x (expired) and e (evicted) are supported, with K or E")
+    return "".join(flag for flag in _EVENT_FLAGS if flag in text)
 
 
 #: For each setting, a function that normalises a value or raises `ValueError`.
 PARSERS: dict[str, Callable[[str], str]] = {
     "maxmemory": _memory,
     "maxmemory-policy": _policy,
-    "maxmemory-samples": _samples,
+    "maxmemory-samples": partial(_count, _SAMPLES_MAX),
+    "notify-keyspace-events": _events,
+    "cluster-enabled": _switch,
+    "sentinel-master-name": _master_name,
+    "key-shards": partial(_count, _SHARDS_MAX),
 }
-_DEFAULTS = {"maxmemory": "0", "maxmemory-policy": "noeviction", "maxmemory-samples": "5"}
+_DEFAULTS = {
+    "maxmemory": "0",
+    "maxmemory-policy": "noeviction",
+    "maxmemory-samples": "5",
+    "notify-keyspace-events": "",
+    "cluster-enabled": "no",
+    "sentinel-master-name": "",
+    "key-shards": str(SHARDS),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +108,25 @@ class Settings:
     @property
     def limit(self) -> MemoryLimit:
         """The settings of eviction."""
-        size, policy, samples = (self.values[name] for name in _DEFAULTS)
+        size, policy, samples = (
+            self.values[f"maxmemory{it}"] for it in ("", "-policy", "-samples")
+        )
         return MemoryLimit(int(size), policy, int(samples))
+
+    @property
+    def is_cluster(self) -> bool:
+        """Whether nodes present themselves as a Redis Cluster."""
+        return self.values["cluster-enabled"] == "yes"
+
+    @property
+    def mode(self) -> str:
+        """The mode in INFO and HELLO."""
+        return "cluster" if self.is_cluster else "standalone"
+
+    def channels_of(self, event: str) -> str:
+        """Return the letters K and E, if enabled for the event `expired` or `evicted`."""
+        flags = self.values["notify-keyspace-events"]
+        return flags.lstrip("xe") if {"expired": "x", "evicted": "e"}[event] in flags else ""
 
     async def read(self) -> None:
         """Refresh the copy."""

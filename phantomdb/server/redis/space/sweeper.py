@@ -10,35 +10,40 @@ import trio
 
 from phantomdb.core.sql.pool import Pool, byte_rows, integer_rows
 from phantomdb.server.redis.space.usage import LAST_ID, SIZE, id_after
-from phantomdb.server.redis.store.keyspace import Counts
+from phantomdb.server.redis.store.keyspace import Store
+from phantomdb.server.redis.store.tables import HASH_BYTES
 
 #: The rows of one statement.
 STEP_ROWS = 2_000
 #: After a step, the sweeper rests for this many times its duration, unless it found much garbage.
 REST_FACTOR = 50
+AWAITED_REST_FACTOR = 5
 
 
 class Sweeper:
     """Walks the tables of databases."""
 
-    def __init__(self, pool: Pool, counts: Counts) -> None:
+    def __init__(self, pool: Pool, store: Store) -> None:
         self._pool = pool
-        self._counts = counts
+        self._store = store
         #: By database, the bytes in large collections at the last walk.
         self.large_bytes: dict[int, int] = {}
 
-    async def sweep_keys(self, number: int) -> None:
-        """Delete a database's expired keys."""
+    async def sweep_keys(self, number: int, *, is_awaited: bool) -> None:
+        """Delete a database's expired keys; sooner if clients await notifications of that."""
         start: bytes | None = b""
         text = (
-            f"DELETE FROM kv.keys{number} WHERE id >= $1 AND id < $2 AND expires <= phantom.clock()"
+            f"DELETE FROM kv.keys{number} "
+            "WHERE id >= $1 AND id < $2 AND expires <= phantom.clock() RETURNING id"
         )
         while start is not None:
             began = trio.current_time()
             end = await id_after(self._pool, number, start, STEP_ROWS)
-            deleted = (await self._pool.query(text, start, end or LAST_ID)).count
-            self._counts.expired += deleted
-            await _rest(began, is_busy=deleted > STEP_ROWS // 10)
+            deleted = byte_rows(await self._pool.query(text, start, end or LAST_ID))
+            self._store.counts.expired += len(deleted)
+            self._store.on_removed(number, "expired", [it[HASH_BYTES:] for [it] in deleted])
+            is_busy = len(deleted) > STEP_ROWS // 10
+            await _rest(began, 1 if is_busy else AWAITED_REST_FACTOR if is_awaited else REST_FACTOR)
             start = end
 
     async def sweep_items(self, number: int) -> None:
@@ -64,7 +69,7 @@ class Sweeper:
                 total_bytes += sizes[0][0]
             else:
                 await self._delete_items(number, row_id, generation)
-            await _rest(began, is_busy=not sizes)
+            await _rest(began, REST_FACTOR if sizes else 1)
         self.large_bytes[number] = total_bytes
 
     async def _delete_items(self, number: int, row_id: bytes, generation: int) -> None:
@@ -80,6 +85,6 @@ class Sweeper:
             start = end
 
 
-async def _rest(began: float, *, is_busy: bool) -> None:
+async def _rest(began: float, factor: int) -> None:
     took_s = trio.current_time() - began
-    await trio.sleep(min(took_s * (1 if is_busy else REST_FACTOR), 1.0))
+    await trio.sleep(min(took_s * factor, 1.0))

@@ -3,11 +3,14 @@
 A *bound* key is a row (`commands/rows.py`). A *followed* key is a string that is stored with a
 version of its row, and is visible only while the row has that version.
 
-An application computes a followed value between a miss and its SET, the *fill*. The fill gets the
-oldest version that a recent miss has seen on this node. That is never newer than the row that the
-application read, so a fill that raced with a change stays invisible.
+An application computes a followed value between a miss and its SET, the *fill*. A fill is kept only
+if its own connection has missed, and the row has not changed since. The row must not be locked for
+writing at the miss or at the fill either: a writer may compute the value from changes that it never
+commits. A pool may lend the connection to another thread, so the recent misses of all connections
+must have seen the same version.
 """
 
+import math
 from collections import OrderedDict
 from collections.abc import Sequence
 
@@ -15,6 +18,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.retries import CONFLICT, LOCK_TIMEOUT
 from phantomdb.core.resp import Binding
 from phantomdb.core.sql.pool import Pool, integer_rows
 from phantomdb.server.redis.store.entry import Entry
@@ -49,21 +53,27 @@ def as_text(data: bytes) -> str | None:
 
 
 class Misses:
-    """The row versions that recent misses have seen; `None` is a missing row."""
+    """The row versions that recent misses have seen; `None` is a missing or a locked row."""
 
     def __init__(self, unknown_until: float) -> None:
         """No fill is accepted before `unknown_until`, because earlier misses were forgotten."""
         self._unknown_until = unknown_until
         #: By key, the time of the last miss at each version. The key missed longest ago is first.
         self._seen: OrderedDict[bytes, dict[int | None, float]] = OrderedDict()
+        #: By connection and key, the time of the last miss. The oldest is first.
+        self._own: OrderedDict[tuple[int, bytes], float] = OrderedDict()
 
-    def record(self, key: bytes, version: int | None, now: float) -> None:
+    def record(self, connection: int, key: bytes, version: int | None, now: float) -> None:
         """Remember a miss."""
-        seen = self._seen
+        seen, own = self._seen, self._own
+        own.pop((connection, key), None)
+        own[connection, key] = now
         # Two for each new one keeps up, without a long pause after a burst.
         for _ in range(2):
             if seen and max(next(iter(seen.values())).values()) + FILL_S < now:
                 seen.popitem(last=False)
+            if len(own) > MISSES_MAX or next(iter(own.values())) + FILL_S < now:
+                own.popitem(last=False)
         if key not in seen and len(seen) >= MISSES_MAX:
             self._unknown_until = now + FILL_S
             return
@@ -72,8 +82,10 @@ class Misses:
         latest = sorted(others, key=lambda other: other[0])[-1:]
         seen[key] = {it: at for at, it in latest} | {version: now}
 
-    def allows_fill(self, key: bytes, version: int | None, now: float) -> bool:
-        """Whether there are recent misses of a key, and all saw the row at `version`."""
+    def allows_fill(self, connection: int, key: bytes, version: int | None, now: float) -> bool:
+        """Whether a connection has just missed a key, and all recent misses saw `version`."""
+        if now > self._own.get((connection, key), -math.inf) + FILL_S:
+            return False
         recent = [it for it, at in self._seen.get(key, {}).items() if now <= at + FILL_S]
         # A missing row has no version, so it could have existed in between.
         return version is not None and recent == [version] and now >= self._unknown_until
@@ -118,28 +130,46 @@ class Bindings:
             entry.reset()
             entry.is_changed, entry.version = False, 0
 
-    def on_miss(self, entry: Entry) -> None:
+    async def on_miss(self, entry: Entry, connection: int) -> None:
         """Record that a client was told that a followed key is missing."""
-        self._misses.record(entry.key, entry.row_version, trio.current_time())
+        version = entry.row_version
+        if version is not None and await self._is_locked(entry.key):
+            version = None
+        self._misses.record(connection, entry.key, version, trio.current_time())
 
-    def accept_fill(self, entry: Entry) -> bool:
+    async def accept_fill(self, entry: Entry, connection: int) -> bool:
         """Tie a followed key's new value to its row, or delete it if it may be stale."""
-        if self._misses.allows_fill(entry.key, entry.row_version, trio.current_time()):
-            entry.follows = entry.row_version
+        version, now = entry.row_version, trio.current_time()
+        is_current = self._misses.allows_fill(connection, entry.key, version, now)
+        if is_current and not await self._is_locked(entry.key):
+            entry.follows = version
         else:
             entry.reset()
         return entry.exists
 
-    async def _row_version(self, key: bytes) -> int | None:
-        binding, primary_key = self.row_of(key)
-        text = (
-            f"SELECT phantom.row_version() FROM {table_of(binding)} "
-            f"WHERE {quote_identifier(binding.key_column)} = $1"
-        )
+    async def _is_locked(self, key: bytes) -> bool:
+        """Whether a transaction holds a followed key's row, which exists, for writing."""
         try:
-            rows = integer_rows(await self._pool.query(text, primary_key))
+            await self._select(key, "1", "FOR SHARE NOWAIT")
+        except PhantomError as error:
+            if error.sqlstate in LOCK_TIMEOUT or error.sqlstate in CONFLICT:
+                return True
+            raise
+        return False
+
+    async def _row_version(self, key: bytes) -> int | None:
+        try:
+            rows = await self._select(key, "phantom.row_version()")
         except PhantomError as error:
             if error.sqlstate.startswith("22"):
                 return None  # The rest of the key is no value of the column's type.
             raise
         return rows[0][0] if rows else None
+
+    async def _select(self, key: bytes, column: str, locking: str = "") -> list[list[int]]:
+        binding, primary_key = self.row_of(key)
+        text = (
+            f"SELECT {column} FROM {table_of(binding)} "
+            f"WHERE {quote_identifier(binding.key_column)} = $1 {locking}"
+        )
+        return integer_rows(await self._pool.query(text, primary_key))

@@ -8,32 +8,30 @@ Changes are kept in memory until `Items.flush`.
 """
 
 from collections.abc import Sequence
-from typing import cast
+from itertools import chain
 
 import cbor2
 
 from phantomdb.base.budget import charge
-from phantomdb.core.pacing import SLICE, Slices
-from phantomdb.core.sql import Result, Statement
-from phantomdb.core.sql.pool import byte_rows, integer_rows
-from phantomdb.server.redis.limits import ELEMENT_BYTES, ELEMENTS_MAX, READ_BYTES_MAX
+from phantomdb.core.pacing import Slices
+from phantomdb.server.redis.limits import ELEMENT_BYTES, ELEMENTS_MAX, KEY_BYTES_MAX, READ_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.store.tables import ROW_BYTES, Kind, in_chunks, values_list
-from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
-
-Item = tuple[bytes, bytes]
+from phantomdb.server.redis.store.item_rows import Item, ItemRows
+from phantomdb.server.redis.store.ranks import BUCKET_ROWS_MAX, ORDER, Ranks
+from phantomdb.server.redis.store.tables import PAGE_ROWS, ROW_BYTES, Kind
+from phantomdb.server.redis.store.transaction import Transaction
 
 #: A collection with more items or bytes leaves its key's row.
 INLINE_ITEMS_MAX = 256
 INLINE_BYTES_MAX = 8 << 10
-#: Up to this many rows are read or deleted one by one. A list of keys would span all shards.
-POINTS_MAX = 8
-#: Above every field: each starts with a position, a hash of six bytes or a letter.
+#: Above every field that starts with a position, a hash of six bytes or a letter.
 END = b"\xff" * 16
 
 _PAGE_BYTES = 4 << 20
-_OWN = "id = $1 AND generation = $2"
-_RANGE = f"{_OWN} AND field >= $3 AND field < $4"
+#: The elements of a list that one statement reads, if the whole list would fit a result.
+_RUN_ROWS, _RUN_BYTES = 16_384, 32 << 20
+#: The most that a field adds to its name: a letter and a score.
+_FIELD_HEAD_BYTES = 9
 
 
 class Entry:
@@ -43,6 +41,7 @@ class Entry:
         self.key = key
         self.id = row_id
         self.kind = Kind.NONE
+        #: A string, the items of a small collection, or the root of a large sorted set's `Ranks`.
         self.value = b""
         #: Milliseconds by the cluster's clock.
         self.expires: int | None = None
@@ -53,7 +52,7 @@ class Entry:
         #: The number of a collection's items, and their bytes.
         self.count = 0
         self.items_bytes = 0
-        #: The position of a list's first element.
+        #: The position of a list's first element. For other collections, `ItemRows.prefix_bytes`.
         self.head = 0
         #: For a key that follows a row: the row's version when the value was computed, and now.
         self.follows: int | None = None
@@ -88,18 +87,26 @@ class Entry:
 class Items:
     """The items of one collection."""
 
-    def __init__(self, entry: Entry, transaction: Transaction, number: int, fresh: int) -> None:
-        """`number` is the database, and `fresh` the generation to use if the items move."""
+    def __init__(
+        self, entry: Entry, transaction: Transaction, number: int, fresh: int, *, is_upgraded: bool
+    ) -> None:
+        """`number` is the database, and `fresh` the generation to use if the items move.
+
+        Unless `is_upgraded`, the collection gets no long fields or ranks that it does not have.
+        """
         self.entry = entry
         self._transaction = transaction
         self._number = number
-        self.table = f"kv.items{number}"
         self._fresh = fresh
-        self._generation = entry.generation
+        self._is_upgraded = is_upgraded
+        #: `None` for a small collection.
+        self.rows: ItemRows | None = None
+        #: `None` except for a large sorted set.
+        self._ranks: Ranks | None = None
         #: All items of a small collection; of a large one, those that were read or written.
-        self._known: dict[bytes, bytes] = cbor2.loads(entry.value) if entry.value else {}
-        #: The fields of a large collection that are not written yet.
-        self._changed: dict[bytes, None] = {}
+        self._known: dict[bytes, bytes] = {}
+        #: The unwritten fields of a large collection, and whether each has a row.
+        self._changed: dict[bytes, bool] = {}
         #: The fields of a large collection that were looked for, whether or not they exist.
         self._sought: set[bytes] = set()
         #: The last scan's arguments and result. A batch often repeats one, such as a top ten.
@@ -108,6 +115,10 @@ class Items:
         self.written_bytes = 0
         #: The stored bytes that no request has been charged for. A second read replaces the first.
         self._uncharged_bytes = entry.items_bytes + ELEMENT_BYTES * entry.count
+        if entry.generation is not None:
+            self._open_rows(entry.generation)
+        elif entry.value:
+            self._known = cbor2.loads(entry.value)
 
     def __len__(self) -> int:
         return self.entry.count
@@ -115,24 +126,24 @@ class Items:
     @property
     def is_inline(self) -> bool:
         """Whether the items are in the key's row."""
-        return self._generation is None
+        return self.rows is None
 
     async def get(self, field: bytes) -> bytes | None:
         """Return the value of a field."""
+        if self.rows is None:
+            return self._known.get(field)
         [value] = await self.get_many([field])
         return value
 
     async def get_many(self, fields: Sequence[bytes]) -> list[bytes | None]:
         """Return the values of fields."""
         known = self._known
-        if not self.is_inline:
+        if self.rows is not None:
             missing = [it for it in fields if it not in known and it not in self._sought]
-            select = f"SELECT field, value FROM {self.table}"
             async for some in Slices(missing, self._page_size()):
-                for result in await self._read(self._by_field(select, some)):
-                    rows = cast("list[Item]", result.rows)
-                    self._charge_read(rows)
-                    known.update(rows)
+                found = await self.rows.get(some)
+                self._charge_read(sum(map(len, chain.from_iterable(found))), len(found))
+                known.update(found)
                 self._sought.update(some)
         return [known.get(field) for field in fields]
 
@@ -145,7 +156,7 @@ class Items:
         entry.items_bytes += growth_bytes
         self.written_bytes += len(field) + len(value)
         self._known[field] = value
-        self._mark(field)
+        self._mark(field, existed=old is not None)
         return old is None
 
     def remove(self, field: bytes) -> bool:
@@ -154,7 +165,7 @@ class Items:
         if old is not None:
             self.entry.count -= 1
             self.entry.items_bytes -= len(field) + len(old)
-            self._mark(field)
+            self._mark(field, existed=True)
         return old is not None
 
     def remove_known(self, field: bytes, value: bytes) -> None:
@@ -178,54 +189,49 @@ class Items:
         offset: int = 0,
         limit: int | None = None,
     ) -> list[Item]:
-        """Return items from `start` to before `stop`, in order. Takes time for `offset` too."""
+        """Return items from `start` to before `stop`, in order.
+
+        An `offset` is for the order of a sorted set.
+        """
         limit = len(self) if limit is None else min(limit, len(self))
         if start >= stop or offset >= len(self) or not limit:
             return []
         await self._flush_if_large()
-        if self.is_inline:
+        if self.rows is None:
             within = (item for item in self._known.items() if start <= item[0] < stop)
             return sorted(within, reverse=reverse)[offset : offset + limit]
         arguments = (start, stop, reverse, offset, limit)
         if self._scanned is None or self._scanned[0] != arguments:
-            self._scanned = (
-                arguments,
-                await self._scan_table(start, stop, offset, limit, reverse=reverse),
-            )
+            if offset and self._ranks and (self._ranks.has_root or self.rows.prefix_bytes):
+                start, stop = await self._skip(start, stop, offset, reverse=reverse)
+                offset = 0
+            found = await self._scan_rows((start, stop), limit, offset, reverse=reverse)
+            self._scanned = arguments, found
         return self._scanned[1].copy()
 
-    async def _scan_table(
-        self, start: bytes, stop: bytes, offset: int, limit: int, *, reverse: bool
-    ) -> list[Item]:
-        text = (
-            f"SELECT field, value FROM {self.table} WHERE {_RANGE} "
-            f"ORDER BY field {'DESC' if reverse else 'ASC'} LIMIT $5 OFFSET $6"
-        )
-        items: list[Item] = []
-        size_bytes = 0
-        while wanted := min(self._page_size(), limit - len(items)):
-            parameters = (self.entry.id, self._generation, start, stop, wanted, offset)
-            [result] = await self._read([(text, parameters)])
-            page = [(field, value) for field, value in byte_rows(result)]
-            items += page
-            size_bytes += self._charge_read(page)
-            _check_size(len(items), size_bytes)
-            if self._transaction.writes:
-                self._known.update(page)
-            if len(page) < wanted:
-                break
-            last = page[-1][0]
-            start, stop, offset = (start, last, 0) if reverse else (last + b"\0", stop, 0)
-        return items
+    async def values_at(self, positions: range) -> list[bytes]:
+        """Return the values of a list, whose fields are consecutive numbers of eight bytes."""
+        await self._flush_if_large()
+        if self.rows is None or self._transaction.writes or self.entry.items_bytes > _RUN_BYTES:
+            found = await self.scan(positions.start.to_bytes(8), positions.stop.to_bytes(8))
+            return [value for _, value in found]
+        _check_size(len(positions), 0)
+        values: list[bytes] = []
+        for first in positions[::_RUN_ROWS]:
+            end = min(first + _RUN_ROWS, positions.stop)
+            run = await self.rows.values(first.to_bytes(8), end.to_bytes(8))
+            self._charge_read(sum(map(len, run)), len(run))
+            values += run
+        return values
 
     async def count(self, start: bytes, stop: bytes) -> int:
-        """Count the items from `start` to before `stop`."""
+        """Count the items from `start` to before `stop`, in the order of a sorted set."""
         await self._flush_if_large()
-        if self.is_inline:
+        if self.rows is None or start >= stop:
             return sum(start <= field < stop for field in self._known)
-        text = f"SELECT count(*) FROM {self.table} WHERE {_RANGE}"
-        [result] = await self._read([(text, (self.entry.id, self._generation, start, stop))])
-        return integer_rows(result)[0][0]
+        if self._ranks and (self._ranks.has_root or self.rows.prefix_bytes):
+            return await self._rank(stop) - await self._rank(start)
+        return await self.rows.count(start, stop)
 
     async def copy_from(self, source: "Items") -> None:
         """Fill an empty collection with the items of another."""
@@ -233,54 +239,113 @@ class Items:
         entry, original = self.entry, source.entry
         entry.count, entry.head = original.count, original.head
         entry.items_bytes = self.written_bytes = original.items_bytes
-        if source.is_inline:
+        if source.rows is None:
             charge(original.items_bytes + ELEMENT_BYTES * original.count)
             self._known = dict(await source.all())
             return
         self._uncharged_bytes = original.items_bytes + ELEMENT_BYTES * original.count
-        entry.generation = self._generation = self._fresh
-        await self._transaction.write(
-            f"INSERT INTO {self.table} SELECT $3::bytea, $4::int8, field, value "
-            f"FROM {source.table} WHERE {_OWN}",
-            (original.id, original.generation, entry.id, entry.generation),
-        )
+        entry.generation, entry.value = self._fresh, original.value
+        await self._open_rows(self._fresh).copy_from(source.rows)
 
     async def flush(self) -> None:
         """Store the changes: in the entry's value, or by queued statements."""
-        entry, known = self.entry, self._known
-        if self.is_inline and self._fits_inline():
-            entry.value = cbor2.dumps(known) if known else b""
-            return
-        if self.is_inline:
+        entry, known, rows = self.entry, self._known, self.rows
+        if rows is None:
+            if self._fits_inline():
+                entry.value = cbor2.dumps(known) if known else b""
+                return
             entry.value, entry.generation = b"", self._fresh
-            self._generation, self._changed = self._fresh, dict.fromkeys(known)
+            rows, self._changed = self._open_rows(self._fresh), dict.fromkeys(known, False)
         changed, self._changed = self._changed, {}
-        async for fields in Slices(changed):
-            removed = [field for field in fields if field not in known]
-            for text, parameters in self._by_field(f"DELETE FROM {self.table}", removed):
-                await self._transaction.write(text, parameters)
-            for chunk in in_chunks([field for field in fields if field in known]):
-                values = [part for field in chunk for part in (field, known[field])]
-                await self._transaction.write(
-                    f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 2, '$1, $2, ')} "
-                    "ON CONFLICT (id, generation, field) DO UPDATE SET value = excluded.value",
-                    (entry.id, self._generation, *values),
-                    sum(map(len, values)),
-                )
+        if not changed:
+            return
+        if self._is_upgraded and not rows.prefix_bytes and self._has_long(changed):
+            await rows.allow_long_fields()
+            entry.head = rows.prefix_bytes
+        ranked: list[tuple[bytes, int]] = []
+        async for some in Slices(changed.items(), PAGE_ROWS):
+            await rows.delete([field for field, had_row in some if had_row and field not in known])
+            await rows.put([(field, known[field]) for field, _ in some if field in known])
+            if self._ranks and self._ranks.has_root:
+                changes = ((it, (it in known) - had_row) for it, had_row in some)
+                ranked += [(rows.stored(it), by) for it, by in changes if by and it[:1] == ORDER]
+        members = entry.count // 2
+        needs_root = self._is_upgraded and members > BUCKET_ROWS_MAX
+        if self._ranks and (ranked if self._ranks.has_root else needs_root):
+            entry.value = await self._ranks.update(ranked, members)
 
-    def _charge_read(self, items: list[Item]) -> int:
-        """Charge the running request for items that were read, and return their bytes."""
-        size_bytes = sum(len(field) + len(value) for field, value in items)
-        due_bytes = min(size_bytes + ELEMENT_BYTES * len(items), self._uncharged_bytes)
+    def _open_rows(self, generation: int) -> ItemRows:
+        entry = self.entry
+        rows = ItemRows(self._transaction, self._number, (entry.id, generation), entry.version)
+        rows.prefix_bytes = 0 if entry.kind is Kind.LIST else entry.head
+        self.rows = rows
+        self._ranks = Ranks(rows, entry.value, self._fresh) if entry.kind is Kind.ZSET else None
+        return rows
+
+    def _has_long(self, fields: dict[bytes, bool]) -> bool:
+        return len(self.entry.key) + max(map(len, fields)) > KEY_BYTES_MAX + _FIELD_HEAD_BYTES
+
+    async def _scan_rows(
+        self, span: tuple[bytes, bytes], limit: int, offset: int = 0, *, reverse: bool = False
+    ) -> list[Item]:
+        assert self.rows is not None, "a small collection is scanned in memory"
+        elements = size_bytes = 0
+
+        def on_page(page: list[Item]) -> None:
+            nonlocal elements, size_bytes
+            page_bytes = sum(map(len, chain.from_iterable(page)))
+            self._charge_read(page_bytes, len(page))
+            elements, size_bytes = elements + len(page), size_bytes + page_bytes
+            _check_size(elements, size_bytes)
+            if self._transaction.writes:
+                self._known.update(page)
+
+        if span[0] >= span[1]:
+            return []
+        return await self.rows.scan(
+            span, on_page, reverse=reverse, limit=limit, page_size=self._page_size(), offset=offset
+        )
+
+    async def _rank(self, field: bytes) -> int:
+        """Count the members before a field of the order."""
+        rows, ranks = self.rows, self._ranks
+        assert rows is not None, "a small sorted set is counted in memory"
+        assert ranks is not None, "only a sorted set has ranks"
+        if field >= ORDER + END:
+            return len(self) // 2
+        if not rows.is_long(field):
+            return await ranks.before(field)
+        low, _ = rows.group_of(field)
+        return await ranks.before(low) + len(await self._scan_rows((low, field), len(self)))
+
+    async def _skip(
+        self, start: bytes, stop: bytes, offset: int, *, reverse: bool
+    ) -> tuple[bytes, bytes]:
+        """Return a span of the order without its first `offset` members, or its last."""
+        rows, ranks = self.rows, self._ranks
+        assert rows is not None, "a small sorted set is scanned in memory"
+        assert ranks is not None, "only a sorted set has ranks"
+        # The first member of the result, or the one after its last.
+        rank = await self._rank(stop) - offset if reverse else await self._rank(start) + offset
+        if not 0 < rank < len(self) // 2 or (field := await ranks.field_at(rank)) is None:
+            return start, start
+        if rows.is_long(field):
+            low, _ = rows.group_of(field)
+            ahead = rank - await ranks.before(low)
+            field = (await self._scan_rows((low, ORDER + END), ahead + 1))[ahead][0]
+        return (start, field) if reverse else (field, stop)
+
+    def _charge_read(self, size_bytes: int, elements: int) -> None:
+        """Charge the running request for items that were read."""
+        due_bytes = min(size_bytes + ELEMENT_BYTES * elements, self._uncharged_bytes)
         charge(due_bytes)
         self._uncharged_bytes -= due_bytes
-        return size_bytes
 
-    def _mark(self, field: bytes) -> None:
+    def _mark(self, field: bytes, *, existed: bool) -> None:
         self.entry.is_changed = True
         self._scanned = None
-        if not self.is_inline:
-            self._changed[field] = None
+        if self.rows is not None:
+            self._changed.setdefault(field, existed)
             self._sought.add(field)
 
     def _fits_inline(self) -> bool:
@@ -291,23 +356,8 @@ class Items:
             await self.flush()
 
     def _page_size(self) -> int:
-        return max(1, min(SLICE, _PAGE_BYTES * self.entry.count // (self.entry.items_bytes + 1)))
-
-    def _by_field(self, head: str, fields: list[bytes]) -> list[Statement]:
-        own = (self.entry.id, self._generation)
-        if len(fields) > POINTS_MAX:
-            return [(f"{head} WHERE {_OWN} AND field = ANY($3)", (*own, fields))]
-        return [(f"{head} WHERE {_OWN} AND field = $3", (*own, field)) for field in fields]
-
-    async def _read(self, statements: list[Statement]) -> list[Result]:
-        if self._transaction.access is not Access.READ:
-            return await self._transaction.run(statements)
-        # Every write changes the version, so an equal one proves that the items match the row.
-        check = (f"SELECT version FROM kv.keys{self._number} WHERE id = $1", (self.entry.id,))
-        *results, version = await self._transaction.run([*statements, check])
-        if [row[0] for row in version.rows] != [self.entry.version]:
-            raise Restart(Access.SNAPSHOT)
-        return results
+        entry = self.entry
+        return max(1, min(PAGE_ROWS, _PAGE_BYTES * entry.count // (entry.items_bytes + 1)))
 
 
 def _check_size(elements: int, size_bytes: int) -> None:

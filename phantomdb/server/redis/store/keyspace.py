@@ -4,10 +4,10 @@ A writer locks its keys by upsert, in the order of their IDs, because `FOR UPDAT
 missing row. Commands then change entries in memory, and the changes are written with the COMMIT.
 """
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import cached_property
-from typing import TypeAlias, cast
+from functools import cached_property, partial
+from typing import Protocol, TypeAlias, cast
 
 from phantomdb.base.budget import charge
 from phantomdb.base.world import Random
@@ -18,6 +18,7 @@ from phantomdb.core.sql.pool import integer_rows
 from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
+from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.entry import Entry, Items
 from phantomdb.server.redis.store.tables import HASH_BYTES, Kind, Tables, in_chunks, values_list
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
@@ -67,10 +68,15 @@ class Store:
     tables: Tables
     bindings: Bindings
     random: Random
-    #: Returns how far the wall clock is ahead of the cluster's, in milliseconds.
-    clock_lag_ms: Callable[[], int]
+    clock: ExpiryClock
     #: Called after a commit with the database and a list or sorted set that was created.
     on_created: Callable[[int, bytes], None]
+    #: The same for a stream whose blocked readers should look again.
+    on_appended: Callable[[int, bytes], None]
+    #: Called with the database, `expired` or `evicted`, and keys that were deleted for that reason.
+    on_removed: Callable[[int, str, list[bytes]], None]
+    #: Returns whether all nodes can read streams, long fields and ranks.
+    is_upgraded: Callable[[], bool]
     #: Records the use of keys, by their IDs, for eviction.
     touch: Callable[[list[bytes]], None]
     counts: Counts = field(default_factory=Counts)
@@ -81,12 +87,27 @@ class Store:
         """Return a new version or generation."""
         return int.from_bytes(self.random.randbytes(8)) >> 1 | 1
 
+    def require_upgrade(self, subject: str) -> None:
+        """Refuse to store something that a node of an earlier release would misread."""
+        if not self.is_upgraded():
+            raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
+
+
+class Caller(Protocol):
+    """The client of a command."""
+
+    number: int
+
+    async def require(self, command: str, *roles: str) -> None:
+        """Raise NOPERM unless the client is a member of one of `roles`."""
+        ...
+
 
 class Databases:
     """All keyspaces of one transaction."""
 
-    #: Raises NOPERM unless the client of the running script may publish.
-    authorize_publish: Callable[[], Awaitable[None]]
+    #: The client of the running command.
+    caller: Caller
 
     def __init__(self, store: Store, transaction: Transaction) -> None:
         self.store = store
@@ -131,6 +152,10 @@ class Keyspace:
         #: The collections that the running command has opened.
         self._opened: list[Items] = []
         self._hidden: set[bytes] = set()
+        #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
+        self._expired: list[bytes] = []
+        #: The streams whose readers the commit wakes.
+        self._appended: set[bytes] = set()
 
     @cached_property
     def pacer(self) -> Pacer:
@@ -192,7 +217,10 @@ class Keyspace:
         entry.kind = kind
         if entry.items is None:
             fresh = self.store.draw() if self.transaction.writes else 0
-            entry.items = Items(entry, self.transaction, self.number, fresh)
+            is_upgraded = self.store.is_upgraded()
+            entry.items = Items(
+                entry, self.transaction, self.number, fresh, is_upgraded=is_upgraded
+            )
         if not entry.count and self.transaction.writes and kind in (Kind.LIST, Kind.ZSET):
             self.transaction.on_commit.append(lambda: self._announce(entry))
         self._opened.append(entry.items)
@@ -202,6 +230,12 @@ class Keyspace:
         """Delete a key, and return an empty collection in its place."""
         self.entries[key].reset()
         return self.items(key, kind)
+
+    def wake_readers(self, key: bytes) -> None:
+        """Wake the clients that wait for a stream, after the commit."""
+        if key not in self._appended:
+            self._appended.add(key)
+            self.transaction.on_commit.append(partial(self.store.on_appended, self.number, key))
 
     async def end_command(self) -> None:
         """Delete the collections that a command has left empty."""
@@ -236,6 +270,10 @@ class Keyspace:
     async def flush(self, *, is_final: bool) -> None:
         """Queue the writes of changed entries. The final flush deletes the rows of missing keys."""
         version, write = self.store.draw(), self.transaction.write
+        if is_final and self._expired:
+            self.store.counts.expired += len(self._expired)
+            notify = partial(self.store.on_removed, self.number, "expired", self._expired)
+            self.transaction.on_commit.append(notify)
         async for entries in Slices(self.entries.values()):
             changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
             for chunk in in_chunks(changed):
@@ -266,7 +304,10 @@ class Keyspace:
     def _fill(self, entry: Entry, row: _Row) -> None:
         _, kind, value, expires, version, generation, count, size_bytes, head, now_ms = row
         self.now_ms = self.now_ms or now_ms
-        if not kind or (expires is not None and expires <= max(now_ms, self.now_ms)):
+        if not kind:
+            return
+        if expires is not None and expires <= max(now_ms, self.now_ms):
+            self._expired.append(entry.key)
             return
         entry.kind, entry.value, entry.expires = Kind(kind), value or b"", expires
         entry.version, entry.generation = version, generation

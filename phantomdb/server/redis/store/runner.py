@@ -27,7 +27,6 @@ from phantomdb.server.redis.replies import Reply, ReplyError, from_budget, from_
 from phantomdb.server.redis.store.entry import Entry
 from phantomdb.server.redis.store.keyspace import Databases, Store
 from phantomdb.server.redis.store.lanes import Lanes
-from phantomdb.server.redis.store.tables import shard_of
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction, is_own_fault
 
 #: A database's number and a key.
@@ -98,7 +97,8 @@ class Runner:
         if len(jobs) == len(keys) == 1 and not self._store.bindings.is_bound(*keys[0]):
             [(number, key)] = keys
             shared = partial(self._try, self._pool(role, SHARED_LOCK_TIMEOUT_MS), access)
-            if await self._lanes.run((role, access, number, shard_of(key)), jobs, shared):
+            shard = self._store.tables.shard_of(number, key)
+            if await self._lanes.run((role, access, number, shard), jobs, shared):
                 return
         settle = partial(self._settle, self._pool(role, 0), access)
         await (self._lanes.run((role, access, keys[0]), jobs, settle) if keys else settle(jobs))

@@ -28,7 +28,10 @@ _T = TypeVar("_T")
 #: Members of these roles may use keys and pub/sub, and may run scripts.
 KEYS_ROLE = "phantom_cache"
 SCRIPTS_ROLE = "phantom_scripts"
-SHARDS = 4
+#: The shards of new tables, unless a setting says otherwise. With one, a pipeline is one commit.
+SHARDS = 1
+#: The rows that one statement reads of a longer range.
+PAGE_ROWS = 1_000
 HASH_BYTES = 8
 #: The condition for a row that commands see.
 LIVE = "kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
@@ -42,6 +45,10 @@ _PAUSE_S = 0.05
 _EXISTING = """
 SELECT relname::text FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
  WHERE nspname = 'kv' AND relkind = 'r'"""
+_WANTED_SHARDS = "SELECT value FROM kv.settings WHERE name = 'key-shards'"
+_SHARD_COUNTS = """
+SELECT table_name::text, shard_count::text FROM citus_tables
+ WHERE table_name::text LIKE 'kv.keys%'"""
 _ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
 _SHARED = (
     "CREATE SCHEMA IF NOT EXISTS kv",
@@ -63,6 +70,7 @@ class Kind(IntEnum):
     ZSET = 5
     #: A string that is valid while a table's row has the version in `head`.
     FOLLOWER = 6
+    STREAM = 7
 
 
 class Tables:
@@ -72,6 +80,8 @@ class Tables:
         self._pool = pool
         self._known: set[str] = set()
         self._creating = trio.Lock()
+        #: By table, as of the last look.
+        self._shards: dict[str, int] = {}
 
     def forget(self) -> None:
         """Look again at the next use, because a table may have been dropped."""
@@ -91,7 +101,20 @@ class Tables:
         """Create the tables of a database."""
         if f"keys{number}" not in self._known:
             await self.ensure_shared()
-            await self._create(f"keys{number}", _definitions(number))
+            [[shards]] = text_rows(await self._pool.query(_WANTED_SHARDS)) or [[""]]
+            count = int(shards) if shards.isdecimal() else SHARDS
+            await self._create(f"keys{number}", _definitions(number, count))
+            await self.count_shards()
+
+    async def count_shards(self) -> None:
+        """Read the numbers of shards again, which `alter_distributed_table` may have changed."""
+        found = text_rows(await self._pool.query(_SHARD_COUNTS))
+        self._shards = {name.removeprefix("kv."): int(count) for name, count in found}
+
+    def shard_of(self, number: int, key: bytes) -> int:
+        """Return the shard of a key's rows. Only speed depends on this."""
+        shards = self._shards.get(f"keys{number}", 1)
+        return shard_of(key, shards) if shards > 1 else 0
 
     async def _look(self) -> None:
         self._known = {name for [name] in text_rows(await self._pool.query(_EXISTING))}
@@ -120,7 +143,7 @@ class Tables:
         await self._pool.run(statements)
 
 
-def _definitions(number: int) -> list[str]:
+def _definitions(number: int, shards: int) -> list[str]:
     keys, items = f"kv.keys{number}", f"kv.items{number}"
     return [
         (
@@ -132,16 +155,16 @@ def _definitions(number: int) -> list[str]:
             f"CREATE TABLE {items} (id bytea, generation int8, field bytea, value bytea, "
             "PRIMARY KEY (id, generation, field))"
         ),
-        f"SELECT create_distributed_table('{keys}', 'id', shard_count => {SHARDS})",
+        f"SELECT create_distributed_table('{keys}', 'id', shard_count => {shards})",
         f"SELECT create_distributed_table('{items}', 'id', colocate_with => '{keys}')",
         f"GRANT SELECT, INSERT, UPDATE, DELETE, TRUNCATE ON {keys}, {items} TO {KEYS_ROLE}",
     ]
 
 
-def shard_of(key: bytes) -> int:
-    """Return the shard of a key's rows, by the core's rule. Only speed depends on this."""
+def shard_of(key: bytes, shards: int) -> int:
+    """Return the shard of a key's rows, by the core's rule."""
     encoded = b"\x01%b\x00\x00" % kv_id(key).replace(b"\x00", b"\x00\xff")
-    return kv_id(encoded)[0] * SHARDS >> 8
+    return int.from_bytes(kv_id(encoded)[:4]) * shards >> 32
 
 
 def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:

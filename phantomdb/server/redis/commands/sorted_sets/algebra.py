@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import double, integer, syntax_error
+from phantomdb.server.redis.commands.hashed import fields_of
 from phantomdb.server.redis.commands.sets import members_of
 from phantomdb.server.redis.commands.sorted_sets.model import EVERYTHING, Scored, SortedSet, listed
 from phantomdb.server.redis.commands.sorted_sets.ranges import store
@@ -80,14 +81,35 @@ async def _members(db: Keyspace, key: bytes) -> list[Scored]:
     return await SortedSet(db, key).within(EVERYTHING)
 
 
+async def _among(db: Keyspace, key: bytes, names: Args) -> list[Scored]:
+    """Return those of `names` that are members."""
+    if db[key].kind is Kind.SET:
+        found = await db.items(key, Kind.SET).get_many(await fields_of(names))
+        scores = [None if it is None else 1.0 for it in found]
+    else:
+        scores = await SortedSet(db, key).scores(names)
+    return [(name, score) for name, score in zip(names, scores, strict=True) if score is not None]
+
+
+def _size(db: Keyspace, key: bytes) -> int:
+    return db[key].count if db[key].kind is Kind.SET else db[key].count // 2
+
+
 async def _combined(db: Keyspace, operation: _Operation) -> list[Scored]:
+    """Combine the sets. Only a union reads more of a set than the result so far has members."""
     command, result = operation.command, dict[bytes, float]()
-    sources = enumerate(zip(operation.keys, operation.weights, strict=True))
-    async for [(at, (key, weight))] in Slices(sources, 1):
+    sources = list(zip(operation.keys, operation.weights, strict=True))
+    if not command.startswith("zdiff"):
+        sources.sort(key=lambda source: _size(db, source[0]))
+    async for [(at, (key, weight))] in Slices(enumerate(sources), 1):
         before = result
+        if at and not command.startswith("zunion") and len(before) < _size(db, key):
+            members = await _among(db, key, list(before))
+        else:
+            members = await _members(db, key)
         if command.startswith("zinter"):
             result = {}
-        async for some in Slices(await _members(db, key)):
+        async for some in Slices(members):
             for name, score in some:
                 weighted = _number(score * weight)
                 if at and command.startswith("zdiff"):

@@ -64,7 +64,7 @@ async def _zadd(db: Keyspace, args: Args) -> Reply:
     names = rest[1::2]
     given = [double(text) async for some in Slices(rest[::2]) for text in some]
     members = SortedSet(db, args[0])
-    check_fields(args[0], names)
+    check_fields(db, args[0], names)
     scores = dict(zip(names, await members.scores(names), strict=True))
     count, score = 0, None
     async for some in Slices(zip(names, given, strict=True), 256):

@@ -1,8 +1,7 @@
 """A sorted set in a collection's items.
 
 Each member has two items: one under its name, which holds the score, and one under the score and
-the name, which gives the order. Ranks are not stored, so finding one takes time for the members
-before it.
+the name, which gives the order. `store/ranks.py` counts the items of the order.
 """
 
 import struct
@@ -13,13 +12,14 @@ from phantomdb.server.redis.commands.hashed import field_of, fields_of
 from phantomdb.server.redis.replies import Pairs, Reply
 from phantomdb.server.redis.store.entry import END
 from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.ranks import ORDER
 from phantomdb.server.redis.store.tables import Kind
 
 Scored = tuple[bytes, float]
 #: Fields of the order: the first, and the one after the last.
 Span = tuple[bytes, bytes]
 
-BY_NAME, _BY_SCORE = b"m", b"s"
+BY_NAME, _BY_SCORE = b"m", ORDER
 EVERYTHING: Span = (_BY_SCORE, _BY_SCORE + END)
 
 _DOUBLE = struct.Struct(">d")
@@ -98,6 +98,24 @@ class SortedSet:
         return await (
             self.items.count(own + b"\0", end) if reverse else self.items.count(first, own)
         )
+
+    async def bound_of_name(self, name: bytes) -> bytes:
+        """Return the field before which all names are less than `name`.
+
+        That is defined only while names rise with scores, as they do if all scores are equal.
+        """
+        ends = [await self.within(EVERYTHING, reverse=it, limit=1) for it in (False, True)]
+        if not ends[0] or ends[0][0][1] == ends[1][0][1]:
+            return score_field(ends[0][0][1] if ends[0] else 0) + name
+        low, high, bound = 0, len(self), EVERYTHING[1]
+        while low < high:
+            middle = (low + high) // 2
+            [(found, score)] = await self.at(range(middle, middle + 1))
+            if found < name:
+                low = middle + 1
+            else:
+                high, bound = middle, score_field(score) + found
+        return bound
 
     def _remove_order(self, name: bytes, score: float) -> None:
         self.items.remove_known(score_field(score) + name, b"")

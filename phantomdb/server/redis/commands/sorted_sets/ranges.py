@@ -1,4 +1,4 @@
-"""Commands on ranges of a sorted set: by rank, by score, or by name among equal scores."""
+"""Commands on ranges of a sorted set: by rank, by score, or by name."""
 
 from dataclasses import dataclass
 
@@ -82,26 +82,25 @@ async def _span(db: Keyspace, key: bytes, by: bytes | None, low: bytes, high: by
         return span
     if not all(it in (b"-", b"+") or it.startswith((b"(", b"[")) for it in (low, high)):
         raise ReplyError("ERR min or max not valid string range item")
-    # A range of names is defined only where all scores are equal.
-    first = await SortedSet(db, key).within(EVERYTHING, limit=1)
-    score = score_field(first[0][1] if first else 0)
-    return _name_bound(score, low, after=b"("), _name_bound(score, high, after=b"[")
+    members = SortedSet(db, key)
+    return await _name_bound(members, low, after=b"("), await _name_bound(members, high, after=b"[")
 
 
 def _score_bound(text: bytes, *, is_upper: bool) -> bytes:
-    score = double(text.removeprefix(b"(") or b"0", "min or max is not a float")
+    number = text.removeprefix(b"(")
+    score = double(number.lstrip() if number else b"0", "min or max is not a float")
     return score_field(score, after=text.startswith(b"(") != is_upper)
 
 
-def _name_bound(score: bytes, text: bytes, *, after: bytes) -> bytes:
+async def _name_bound(members: SortedSet, text: bytes, *, after: bytes) -> bytes:
     if text in (b"-", b"+"):
         return EVERYTHING[text == b"+"]
-    return score + text[1:] + (b"\0" if text.startswith(after) else b"")
+    return await members.bound_of_name(text[1:] + (b"\0" if text.startswith(after) else b""))
 
 
 async def store(db: Keyspace, key: bytes, members: list[Scored]) -> int:
     """Replace a key with a sorted set, and return its size."""
-    check_fields(key, [name for name, _ in members])
+    check_fields(db, key, [name for name, _ in members])
     db.replace(key, Kind.ZSET)
     stored = SortedSet(db, key)
     async for some in Slices(members, 256):

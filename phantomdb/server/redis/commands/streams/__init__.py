@@ -1,0 +1,1 @@
+"""Commands on streams: of entries, of consumer groups, of pending entries, and reads that block."""

@@ -1,0 +1,209 @@
+"""The rows of one large collection in the table `items`.
+
+A field is part of its row's key, whose length is limited. So a collection with long fields has a
+*prefix length*, and a longer field is stored *abbreviated*: as that prefix and a digest, with the
+rest at the start of the row's value. Abbreviated fields with equal prefixes form a *group*. Rows
+sort like their fields except within a group, so a scan reads whole groups and sorts them.
+"""
+
+from collections.abc import Callable, Sequence
+from hashlib import sha256
+from typing import cast
+
+from phantomdb.core.sql import Result, Statement
+from phantomdb.core.sql.pool import byte_rows, integer_rows
+from phantomdb.server.redis.store.tables import in_chunks, values_list
+from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
+
+Item = tuple[bytes, bytes]
+
+#: Up to this many rows are read or deleted one by one.
+POINTS_MAX = 8
+
+#: The prefix length, unless longer fields are already stored in full.
+_PREFIX_BYTES = 1_024
+#: No row's key is longer.
+_ROW_KEY_BYTES_MAX = 8 << 10
+_AFTER_DIGESTS = b"\xff" * 33
+_LENGTH_BYTES = 4
+_OWN = "id = $1 AND generation = $2"
+_RANGE = f"{_OWN} AND field >= $3 AND field < $4"
+
+
+class ItemRows:
+    """Reads and writes the rows. A *stored* field is the one in a row's key."""
+
+    def __init__(
+        self, transaction: Transaction, number: int, owner: tuple[bytes, int], version: int
+    ) -> None:
+        """`owner` is the ID and the generation in the key's row, which was read at `version`."""
+        self._transaction = transaction
+        self._number = number
+        self.table = f"kv.items{number}"
+        self.owner = owner
+        self._version = version
+        #: 0 while all fields are stored in full.
+        self.prefix_bytes = 0
+
+    def is_long(self, field: bytes) -> bool:
+        """Whether a field is, or would be, abbreviated."""
+        return 0 < self.prefix_bytes < len(field)
+
+    def stored(self, field: bytes) -> bytes:
+        """Return the stored form of a field."""
+        return field[: self.prefix_bytes] + sha256(field).digest() if self.is_long(field) else field
+
+    def group_of(self, field: bytes) -> tuple[bytes, bytes]:
+        """Return the stored bounds of a long field's group."""
+        prefix = field[: self.prefix_bytes]
+        return prefix + b"\0", prefix + _AFTER_DIGESTS
+
+    async def allow_long_fields(self) -> None:
+        """Choose a prefix length that leaves the existing rows as they are."""
+        text = f"SELECT coalesce(max(length(field)), 0) FROM {self.table} WHERE {_OWN}"
+        [[longest]] = integer_rows(await self._transaction.query(text, *self.owner))
+        self.prefix_bytes = max(_PREFIX_BYTES, longest)
+
+    async def get(self, fields: Sequence[bytes]) -> list[Item]:
+        """Return the items that exist of some fields."""
+        stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
+        results = await self._read(self._by_field("SELECT field, value", stored))
+        return self._expanded([row for result in results for row in byte_rows(result)])
+
+    async def put(self, items: Sequence[Item]) -> None:
+        """Queue the insertion or the update of items."""
+        for chunk in in_chunks(items):
+            rows = map(self._row, chunk) if self.prefix_bytes else chunk
+            values = [part for row in rows for part in row]
+            await self._transaction.write(
+                f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 2, '$1, $2, ')} "
+                "ON CONFLICT (id, generation, field) DO UPDATE SET value = excluded.value",
+                (*self.owner, *values),
+                sum(map(len, values)),
+            )
+
+    async def delete(self, fields: Sequence[bytes]) -> None:
+        """Queue the deletion of fields."""
+        stored = [it for it in map(self.stored, fields) if len(it) <= _ROW_KEY_BYTES_MAX]
+        for text, parameters in self._by_field("DELETE", stored):
+            await self._transaction.write(text, parameters)
+
+    async def copy_from(self, source: "ItemRows") -> None:
+        """Queue a copy of all rows of another collection."""
+        self.prefix_bytes = source.prefix_bytes
+        await self._transaction.write(
+            f"INSERT INTO {self.table} SELECT $3::bytea, $4::int8, field, value "
+            f"FROM {source.table} WHERE {_OWN}",
+            (*source.owner, *self.owner),
+        )
+
+    async def scan(
+        self,
+        span: tuple[bytes, bytes],
+        on_page: Callable[[list[Item]], None],
+        *,
+        reverse: bool,
+        limit: int,
+        page_size: int,
+        offset: int = 0,
+    ) -> list[Item]:
+        """Return the items from one field to before another. `offset` counts stored fields."""
+        start, stop = span
+        low = self.group_of(start)[0] if self.is_long(start) else start
+        high = self.group_of(stop)[1] if self.is_long(stop) else stop
+        items: list[Item] = []
+        while (wanted := min(page_size, limit - len(items))) > 0:
+            rows = await self._select("field, value", (low, high), wanted, offset, reverse=reverse)
+            is_last = len(rows) < wanted
+            if not is_last:
+                last = rows[-1][0]
+                edge = self.group_of(last) if self.is_long(last) else (last, last + b"\0")
+                low, high, offset = (low, edge[0], 0) if reverse else (edge[1], high, 0)
+                if self.is_long(last):
+                    rows = [row for row in rows if not edge[0] <= row[0] < edge[1]]
+                    rows += await self._select_all(edge, page_size)
+            page = self._expanded(rows)
+            if self.prefix_bytes:
+                page = sorted((it for it in page if start <= it[0] < stop), reverse=reverse)
+            on_page(page)
+            items += page
+            if is_last:
+                break
+        return items[:limit]
+
+    async def values(self, start: bytes, stop: bytes) -> list[bytes]:
+        """Return all values between two fields, in a collection without long fields."""
+        text = f"SELECT value FROM {self.table} WHERE {_RANGE} ORDER BY field"
+        [result] = await self._read([(text, (*self.owner, start, stop))])
+        return [value for [value] in byte_rows(result)]
+
+    async def stored_fields(
+        self, span: tuple[bytes, bytes], limit: int, offset: int = 0
+    ) -> list[bytes]:
+        """Return stored fields between stored bounds, in order."""
+        return [field for [field] in await self._select("field", span, limit, offset)]
+
+    async def count(self, low: bytes, high: bytes) -> int:
+        """Count the rows between stored bounds."""
+        if low >= high:
+            return 0
+        text = f"SELECT count(*) FROM {self.table} WHERE {_RANGE}"
+        [result] = await self._read([(text, (*self.owner, low, high))])
+        return integer_rows(result)[0][0]
+
+    def _row(self, item: Item) -> Item:
+        field, value = item
+        if not self.is_long(field):
+            return item
+        rest = field[self.prefix_bytes :]
+        return self.stored(field), len(rest).to_bytes(_LENGTH_BYTES) + rest + value
+
+    def _expanded(self, rows: list[list[bytes]]) -> list[Item]:
+        items = cast("list[Item]", list(map(tuple, rows)))
+        if self.prefix_bytes:
+            for at, (field, value) in enumerate(items):
+                if self.is_long(field):
+                    end = _LENGTH_BYTES + int.from_bytes(value[:_LENGTH_BYTES])
+                    items[at] = field[: self.prefix_bytes] + value[_LENGTH_BYTES:end], value[end:]
+        return items
+
+    async def _select(
+        self,
+        columns: str,
+        span: tuple[bytes, bytes],
+        limit: int,
+        offset: int = 0,
+        *,
+        reverse: bool = False,
+    ) -> list[list[bytes]]:
+        text = (
+            f"SELECT {columns} FROM {self.table} WHERE {_RANGE} "
+            f"ORDER BY field {'DESC' if reverse else 'ASC'} LIMIT $5 OFFSET $6"
+        )
+        [result] = await self._read([(text, (*self.owner, *span, limit, offset))])
+        return byte_rows(result)
+
+    async def _select_all(self, span: tuple[bytes, bytes], page_size: int) -> list[list[bytes]]:
+        rows = page = await self._select("field, value", span, page_size)
+        while len(page) == page_size:
+            page = await self._select("field, value", (page[-1][0] + b"\0", span[1]), page_size)
+            rows = rows + page
+        return rows
+
+    def _by_field(self, verb: str, stored: list[bytes]) -> list[Statement]:
+        head = f"{verb} FROM {self.table} WHERE {_OWN}"
+        if len(stored) > POINTS_MAX:
+            return [(f"{head} AND field = ANY($3)", (*self.owner, stored))]
+        return [(f"{head} AND field = $3", (*self.owner, field)) for field in stored]
+
+    async def _read(self, statements: list[Statement]) -> list[Result]:
+        if not statements:
+            return []
+        if self._transaction.access is not Access.READ:
+            return await self._transaction.run(statements)
+        # Every write changes the version, so an equal one proves that the items match the row.
+        check = (f"SELECT version FROM kv.keys{self._number} WHERE id = $1", self.owner[:1])
+        *results, version = await self._transaction.run([*statements, check])
+        if [row[0] for row in version.rows] != [self._version]:
+            raise Restart(Access.SNAPSHOT)
+        return results
