@@ -108,8 +108,8 @@ class Saga:
     """A named, versioned sequence of steps.
 
     Change `version` whenever the list of steps changes. If `deadline_s` passes before the pivot
-    has begun, the saga is compensated. Workers delete a saga `keep_s` after it has finished, which
-    frees its key; by default it stays.
+    has begun, a running statement is cancelled and the saga is compensated. Workers delete a saga
+    `keep_s` after it has finished, which frees its key; by default it stays.
     """
 
     def __init__(

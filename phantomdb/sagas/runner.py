@@ -21,7 +21,7 @@ from psycopg.pq import PipelineStatus, TransactionStatus
 
 from phantomdb.base.callbacks import NotRun, check_ran
 from phantomdb.client.errors import OutcomeUnknown
-from phantomdb.client.pool import Connection, Pool
+from phantomdb.client.pool import CANCEL_S, Connection, Pool
 from phantomdb.client.transactions import Call, check_open, execute, is_transient
 from phantomdb.sagas import machine, payload, store
 from phantomdb.sagas.crashes import Crashes, WorkerLost
@@ -90,6 +90,9 @@ class Runner:
         #: The connection of the step that is running, and the lock of this attribute.
         self._connection: Connection | None = None
         self._connection_lock = threading.Lock()
+        #: Whether the last check found a statement running past the deadline, and whether it was
+        #: cancelled.
+        self._is_overdue = self._was_cancelled = False
 
     def run(self) -> None:
         """Advance the saga for as long as this claim lasts."""
@@ -122,6 +125,24 @@ class Runner:
                 finally:
                     connection.lock.release()
 
+    def enforce_deadline(self) -> None:
+        """Cancel a step's statement that runs past the deadline. Called from another thread.
+
+        It takes two calls in a row, so that a late step's quick statements still go through.
+        """
+        record = self._record
+        with self._connection_lock:
+            connection, was_overdue = self._connection, self._is_overdue
+            self._is_overdue = (
+                connection is not None
+                and connection.pgconn.transaction_status == TransactionStatus.ACTIVE
+                and self._left_s(machine.begin(record.progress)) <= 0
+            )
+            if connection is not None and was_overdue and self._is_overdue:
+                self._was_cancelled = True
+                with suppress(psycopg.Error):
+                    connection.cancel_safe(timeout=CANCEL_S)
+
     def _advance(self) -> None:
         record = self._record
         steps, progress = record.steps, record.progress
@@ -153,6 +174,9 @@ class Runner:
                 else:
                     self._run_in_transaction()
             except _StepFailed as failed:
+                if self._was_cancelled:
+                    self._was_cancelled = False
+                    raise _Interrupted from failed  # It is no failure: the saga expires next.
                 self._write(self._after_failure(failed.__cause__ or failed, is_first=is_first))
 
     def _record_interruption(self) -> None:

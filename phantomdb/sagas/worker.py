@@ -6,6 +6,7 @@ import os
 import queue
 import socket
 import threading
+import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
@@ -34,6 +35,8 @@ SPARE_CONNECTIONS = 4
 LEASE_MAX_S = 86_400
 #: Renewals in the time of one lease: two in a row may fail.
 RENEWALS = 3
+#: The interval of checks for a statement that runs past its saga's deadline, in seconds.
+OVERDUE_S = 0.5
 #: How long a claim or a renewal is retried, in seconds.
 STATEMENT_S = 15.0
 #: Between two checks for versions that this worker does not have, in seconds.
@@ -113,6 +116,8 @@ class Worker:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._repeat, partial(self._try, "renew a lease", renew))
             nursery.start_soon(self._repeat, partial(self._in_thread, runner.ping))
+            if record.deadline is not None:
+                nursery.start_soon(self._enforce_deadline, runner, record.deadline)
             try:
                 await self._in_thread(runner.run)
             except Exception:  # noqa: BLE001 - one saga must not end the worker
@@ -122,6 +127,12 @@ class Worker:
             nursery.cancel_scope.cancel()
         self._running.remove(record.saga_id)
         self._changed.set()
+
+    async def _enforce_deadline(self, runner: Runner, deadline: float) -> None:
+        await trio.sleep(max(0.0, deadline - time.monotonic()))
+        while True:
+            await self._in_thread(runner.enforce_deadline)
+            await trio.sleep(OVERDUE_S)
 
     async def _repeat(self, action: Callable[[], Awaitable[object]]) -> None:
         while True:

@@ -205,6 +205,24 @@ def test_the_deadline_applies_until_the_pivot(db, steps, state, expected):
     assert (finish(db, saga).state(), effects(db)) == (state, expected)
 
 
+@pytest.mark.parametrize(
+    ("steps", "sleep_s", "state", "expected"),
+    [
+        ("a b", 600, "compensated", "a -a"),
+        ("a bx", 600, "compensated", "a b -b -a"),
+        pytest.param("a bp", 3, "done", "a b", marks=pytest.mark.slow),
+    ],
+)
+def test_the_deadline_cancels_a_statement_before_the_pivot(db, steps, sleep_s, state, expected):
+    sleep = f"SELECT pg_sleep({sleep_s})::text"
+    saga = make(steps, {"b": [lambda step: step.db.execute(sleep).rowcount]}, deadline_s=1.5)
+    assert (finish(db, saga).state(), effects(db)) == (state, expected)
+    assert (
+        db.read("SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query = %s", [sleep])
+        == []
+    )
+
+
 @pytest.mark.parametrize("steps", ["a", "ax"])
 def test_a_step_may_outlast_the_lease(db, steps):
     saga = make(steps, {"a": [lambda _: time.sleep(2.5)]})
