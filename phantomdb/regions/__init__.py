@@ -9,8 +9,10 @@ setup       creates, resumes and removes a link
 apply       applies one round's changes to one cluster, in one transaction
 writes      the statements that lock and write a batch of rows
 resolution  decides what happens to one row; pure
+repair      removes the orphans and duplicates of a round, and orders its writes
 resolver    loads and calls the user's function that merges rows
 tables      inspects tables, and refuses those that cannot converge
+constraints foreign keys and unique indexes, and which of them a repair can judge
 pairing     which tables and columns of the two clusters hold the same data
 recopy      merges the clusters' rows for --recopy
 history     a cluster's unsent writes, read across rewrites of its tables

@@ -6,25 +6,29 @@ inserted meanwhile, the link's insert fails, and the round runs again.
 
 The tables are locked against schema changes, and checked, before the first write. So no write meets
 a foreign key, or a column, that the link has not seen.
+
+The rows of tables with foreign keys or unique indexes are written last and together, by `repair`.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import count
 
 from phantomdb.base.errors import Conflict
 from phantomdb.regions import resolution, store, writes
+from phantomdb.regions.repair import Repairer
 from phantomdb.regions.resolution import Action, Change, Encoded, Resolver, Turn
 from phantomdb.regions.resolver import ResolverFailed, merge
 from phantomdb.regions.session import Session, SqlError
 from phantomdb.regions.site import Site
 from phantomdb.regions.store import Applied, ConflictRecord, Position
 from phantomdb.regions.tables import Table
+from phantomdb.regions.writes import BATCH_CHARACTERS, BATCH_ROWS, Write
 
-#: A batch ends at this many rows or characters.
-BATCH_ROWS = 2_000
-BATCH_CHARACTERS = 2 << 20
 #: The classes of errors with which a cluster rejects a row: bad data, constraints, and limits.
 _REJECTIONS = ("22", "23", "54")
+#: The violations that a repair removes.
+_REPAIRED = ("23503", "23505")
 _KEPT = {Action.KEEP_REMOTE: "remote", Action.KEEP_LOCAL: "local"}
 
 
@@ -43,6 +47,19 @@ class _Row:
     def local(self) -> Encoded | None:
         return self.current if self.pending is None else self.pending.after
 
+    @property
+    def is_echo(self) -> bool:
+        """Whether it gets the other cluster's version, which must not be sent back."""
+        return self.action in (Action.APPLY, Action.KEEP_REMOTE)
+
+    @property
+    def is_conflict(self) -> bool:
+        return self.action not in (Action.NONE, Action.APPLY)
+
+    @property
+    def write(self) -> Write:
+        return Write(self.remote.key, self.current, self.result)
+
 
 @dataclass(slots=True)
 class Applier:
@@ -60,6 +77,8 @@ class Applier:
     #: Why the resolver has failed, for each conflict that the later write won instead.
     failures: list[str] = field(default_factory=list)
     _locked: list[str] = field(default_factory=list)
+    #: Numbers the round's rows in `applied`.
+    _parts: Iterator[int] = field(default_factory=count)
 
     def run(self) -> Position:
         """Commit the round, and return the new position. Raises `PhantomError`."""
@@ -67,12 +86,23 @@ class Applier:
         with sql.transaction():
             store.advance(sql, self.position)
             self._locked = self.source.spool.tables(self.position.remote_ts)
+            # A repair can reach any table that has such a constraint.
+            related = {it.name for it in self.site.tables.values() if it.needs_repairs}
+            if related.intersection(self._locked):
+                self._locked = sorted(related.union(self._locked))
             if self._locked:
                 self.site.lock(self._locked)
-            for part, (table, changes) in enumerate(self._batches()):
-                self._apply(table, changes, part)
+            held: list[tuple[Table, list[_Row]]] = []
+            for table, changes in self._batches():
+                rows = self._decide(table, changes, is_first=not done)
+                if table.needs_repairs:
+                    held.append((table, rows))
+                else:
+                    self._apply(table, rows)
                 done += len(changes)
                 self.on_progress(done)
+            if held:
+                self._apply_with_repairs(held)
             if done:
                 store.store_counts(sql, self.position)
         return self.position
@@ -94,15 +124,16 @@ class Applier:
         if batch:
             yield self.site.tables[previous], batch
 
-    def _apply(self, table: Table, changes: list[Change], part: int) -> None:
+    def _decide(self, table: Table, changes: list[Change], *, is_first: bool) -> list[_Row]:
+        """Lock the rows of a batch, and decide each."""
         site, name, turn = self.site, self.position.name, self._turn
         if self.position.round == 1:
             changes = [it for it in changes if not self._was_equal(table, it)]
         current = writes.lock(site.sql, table, [it.key for it in changes])
         # A long run of new rows cannot overwrite anything, and need not read the feed each time.
-        if current or part == 0 or any(it.before for it in changes):
+        if current or is_first or any(it.before for it in changes):
             site.read(name)
-        if part == 0:
+        if is_first:
             site.verify(self._locked)
         rows = []
         for change in changes:
@@ -111,22 +142,82 @@ class Applier:
             if action is Action.APPLY and self._is_contested(table, change):
                 action = Action.KEEP_REMOTE
             rows.append(_Row(change, found, pending, action, change.after))
-        echoes = [it for it in rows if it.action in (Action.APPLY, Action.KEEP_REMOTE)]
+        return rows
+
+    def _apply(self, table: Table, rows: list[_Row]) -> None:
         merges = [it for it in rows if it.action is Action.MERGE]
-        echoes = self._write_echoes(table, echoes)
+        echoes = self._write_echoes(table, [it for it in rows if it.is_echo])
         self._merge(table, merges)
         deletions = [it.remote.key for it in merges if it.current is None and it.result is None]
+        conflicts = [_record(table, it) for it in rows if it.is_conflict]
+        self._note(table, [it.remote.key for it in echoes], deletions, conflicts)
+        self.position = replace(self.position, row_count=self.position.row_count + len(merges))
+
+    def _note(
+        self,
+        table: Table,
+        echoes: list[Encoded],
+        deletions: list[Encoded],
+        conflicts: Sequence[ConflictRecord],
+    ) -> None:
+        """Record what has happened to a batch of rows."""
+        sql, position = self.site.sql, self.position
         if echoes or deletions:
-            applied = Applied(table.name, turn.upto, [it.remote.key for it in echoes], deletions)
-            store.record_applied(site.sql, name, part, applied)
-        conflicts = [it for it in rows if it.action not in (Action.NONE, Action.APPLY)]
+            applied = Applied(table.name, position.local_ts, echoes, deletions)
+            store.record_applied(sql, position.name, next(self._parts), applied)
         if conflicts:
-            store.record_conflicts(site.sql, name, [_record(table, it) for it in conflicts])
+            store.record_conflicts(sql, position.name, conflicts)
         self.position = replace(
-            self.position,
-            row_count=self.position.row_count + len(echoes) + len(merges),
-            conflict_count=self.position.conflict_count + len(conflicts),
+            position,
+            row_count=position.row_count + len(echoes),
+            conflict_count=position.conflict_count + len(conflicts),
         )
+
+    def _apply_with_repairs(self, held: Sequence[tuple[Table, list[_Row]]]) -> None:
+        """Write the rows of all tables whose constraints span rows."""
+        for table, rows in held if self.follows_rejection else ():
+            for row in (it for it in rows if it.is_echo and self._is_superseded(table, it)):
+                if reason := self._own_fault(table, row):
+                    row.action, row.error = Action.KEEP_LOCAL, reason
+        sent = {(of.name, it.remote.key): it for of, rows in held for it in rows if it.is_echo}
+        repairer = Repairer(
+            self.site.sql, self.site.tables, {at: it.write for at, it in sent.items()}
+        )
+        repairer.run()
+        upto = self.position.remote_ts
+        for table, rows in held:
+            rest = [it for it in rows if (table.name, it.remote.key) not in repairer.reasons]
+            conflicts = [_record(table, it) for it in rest if it.is_conflict]
+            self._note(table, [it.remote.key for it in rest if it.is_echo], [], conflicts)
+        for table in self.site.tables.values():
+            repaired = (repairer.rows[at] for at in repairer.reasons if at[0] == table.name)
+            for batch in writes.batches(repaired, Write.size):
+                records = []
+                for it in batch:
+                    place, unsent = (table.name, it.key), Change(it.key, None, None, upto)
+                    remote = sent[place].remote if place in sent else unsent
+                    records.append(_repair_record(table, it, remote, repairer.reasons[place]))
+                absent = [it.key for it in batch if it.current is None and it.result is None]
+                self._note(table, [], absent, records)
+
+    def _own_fault(self, table: Table, row: _Row) -> str | None:
+        """Return why the cluster rejects a row whatever the other rows are. Nothing is written."""
+        sql = self.site.sql
+        sql.run("SAVEPOINT trial")
+        try:
+            writes.write(sql, table, [row.write] if row.result else [])
+        except SqlError as error:
+            if not is_rejection(error):
+                raise
+            reason = None if error.sqlstate in _REPAIRED else error.message
+        else:
+            reason = None
+        sql.run("ROLLBACK TO trial; RELEASE trial")
+        return reason
+
+    def _is_superseded(self, table: Table, row: _Row) -> bool:
+        last = self.source.spool.last(table.name, row.remote.key)
+        return last is not None and last.ts > self.position.remote_ts
 
     def _write_echoes(self, table: Table, rows: list[_Row]) -> list[_Row]:
         """Write the other cluster's versions, and return the rows that got them.
@@ -141,9 +232,7 @@ class Applier:
             return rows
         settled, superseded = list[_Row](), list[_Row]()
         for row in rows:
-            last = self.source.spool.last(table.name, row.remote.key)
-            is_superseded = last is not None and last.ts > self.position.remote_ts
-            (superseded if is_superseded else settled).append(row)
+            (superseded if self._is_superseded(table, row) else settled).append(row)
         _write(self.site.sql, table, settled)
         if superseded and self._rejection(table, superseded):
             for row in superseded:
@@ -207,25 +296,17 @@ def is_rejection(error: Exception) -> bool:
 
 def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:
     """Give the rows their results."""
-    updated, deleted, inserted, absent = [], [], [], []
-    for row in rows:
-        key = row.remote.key
-        if row.current and row.result and writes.can_update(table, row.current, row.result):
-            updated.append((key, row.result))
-            continue
-        # Nothing cascades from a row that is replaced: `Site.verify` has ruled out foreign keys.
-        if row.current:
-            deleted.append(key)
-        if row.result:
-            inserted.append(row.result)
-        elif row.current is None and row.remote.after:
-            # A row that stays absent is inserted and deleted, which locks its key.
-            inserted.append(row.remote.after)
-            absent.append(key)
-    writes.update(sql, table, updated)
-    writes.delete(sql, table, deleted)
-    writes.insert(sql, table, inserted)
-    writes.delete(sql, table, absent)
+    writes.write(sql, table, [it.write for it in rows])
+    # A row that stays absent is inserted and deleted, which locks its key.
+    absent = [it.remote for it in rows if not (it.current or it.result) and it.remote.after]
+    writes.insert(sql, table, [it.after for it in absent if it.after])
+    writes.delete(sql, table, [it.key for it in absent])
+
+
+def _repair_record(table: Table, row: Write, remote: Change, reason: str) -> ConflictRecord:
+    local, sent, result = map(table.decode, (row.current, remote.after, row.result))
+    key = table.decode_key(row.key)
+    return ConflictRecord(table.name, key, "repaired", local, sent, result, None, remote.ts, reason)
 
 
 def _record(table: Table, row: _Row) -> ConflictRecord:

@@ -83,12 +83,18 @@ class Link:
         #: True from the rejection of a row until a round has committed.
         self._follows_rejection = False
 
-    def run(self, *, recopies: bool = False, prefer: str = "") -> None:
+    def run(self, *, recopies: bool = False, prefer: str = "", repairs: bool = False) -> None:
         """Run until interrupted. Raises `PhantomError` if the link cannot start or go on.
 
         In a copy, `prefer` decides the rows that no history does: `this` is the first of the given
-        sites, `other` the second, and `later` the row with the later timestamp.
+        sites, `other` the second, and `later` the row with the later timestamp. With `repairs`, the
+        tables may have foreign keys and unique indexes.
         """
+        if repairs and self._resolver:
+            hint = "A resolver could restore the rows that a repair removes, without end."
+            raise UsageError("a link cannot have both --repair and --resolver", hint=hint)
+        for each in self._sites:
+            each.repairs = repairs
         try:
             if site := {"this": self._sites[0], "other": self._sites[1]}.get(prefer):
                 prefer = site.feed.cluster_id()

@@ -58,6 +58,8 @@ class Site:
         self.frontier: int | None = None
         #: Whether the link checks the columns' numbers itself, and needs no reset for their names.
         self.is_paired = False
+        #: Whether the link repairs foreign keys and unique indexes, instead of refusing them.
+        self.repairs = False
         #: Each table's last schema change: as of the frontier, and as of its last `verify`.
         self._altered_at: dict[str, int | None] = {}
         self._verified_at: dict[str, int | None] = {}
@@ -89,11 +91,15 @@ class Site:
 
     def inspect(self, names: Sequence[str]) -> list[Table]:
         """Describe the tables, and empty the spool if its rows have other columns."""
-        found = [tables.inspect(self.sql, str(self), name) for name in names]
+        found = [self._describe(name) for name in names]
+        tables.check_related({it.name: it for it in found}, str(self))
         if self.tables != {it.name: it for it in found}:
             self.forget()
         self.tables = {it.name: it for it in found}
         return found
+
+    def _describe(self, name: str) -> Table:
+        return tables.inspect(self.sql, str(self), name, repairs=self.repairs)
 
     def lock(self, names: Sequence[str]) -> None:
         """Keep schema changes of these tables waiting until the open transaction ends."""
@@ -104,7 +110,7 @@ class Site:
         for name in names:
             altered = self._altered_at[name]
             if altered is None or altered != self._verified_at.get(name):
-                if tables.inspect(self.sql, str(self), name) != self.tables[name]:
+                if self._describe(name) != self.tables[name]:
                     raise Altered(f"{name} at {self} was altered")
                 self._verified_at[name] = altered
 
@@ -176,4 +182,8 @@ def remove_echoes(spool: Spool) -> None:
         applied = store.Applied(*json.loads(record.after or ""))
         # This also drops a row that was inserted and deleted just before the link inserted it.
         spool.discard(applied.table, applied.echoes, applied.upto, record.ts)
-        spool.add((applied.table, key, None, None, record.ts) for key in applied.deletions)
+        for key in applied.deletions:
+            # A repair cannot lock an absent row, so the application may have just inserted it.
+            last = spool.last(applied.table, key, record.ts)
+            if last is None or last.after is None:
+                spool.add([(applied.table, key, None, None, record.ts)])

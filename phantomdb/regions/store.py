@@ -123,12 +123,12 @@ class Applied(NamedTuple):
     upto: int
     #: Rows that got the other cluster's values, and must not be sent back.
     echoes: list[Encoded]
-    #: Absent rows that a resolver has left absent. The feed shows no change for them.
+    #: Absent rows that a resolver or a repair has left absent. The feed shows no change for them.
     deletions: list[Encoded]
 
 
 class ConflictRecord(NamedTuple):
-    """A row of `conflicts`. `kept` is `local`, `remote` or `merged`."""
+    """A row of `conflicts`. `kept` is `local`, `remote`, `merged` or `repaired`."""
 
     table: str
     key: Row

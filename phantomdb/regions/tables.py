@@ -1,27 +1,29 @@
 """Inspects the linked tables, and refuses those that cannot converge.
 
-Rows are replicated one by one. So no constraint may span rows, a key must have one spelling, and
-whatever one cluster accepts the other must accept too.
+Rows are replicated one by one. So a key must have one spelling, whatever one cluster accepts the
+other must accept too, and only a link that repairs can have constraints that span rows.
 """
 
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from decimal import Decimal
 from functools import cached_property
 from math import gcd
 from typing import Any
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.regions import constraints
+from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
 
 TABLES_MAX = 100
-#: Types whose equal values can be written differently, such as 1.0 and 1.00.
-_AMBIGUOUS = re.compile(r"(numeric|real|double precision|bpchar|interval.*|jsonb?|vector.*)(\[\])?")
 #: These names alone mean a length of 1.
 _UNBOUNDED = {"character": "bpchar", "bit": "varbit"}
+_NUMBER = re.compile(r"smallint|integer|bigint|numeric\(.*\)")
 _NEXTVAL = re.compile(r"nextval\('((?:[^']|'')+)'")
 _RELATION = """
     SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, nspname
@@ -34,12 +36,7 @@ _COLUMNS = """
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped
 """
 _CONSTRAINTS = """
-    SELECT contype::text, conname, conkey, pg_get_constraintdef(oid), conrelid::regclass::text
-    FROM pg_constraint WHERE conrelid = $1 OR confrelid = $1
-"""
-_UNIQUE = """
-    SELECT indexrelid::regclass::text, indkey::text, indnkeyatts FROM pg_index
-    WHERE indrelid = $1 AND indisunique AND NOT indisprimary
+    SELECT contype::text, conkey, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = $1
 """
 _LABELS = """
     SELECT DISTINCT format_type(t.oid, NULL) || ' ' || quote_literal(e.enumlabel::text)
@@ -107,6 +104,27 @@ class Table:
     #: The sequences that fill columns of the key.
     sequences: Mapping[str, Series] = field(compare=False)
     oid: int = 0
+    #: Its foreign keys, and those that refer to it.
+    foreign_keys: tuple[ForeignKey, ...] = ()
+    uniques: tuple[Unique, ...] = ()
+
+    @property
+    def needs_repairs(self) -> bool:
+        """Whether it has a constraint that the two clusters' writes can break together."""
+        return bool(self.foreign_keys or self.uniques)
+
+    def type_of(self, name: str) -> str:
+        """Return the type of a column."""
+        return next(it.type for it in self.columns if it.name == name)
+
+    def sort_key(self, key: Encoded) -> list[Decimal | str]:
+        """Return what orders keys: numbers by value, and other types by their texts."""
+        texts = self.decode_key(key).items()
+        is_number = _NUMBER.fullmatch
+        return [
+            Decimal(it.replace("NaN", "Inf")) if is_number(self.type_of(of)) else it
+            for of, it in texts
+        ]
 
     @cached_property
     def stored(self) -> tuple[Column, ...]:
@@ -141,7 +159,7 @@ class Table:
         return dict(zip(self.key, json.loads(key), strict=True))
 
 
-def inspect(sql: Session, where: str, name: str) -> Table:
+def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Table:
     """Describe a table of the cluster at `where`. Raises `CannotConverge`."""
     found = sql.run(_RELATION, name)
     if not found:
@@ -151,9 +169,16 @@ def inspect(sql: Session, where: str, name: str) -> Table:
     if kind != "r" or schema in ("phantom_region", "pg_catalog", "information_schema"):
         raise CannotConverge(f"{name} at {where} is not a table that can be linked")
     attributes = {row[6]: row for row in sql.run(_COLUMNS, oid)}
-    constraints = sql.run(_CONSTRAINTS, oid)
-    numbers = [number for it in constraints if it[0] == "p" for number in it[2]]
-    for reason, hint in _obstacles(sql, oid, constraints, [attributes[it] for it in numbers]):
+    own = sql.run(_CONSTRAINTS, oid)
+    numbers = [number for it in own if it[0] == "p" for number in it[1]]
+    spanning = (
+        tuple(constraints.foreign_keys(sql, oid)),
+        tuple(constraints.uniques(sql, oid, numbers)),
+    )
+    for reason, hint in (
+        *_key_obstacles([attributes[it] for it in numbers]),
+        *constraints.obstacles(*spanning, repairs=repairs),
+    ):
         raise CannotConverge(f"{name} at {where} cannot converge: {reason}", hint=hint)
     sequences = {}
     for column, *_, identity, default in (attributes[it] for it in numbers):
@@ -164,10 +189,10 @@ def inspect(sql: Session, where: str, name: str) -> Table:
             sequences[column] = _series(sql, called[1].replace("''", "'"))
     columns = tuple(_column(*it) for it in sorted(attributes.values()))
     types = "{" + ",".join(str(it.type_oid) for it in columns) + "}"
-    rules = {it[3] for it in constraints if it[0] == "c"}
+    rules = {it[2] for it in own if it[0] == "c"}
     rules |= {f"the label {label}" for (label,) in sql.run(_LABELS, types)}
     key = tuple(attributes[it][0] for it in numbers)
-    return Table(name, columns, key, frozenset(rules), sequences, oid)
+    return Table(name, columns, key, frozenset(rules), sequences, oid, *spanning)
 
 
 def _column(*row: Any) -> Column:
@@ -177,32 +202,17 @@ def _column(*row: Any) -> Column:
     )
 
 
-def _obstacles(
-    sql: Session, oid: int, constraints: Sequence[Sequence[str]], key: Sequence[Sequence[str]]
-) -> Iterator[tuple[str, str]]:
-    """Yield what rules a table out by itself, each with a hint."""
+def _key_obstacles(key: Sequence[Sequence[str]]) -> Iterator[Obstacle]:
+    """Yield what rules a primary key out, each with a hint."""
     if not key:
         yield "it has no primary key, so its rows cannot be matched", "Add a primary key."
     for column, type_name, _, _, _, is_generated, *_ in key:
         if is_generated:
             yield f'its key column "{column}" is generated', "Use a key of ordinary columns."
-        if _AMBIGUOUS.fullmatch(type_name):
+        if constraints.AMBIGUOUS.fullmatch(type_name):
             yield (
                 f'equal values of its key column "{column}" {type_name} can be written differently',
                 "Use an integer, text, uuid, time or numeric(p, s) column.",
-            )
-    for kind, name, _, _, table in constraints:
-        if kind == "f":
-            yield (
-                f'one cluster could delete a row that the foreign key "{name}" needs in the other',
-                f"Drop that constraint of {table} in both clusters.",
-            )
-    for index, numbers, count in sql.run(_UNIQUE, oid):
-        # Rows with different keys cannot collide in an index that has the whole key.
-        if not {str(it[6]) for it in key} <= set(numbers.split()[:count]):
-            yield (
-                f"each cluster could give another row the same value in the unique index {index}",
-                "A unique index must contain the primary key. Use an ordinary index instead.",
             )
 
 
@@ -214,6 +224,17 @@ def _series(sql: Session, sequence: str) -> Series:
     )
     [(position,)] = sql.run(f"SELECT last_value FROM {name}")
     return Series(name, position, *limits)
+
+
+def check_related(tables: Mapping[str, Table], where: str) -> None:
+    """Raise `CannotConverge` unless both tables of each foreign key are among these."""
+    for key in (it for table in tables.values() for it in table.foreign_keys):
+        for name in {key.child, key.parent} - tables.keys():
+            raise CannotConverge(
+                f'{name} at {where} is not linked, but shares the foreign key "{key.name}" '
+                "with a table that is",
+                hint="Add it to --tables; a link that exists then needs --recopy.",
+            )
 
 
 def check_alike(first: Table, second: Table, places: tuple[str, str]) -> None:
@@ -243,7 +264,8 @@ def _definition(table: Table) -> set[str]:
         + " GENERATED" * it.is_generated
         for it in table.columns
     }
-    return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *table.rules}
+    rules = table.rules | {*map(str, table.foreign_keys), *map(str, table.uniques)}
+    return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *rules}
 
 
 def column_list(names: Sequence[str]) -> str:

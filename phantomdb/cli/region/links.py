@@ -126,6 +126,13 @@ def _sites(api: Remote, options: dict[str, Any]) -> list["Site"]:
     help="A function that merges two versions of a row.  [default: the later write wins]",
 )
 @click.option(
+    "--repair",
+    "repairs",
+    is_flag=True,
+    help="Accept foreign keys and unique indexes. Rows that concurrent writes make orphans or "
+    "duplicates are removed in both clusters, and recorded as conflicts.",
+)
+@click.option(
     "--recopy",
     "recopies",
     is_flag=True,
@@ -145,6 +152,7 @@ def link(
     tables: list[str],
     resolver: str | None,
     *,
+    repairs: bool,
     recopies: bool,
     prefer: str | None,
     **options: object,
@@ -167,7 +175,9 @@ def link(
     signal.signal(signal.SIGTERM, terminate)
     merge = None if resolver is None else load(resolver)
     with suppress(_Terminated):
-        Link(name, sites, tables, merge, announce).run(recopies=recopies, prefer=prefer or "")
+        Link(name, sites, tables, merge, announce).run(
+            recopies=recopies, prefer=prefer or "", repairs=repairs
+        )
 
 
 @click.command(epilog="Example: phantomdb region unlink shop --address eu1:5434 --other us1:5434")

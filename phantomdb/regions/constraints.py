@@ -1,0 +1,180 @@
+"""The constraints that span rows: foreign keys, and unique indexes without the primary key.
+
+A link carries them only with `--repair`, and only where `repair` can judge them from the rows'
+texts. `obstacles` names the others.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.regions.session import Session
+
+#: Types whose equal values can be written differently, such as 1.0 and 1.00.
+AMBIGUOUS = re.compile(r"(numeric|real|double precision|bpchar|interval.*|jsonb?|vector.*)(\[\])?")
+#: Within each of these families, equal values have equal texts.
+_FAMILIES = (r"smallint|integer|bigint", r"text|character varying(\(\d+\))?")
+_NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_class c"
+_NAME += " JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {})"
+_FOREIGN_KEYS = f"""
+    SELECT conname, {_NAME.format("conrelid")}, {_NAME.format("confrelid")}, conrelid, confrelid,
+        conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated
+    FROM pg_constraint WHERE contype = 'f' AND (conrelid = $1 OR confrelid = $1) ORDER BY 2, 1
+"""
+_KEY = "SELECT conkey FROM pg_constraint WHERE contype = 'p' AND conrelid = $1"
+_COLUMNS = """
+    SELECT attnum, attname, format_type(atttypid, atttypmod), attnotnull,
+        attgenerated::text <> '', attidentity::text = 'a'
+    FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped
+"""
+_UNIQUE = """
+    SELECT indexrelid::regclass::text, indexrelid, indkey::text, indnkeyatts,
+        pg_get_expr(indpred, indrelid), indnullsnotdistinct
+    FROM pg_index WHERE indrelid = $1 AND indisunique AND NOT indisprimary ORDER BY 1
+"""
+
+#: Why a table cannot converge, and what to do about it.
+Obstacle = tuple[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key between two tables, which have their full names."""
+
+    name: str = field(compare=False)
+    child: str
+    parent: str
+    #: The child's columns, in the order of the parent's primary key.
+    columns: tuple[str, ...]
+    #: The columns that become NULL in an orphan. Without any, an orphan is removed.
+    cleared: tuple[str, ...]
+    #: Why it cannot be repaired, or nothing.
+    flaw: str
+
+    def __str__(self) -> str:
+        """Return its definition, which must be the same in both clusters."""
+        action = f" that sets {', '.join(self.cleared)} to NULL" * bool(self.cleared)
+        return (
+            f"a foreign key from {self.child} ({', '.join(self.columns)}) to {self.parent}{action}"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Unique:
+    """A unique index in which rows with different keys can collide."""
+
+    name: str = field(compare=False)
+    #: Its key columns or expressions as SQL, each with its type.
+    expressions: tuple[tuple[str, str], ...]
+    condition: str
+    flaw: str
+
+    def __str__(self) -> str:
+        """Return its definition, which must be the same in both clusters."""
+        where = f" WHERE {self.condition}" * (self.condition != "true")
+        return f"a unique index on ({', '.join(it for it, _ in self.expressions)}){where}"
+
+
+@dataclass(frozen=True, slots=True)
+class _Attribute:
+    name: str
+    type: str
+    is_required: bool
+    is_generated: bool
+    is_always_identity: bool
+
+
+def _attributes(sql: Session, oid: int) -> dict[int, _Attribute]:
+    return {number: _Attribute(*rest) for number, *rest in sql.run(_COLUMNS, oid)}
+
+
+def _key(sql: Session, oid: int) -> list[int]:
+    return [number for (numbers,) in sql.run(_KEY, oid) for number in numbers]
+
+
+def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
+    """Yield the foreign keys of a table, and those that refer to it."""
+    for name, child, parent, *oids, own, referenced, sets_null, some, is_valid in sql.run(
+        _FOREIGN_KEYS, oid
+    ):
+        ours, theirs = (_attributes(sql, it) for it in oids)
+        child_key, key = (_key(sql, it) for it in oids)
+        pairs = dict(zip(referenced, own, strict=True))
+        columns = [ours[pairs[it]] for it in key if it in pairs]
+        cleared = [ours[it] for it in (some or own) if sets_null]
+        if any(it.is_required or it in map(ours.get, child_key) for it in cleared):
+            cleared = []
+        flaw = ""
+        if not is_valid:
+            flaw = "is NOT VALID"
+        elif sorted(referenced) != sorted(key):
+            flaw = "refers to other columns than the primary key"
+        elif any(it.is_generated for it in columns):
+            flaw = "has a generated column"
+        elif not all(
+            _is_alike(it.type, theirs[to].type) for it, to in zip(columns, key, strict=True)
+        ):
+            flaw = "has another type than the key that it refers to"
+        elif any(it.is_always_identity for number, it in theirs.items() if number not in key):
+            # Such a row can only be replaced by a delete and an insert, which would cascade.
+            flaw = "refers to a table with a GENERATED ALWAYS identity outside its key"
+        names = (tuple(it.name for it in of) for of in (columns, cleared))
+        yield ForeignKey(name, child, parent, next(names), next(names), flaw)
+
+
+def _is_alike(one: str, other: str) -> bool:
+    return one == other or any(
+        re.fullmatch(it, one) and re.fullmatch(it, other) for it in _FAMILIES
+    )
+
+
+def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
+    """Yield a table's unique indexes, but for those that contain its `key`, which are safe."""
+    for name, index, listed, count, condition, has_equal_nulls in sql.run(_UNIQUE, oid):
+        numbers = [int(it) for it in listed.split()[:count]]
+        if set(key) <= set(numbers):
+            continue
+        columns = _attributes(sql, oid)
+        parts = tuple(
+            _part(sql, (index, at), number, columns) for at, number in enumerate(numbers, 1)
+        )
+        read = " ".join([*(text for text, _ in parts), condition or ""])
+        flaw = "is NULLS NOT DISTINCT" * has_equal_nulls
+        if any(AMBIGUOUS.fullmatch(type_name) for _, type_name in parts):
+            flaw = "has a type whose equal values can be written differently"
+        generated = (re.escape(it.name) for it in columns.values() if it.is_generated)
+        if any(re.search(rf"(?<!\w){it}(?!\w)", read) for it in generated):
+            flaw = "reads a generated column"
+        yield Unique(name, parts, condition or "true", flaw)
+
+
+def _part(
+    sql: Session, place: tuple[int, int], number: int, columns: Mapping[int, _Attribute]
+) -> tuple[str, str]:
+    """Return a key of an index, given by its OID and a position, and that key's type."""
+    if number:
+        return quote_identifier(columns[number].name), columns[number].type
+    [(text,)] = sql.run("SELECT pg_get_indexdef($1::oid, $2::int, false)", *place)
+    row = ", ".join(f"NULL::{it.type} AS {quote_identifier(it.name)}" for it in columns.values())
+    [(type_name,)] = sql.run(f"SELECT pg_typeof({text})::text FROM (SELECT {row}) r")
+    return text, "bpchar" if type_name == "character" else type_name
+
+
+def obstacles(
+    references: Sequence[ForeignKey], indexes: Sequence[Unique], *, repairs: bool
+) -> Iterator[Obstacle]:
+    """Yield the constraints that a link, with or without `--repair`, cannot carry."""
+    for key in references:
+        drop = f"Drop that constraint of {key.child} in both clusters"
+        if not repairs:
+            why = f'a row that the foreign key "{key.name}" needs could be deleted elsewhere'
+            yield why, f"{drop}, or pass --repair, which removes orphans."
+        elif key.flaw:
+            yield f'the foreign key "{key.name}" {key.flaw}', f"{drop}, or change it."
+    for index in indexes:
+        if not repairs:
+            why = f"two clusters' rows could get the same value in the unique index {index.name}"
+            yield why, "Add the primary key to it, or pass --repair, which removes duplicates."
+        elif index.flaw:
+            yield f"the unique index {index.name} {index.flaw}", "Use an ordinary index instead."
