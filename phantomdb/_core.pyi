@@ -15,6 +15,7 @@ __all__ = [
     "SearchMapping",
     "Security",
     "Serving",
+    "Survivor",
     "check_setting",
     "inject_panic",
     "is_password",
@@ -74,6 +75,32 @@ class Restorer:
 
     def close(self) -> None:
         """Close the directory, finished or not."""
+
+@final
+class Survivor:
+    """Reads the copy of a stopped node's directory, for `phantomdb recover`."""
+
+    @staticmethod
+    def open(directory: str) -> Survivor:
+        """Apply all entries of the copy's log, committed or not."""
+
+    def describe(self) -> bytes:
+        """Return the cluster, the node, its clock's bound and its replicas, as CBOR."""
+
+    def commit(self, group: int, transaction: bytes, at: int) -> None:
+        """Write the rows of a prepared part at a timestamp."""
+
+    def rows(self, relation: int, at: int) -> list[tuple[int | None, bytes, int]]:
+        """Return the numeric key, the value and the version of a relation's rows at a timestamp."""
+
+    def page(self, group: int, at: int, start: bytes | None) -> tuple[bytes, bytes | None]:
+        """Return a compressed page of a group's rows, and the start of the next."""
+
+    def count_after(self, group: int, after: int) -> dict[int, int]:
+        """Return how many rows of each relation were written after a timestamp."""
+
+    def close(self) -> None:
+        """Close the copy."""
 
 @final
 class NodeCore:
@@ -251,6 +278,9 @@ class Reactor:
 
     def look(self, token: int) -> None:
         """End at once; the snapshot of the node's state is then at least as new as this call."""
+
+    def statement_statistics(self, token: int, resets: bool) -> None:
+        """List this node's counters of `pg_stat_statements`; `resets` empties them first."""
 
     def shard_sizes(self, token: int) -> None:
         """List the estimated size of each shard of each distributed table."""

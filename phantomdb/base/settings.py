@@ -32,6 +32,8 @@ LABELS_MAX = 16
 
 #: The default threshold of the slow statement log: a delay that users notice.
 SLOW_STATEMENT_MS_DEFAULT = 500
+#: The default size of a node's share of `pg_stat_statements`: at most about 9 MiB.
+TRACKED_STATEMENTS_DEFAULT = 2_000
 
 
 def memory_bytes(machine_bytes: int) -> int:
@@ -179,6 +181,8 @@ class NodeSettings:
     labels: tuple[tuple[str, str], ...] | None = None
     #: Whether a new node takes the place of the unreachable node with its name.
     replaces: bool = False
+    #: How many different statements are counted for `pg_stat_statements`; 0 counts none.
+    tracked_statements: int = TRACKED_STATEMENTS_DEFAULT
 
     #: The maximum length of a DNS label.
     NAME_MAX: ClassVar[int] = 63

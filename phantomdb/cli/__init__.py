@@ -12,7 +12,7 @@ _COMMANDS = {
     name: f"operate.{name}"
     for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
-_COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "feed", "hold")}
+_COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "recover", "feed", "hold")}
 _COMMANDS["completion"] = "completion"
 
 
@@ -51,10 +51,11 @@ phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary
 phantomdb proxy haproxy             print an HAProxy configuration
 phantomdb node list                 list the members; also drain or remove one
-phantomdb shard list                list the shards and their leaders
+phantomdb shard list                list the shards; also abandon a lost one
 phantomdb rebalance status          show, plan, start or stop moves of shards
 phantomdb backup create DIR         back up; also follow, list, verify or prune
 phantomdb restore DIR --data NEW    make a node from a backup
+phantomdb recover DIR --data NEW    make a node from the survivors of a lost quorum
 phantomdb feed TABLE                print the changes of tables as JSON lines
 phantomdb hold list                 show what keeps old row versions
 phantomdb scale plan                show the wanted size; also set policies, or run them

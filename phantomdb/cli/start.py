@@ -16,6 +16,7 @@ from phantomdb.base.settings import (
     MEMORY_BYTES_MIN,
     SLOW_STATEMENT_MS_DEFAULT,
     SQL_MEMORY_BYTES_MIN,
+    TRACKED_STATEMENTS_DEFAULT,
     Network,
     NodeSettings,
     Source,
@@ -41,6 +42,7 @@ _UNITS = {
 _TEXT_MAX = 4_096
 _PORT_DIGITS = 5
 #: One day.
+_TRACKED_STATEMENTS_MAX = 5_000
 _SLOW_STATEMENT_MS_MAX = 86_400_000
 
 
@@ -253,6 +255,13 @@ def _join_entry(text: str) -> Address | Source:
     help="Log statements that take at least this many milliseconds; 0 turns this off.",
 )
 @click.option(
+    "--tracked-statements",
+    type=click.IntRange(0, _TRACKED_STATEMENTS_MAX),
+    default=TRACKED_STATEMENTS_DEFAULT,
+    show_default=True,
+    help="How many different statements this node counts for pg_stat_statements; 0 counts none.",
+)
+@click.option(
     "--join",
     type=_Text(),
     default="",
@@ -403,6 +412,7 @@ def start(
     sql_memory: int | None,
     log_retention: int,
     slow_statement_ms: int,
+    tracked_statements: int,
     join: tuple[Address | Source, ...],
     replace: bool,
     labels: tuple[tuple[str, str], ...] | None,
@@ -468,6 +478,7 @@ def start(
         is_insecure=is_insecure,
         distrusts_loopback=distrusts_loopback,
         slow_statement_ms=slow_statement_ms,
+        tracked_statements=tracked_statements,
         log_bytes=log_retention,
         network=Network(network),
     )

@@ -119,12 +119,14 @@ class Node:
         network: Network,
         slow_statement_ms: int = 0,
         log_bytes: int = LOG_BYTES_DEFAULT,
+        tracked_statements: int = 0,
     ) -> "Node":
         """Open a formed directory, replay its log, and attach the core to the reactor.
 
         `memory_bytes` is the storage engine's budget, and `sql_memory_bytes` is shared by all
         statements. A statement that takes `slow_statement_ms` or longer is reported as an event; 0
         turns that off. The log is kept for absent members up to `log_bytes`.
+        `pg_stat_statements` has room for `tracked_statements`.
 
         Raises `NotFormed`, `InUse` or `Corrupted`.
         """
@@ -139,6 +141,7 @@ class Node:
                     slow_statement_ms,
                     str(network),
                     log_bytes,
+                    tracked_statements,
                 ]
             )
             try:
@@ -198,9 +201,9 @@ class Node:
         """Like `found_group` with the cluster's founders, but without waiting for the result."""
         self._core.add_group(group)
 
-    async def found_group(self, group: int, founders: Sequence[int]) -> bool:
+    async def found_group(self, group: int, founders: Sequence[int], additions: int = 0) -> bool:
         """Make this node's replica of a new group, as one of the nodes that found it."""
-        return await self.add_replica(group, Members.founding(founders))
+        return await self.add_replica(group, Members.founding(founders, additions=additions))
 
     async def add_replica(self, group: int, members: Members) -> bool:
         """Make an empty replica for a committed list that names this node.
@@ -341,6 +344,11 @@ class Node:
         """Return the table's OID, the group and the estimated bytes of each distributed shard."""
         found = cbor2.loads(cast("bytes", await self._reactor.ask(self._core.shard_sizes)))
         return [(table, number + 1, size_bytes) for table, number, size_bytes in found]
+
+    async def statement_statistics(self, *, resets: bool = False) -> bytes:
+        """Return this node's counters of `pg_stat_statements` as CBOR; `resets` empties them."""
+        found = await self._reactor.ask(lambda it: self._core.statement_statistics(it, resets))
+        return cast("bytes", found)
 
     async def role(self, name: str, whence: str) -> KnownRole:
         """Look up a role in this node's catalog, for a login from the address `whence`."""

@@ -47,9 +47,20 @@ class Members:
     learner_replicas: tuple[int, ...]
 
     @staticmethod
-    def founding(voters: Iterable[int], learners: Iterable[int] = ()) -> "Members":
-        """Return the list with which a group begins on these nodes."""
-        return Members(0, 0, tuple(sorted(voters)), tuple(sorted(learners)))
+    def founding(
+        voters: Iterable[int], learners: Iterable[int] = (), additions: int = 0
+    ) -> "Members":
+        """Return the list with which a group begins on these nodes.
+
+        A group that is founded again begins with more `additions` than it ever had.
+        """
+        base = additions << _NODE_BITS
+        replicas = (tuple(base | node for node in sorted(of)) for of in (voters, learners))
+        return Members(0, additions, *replicas)
+
+    def is_before(self, other: "Members") -> bool:
+        """Whether this list is the older one, also across a new founding of the group."""
+        return (self.additions, self.index) < (other.additions, other.index)
 
     @property
     def voters(self) -> tuple[int, ...]:

@@ -3,6 +3,7 @@
 ```text
 demo          the demos
 scaler        gets and releases machines
+recovery      a new cluster from the survivors of an old one
 backup        backups and restores
 importing     CSV files, for `phantomdb import`
 certificates  a cluster's authority and certificates

@@ -41,6 +41,7 @@ ALLOWED = {
     "tools/backup": "is a program outside of nodes",
     "tools/haproxy.py": "runs HAProxy, outside of nodes",
     "tools/processes.py": "starts nodes, from outside",
+    "tools/recovery": "is a program outside of nodes",
     "tools/scaler": "is a program outside of nodes",
     "feed": "is a library for programs outside of nodes",
     "sagas": "is a library for programs outside of nodes",

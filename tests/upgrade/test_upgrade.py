@@ -18,7 +18,7 @@ from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.core import messages
-from phantomdb.core.messages import cache, catalog, membership, search
+from phantomdb.core.messages import activity, cache, catalog, membership, search
 from phantomdb.core.messages.snapshots import SnapshotMessage
 from phantomdb.tools.processes import NodeProcess
 
@@ -32,6 +32,7 @@ NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
 NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}
+NEWER |= {*get_args(activity.ActivityMessage)}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.

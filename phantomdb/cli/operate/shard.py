@@ -4,15 +4,18 @@ import json
 
 import click
 
-from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.cli.operate.remote import YES, Remote, remote
 from phantomdb.client.admin import Absent
+from phantomdb.server.node.world import RealWorld
 
 _COLUMNS = ("database", "table", "column", "shard", "group", "leader", "replicas")
+#: The interval between checks whether the repair has ended.
+_CHECK_S = 0.5
 
 
 @click.group(epilog="Example: phantomdb shard list")
 def shard() -> None:
-    """Show the shards of distributed and reference tables.
+    """Show the shards of distributed and reference tables, or give up lost ones.
 
     Needs phantom_monitor.
     """
@@ -38,3 +41,38 @@ def list_(api: Remote, *, table: str | None) -> None:
         api.show(_COLUMNS, shown)
     else:
         api.output.say("No table is distributed. Use SELECT create_distributed_table(...).")
+
+
+@shard.command(epilog="Example: phantomdb shard abandon 7 10 --yes")
+@remote
+@click.argument("groups", metavar="GROUP...", nargs=-1, required=True, type=click.IntRange(min=0))
+@YES
+@click.option("--no-wait", is_flag=True, help="Do not wait until indexes are rebuilt.")
+def abandon(api: Remote, *, groups: tuple[int, ...], is_sure: bool, no_wait: bool) -> None:
+    """Give up the rows of shard groups whose copies are all lost, and remove their nodes.
+
+    GROUP is the column `group` of `shard list`. The shards become empty, and their tables work
+    again. Transactions keep what they wrote in other shards. Needs phantom_admin.
+    """
+    path, body = "/v1/shards/abandon", {"groups": groups}
+    if not is_sure:
+        loss = json.loads(api.admin.ask("POST", path, body | {"dry_run": True}))
+        for it in loss["emptied"]:
+            click.echo(f"Group {it['group']} has rows of {', '.join(it['tables'])}.", err=True)
+        nodes = f", and remove {', '.join(loss['removed'])}" * bool(loss["removed"])
+        click.confirm(f"Give up these rows{nodes} for good?", abort=True, err=True)
+    loss = json.loads(api.admin.ask("POST", path, body))
+    removed = "".join(f" {name} is removed." for name in loss["removed"])
+    findings = "See `phantomdb decision list` for the repair." if no_wait else _repaired(api)
+    api.done(f"The shards are empty.{removed} {findings}")
+
+
+def _repaired(api: Remote) -> str:
+    """Wait for the repair that follows the last abandonment, and return its findings."""
+    clock = RealWorld.make().clock
+    while True:
+        decisions = json.loads(api.admin.ask("GET", "/v1/decisions"))
+        ours = [it for it in decisions if it["kind"] in ("abandon", "shard repair")]
+        if ours and ours[-1]["kind"] != "abandon":
+            return f"{ours[-1]['what'].capitalize()}: {ours[-1]['why'].rstrip('.')}."
+        clock.sleep(_CHECK_S)

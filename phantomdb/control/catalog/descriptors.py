@@ -381,6 +381,11 @@ class Sharding:
     first_set: int
     count: int
 
+    @property
+    def groups(self) -> range:
+        """The Raft groups of its shards."""
+        return range(self.first_set + 1, self.first_set + 1 + self.count)
+
     def fields(self) -> list[Any]:
         """Return the stored form."""
         return [2, self.column, self.first_set, self.count]
@@ -439,6 +444,16 @@ class Table:
         if self.view is not None:
             return "view"
         return "table" if self.sequence is None else "sequence"
+
+    @property
+    def schema_key_value(self) -> bytes:
+        """The row that each of its groups stores under its OID, to check statements against."""
+        return self.version.to_bytes(4, "big") + self.oid.to_bytes(4, "big")
+
+    def is_placed_by_its_key(self, index: Index) -> bool:
+        """Whether an index's entries may lie in other shards than their rows."""
+        sharding = self.sharding
+        return index.is_unique and bool(sharding and sharding.column not in dict(index.keys))
 
     def find(self, name: str) -> int | None:
         """Return the index of the column with this name, ignoring dropped columns."""

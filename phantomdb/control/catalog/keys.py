@@ -30,6 +30,8 @@ NODE_LIST = 30
 FORMER_TABLES = 2
 FORMER_SCHEMA_KEYS = 4
 TABLES = FIRST_SET << 32 | 2
+#: The last reserved value of each sequence by storage id, in group 2.
+SEQUENCES = FIRST_SET << 32 | 6
 #: Retention holds by name, in group 2.
 HOLDS = FIRST_SET << 32 | 31
 #: The last report of each link to another cluster, by database and name.
@@ -48,6 +50,11 @@ FIRST_USER_OID = 16_384
 
 #: A row's key.
 Key = list[int | str]
+
+
+def schema_keys(group: int) -> int:
+    """Return the relation with the version of each table that has rows in a group, by OID."""
+    return (group - 1) << 32 | 4
 
 
 def number_value(number: int) -> bytes:

@@ -15,6 +15,7 @@ from phantomdb.control.consensus.snapshots import Snapshots
 from phantomdb.core import messages
 from phantomdb.core.events import ControlReceived
 from phantomdb.core.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
+from phantomdb.core.messages.activity import ActivityMessage, ActivityPart, ActivityWanted
 from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
 from phantomdb.core.messages.membership import NodeListUpdate
@@ -44,6 +45,7 @@ class Control:
         self._reports = reports
         self._disks = disks
         self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
+        self.on_activity_message: Callable[[int, ActivityMessage], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:
@@ -69,6 +71,8 @@ class Control:
                 self.on_search_message(peer, part)
             case CatalogWanted() | CatalogApplied() as barrier:
                 self.on_catalog_message(peer, barrier)
+            case ActivityWanted() | ActivityPart() as activity:
+                self.on_activity_message(peer, activity)
             case CacheRequest() | CacheAnswer():
                 pass  # They go to the serving process, while the node has one with a cache.
             case other if isinstance(other, SnapshotMessage):

@@ -122,7 +122,7 @@ class Reports:
         if old and new.led.term < old.led.term:
             return False
         # A new leader may not know yet that the last change was committed.
-        if old and old.members and (new.members is None or new.members.index < old.members.index):
+        if old and old.members and (new.members is None or new.members.is_before(old.members)):
             new = replace(new, members=old.members)
         self.groups[new.led.group] = new
         return not old or (old.leader, old.members, old.ready) != (

@@ -57,8 +57,8 @@ class ShardGroups:
         self._node = node
         self._store = store
         self._cluster = cluster
-        #: The groups that this process need not found any more.
-        self._considered: set[int] = set()
+        #: The groups that this process need not found any more, each with its `additions`.
+        self._considered: set[tuple[int, int]] = set()
 
     async def place(self, request: ShardRequest) -> tuple[int, int]:
         """Return the first set of a table's shards and their copies, once they have leaders.
@@ -125,13 +125,13 @@ class ShardGroups:
         node, own = self._node, set()
         eligible = {host.id for host in self._cluster.hosts().values() if host.can_lead}
         for placement in list(self._store.placements.values()):
-            group = placement.group
-            if placement.is_shard and group not in self._considered:
+            group, additions = placement.group, placement.additions
+            if placement.is_shard and (group, additions) not in self._considered:
                 is_founder = node.id in placement.founders and node.id in placement.nodes
-                is_new = is_founder and await node.found_group(group, placement.founders)
+                is_new = is_founder and await node.found_group(group, placement.founders, additions)
                 if is_new and preferred_leader(placement, eligible) == node.id:
                     own.add(group)
-                self._considered.add(group)
+                self._considered.add((group, additions))
         with trio.move_on_after(CAMPAIGN_S):
             while waiting := sorted(own - self._cluster.leaders().keys()):
                 node.campaign(waiting)

@@ -88,6 +88,12 @@ class Placement:
     founders: tuple[int, ...]
     #: The first of the groups that were allocated together. Each family is spread evenly.
     family: int
+    #: For a group that was founded again: the additions at which its replica ids began.
+    additions: int = 0
+    #: The timestamp at which its rows were given up; 0 if they never were.
+    emptied_at: int = 0
+    #: Whether its tables await `rebalancing.repairs`.
+    needs_repair: bool = False
 
     @classmethod
     def founded(cls, group: int, nodes: Iterable[int], family: int, copies: int = COPIES) -> Self:
@@ -121,13 +127,15 @@ class Placement:
     def to_wire(self) -> list[Any]:
         """Return the fields in order, for CBOR."""
         nodes = [self.voters, self.learners, self.leader, self.founders]
-        return [self.group, self.copies, *nodes, self.family]
+        loss = [self.additions, self.emptied_at, self.needs_repair]
+        return [self.group, self.copies, *nodes, self.family, *(loss if any(loss) else ())]
 
     @classmethod
     def from_wire(cls, fields: list[Any]) -> Self:
         """Read the result of `to_wire`. A newer node may have appended fields."""
-        group, copies, voters, learners, leader, founders, family, *_ = fields
-        return cls(group, copies, tuple(voters), tuple(learners), leader, tuple(founders), family)
+        group, copies, voters, learners, leader, founders, family, *loss = fields
+        nodes = tuple(voters), tuple(learners), leader, tuple(founders)
+        return cls(group, copies, *nodes, family, *loss[:3])
 
 
 def has_quorum(nodes: Collection[int], hosts: Hosts) -> bool:

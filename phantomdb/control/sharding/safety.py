@@ -62,7 +62,9 @@ def _obstacle(node: int, hosts: Hosts, placement: Placement) -> CannotLeave:
     cannot = f"{host.name} cannot leave"
     if not rest and not host.is_reachable:
         message = f"{cannot}: it is unreachable, and has the last copy of {what}"
-        return CannotLeave(message, hint=f"Start {host.name}, so that its copies can move.")
+        hint = f"Start {host.name}, so that its copies can move."
+        lost = f" If it is lost for good, see `phantomdb shard abandon {placement.group}`."
+        return CannotLeave(message, hint=hint + lost * placement.is_shard)
     awaited = awaited_hosts(placement.nodes, hosts)
     if awaited and has_quorum(placement.voters, hosts):
         other = awaited[0]

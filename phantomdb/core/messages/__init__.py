@@ -280,6 +280,8 @@ AVAILABILITY = 4_096
 MEMBERS = 32_768
 #: The feature of releases that keep the placement policy. Retention holds came with the same one.
 POLICY = 1_048_576
+#: The feature of releases that found shards again, and that report their sessions and statements.
+RECOVERY = 134_217_728
 
 
 @message(tag=10)

@@ -9,6 +9,7 @@ from typing import Protocol, Self, TypeVar
 from phantomdb.base.errors import UsageError
 from phantomdb.base.world import Random
 from phantomdb.control.catalog.keys import AUDIT
+from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.switchover import Switcher
 from phantomdb.control.cluster.journal import Journal
@@ -53,6 +54,7 @@ class Services:
     random: Random
     rebalancing: Operations
     scaling: ScalingOperations
+    sessions: Sessions
     readers: Readers = field(default_factory=Readers)
 
 

@@ -22,11 +22,21 @@ from phantomdb.base.errors import (
 )
 from phantomdb.control.cluster.availability.switchover import NoSwitchover
 from phantomdb.control.scaling.operations import NotFound
+from phantomdb.control.sharding.rebalancing.abandoning import CannotAbandon
 from phantomdb.control.sharding.rebalancing.operations import PolicyRefused
 from phantomdb.control.sharding.safety import CannotLeave
 from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
-from phantomdb.server.admin import config, patroni, rebalancing, records, regions, scaling, shards
+from phantomdb.server.admin import (
+    config,
+    patroni,
+    rebalancing,
+    records,
+    regions,
+    scaling,
+    sessions,
+    shards,
+)
 from phantomdb.server.admin.calls import Call, Process, Response, Routes, Services
 from phantomdb.server.admin.changes import routes as changes
 from phantomdb.server.admin.health import Health
@@ -51,6 +61,7 @@ ROUTES: Routes = (
     | rebalancing.ROUTES
     | regions.ROUTES
     | scaling.ROUTES
+    | sessions.ROUTES
 )
 ROUTES |= changes.ROUTES
 #: The time limit of a request: enough to find a leader and switch over on a slow network.
@@ -70,6 +81,7 @@ _STATUSES: tuple[tuple[type[PhantomError], int], ...] = (
     (Corrupted, 500),
     (NotSupported, 501),
     (CannotLeave, 412),
+    (CannotAbandon, 412),
     (PolicyRefused, 412),
 )
 

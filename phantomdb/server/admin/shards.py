@@ -1,9 +1,11 @@
-"""`GET /v1/shards`: the shards of all distributed and reference tables, and where they are."""
+"""The routes that list the shards of distributed and reference tables, and abandon lost ones."""
 
+from phantomdb.base.errors import UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import SHARD_ID_FACTOR
-from phantomdb.server.admin.calls import Call, Response, Routes
+from phantomdb.control.sharding.rebalancing import abandoning
+from phantomdb.server.admin.calls import Call, Response, Routes, taken
 from phantomdb.server.admin.login import Power
 
 
@@ -14,6 +16,7 @@ async def _list_shards(call: Call) -> Response:
     survey = call.services.rebalancing.survey
     name_of = survey.membership.nodes.name_of
     leaders = {group: name_of(leader) for group, leader in survey.leaders().items()}
+    repairing = {it.group for it in survey.store.placements.values() if it.needs_repair}
     return Response.of(
         [
             {
@@ -25,6 +28,7 @@ async def _list_shards(call: Call) -> Response:
                 "group": group,
                 "leader": leaders.get(group),
                 "replicas": [name_of(holder) for holder in survey.holders(group)],
+                "needs_repair": group in repairing,
             }
             for database, table in tables
             for index, group in enumerate(_groups(table))
@@ -38,4 +42,23 @@ def _groups(table: Table) -> range:
     return range(first + 1, first + 1 + count)
 
 
-ROUTES: Routes = {("GET", "/v1/shards"): (Power.MONITOR, _list_shards)}
+async def _abandon(call: Call) -> Response:
+    sent, survey = call.body("groups", "dry_run"), call.services.rebalancing.survey
+    groups = taken(sent, "groups", list[int]())
+    if not groups or not all(type(it) is int for it in groups):
+        raise UsageError('"groups" must be a list of the numbers of shard groups')
+    loss = await abandoning.assess(survey, set(groups))
+    if not taken(sent, "dry_run", default=False):
+        await call.audit(sent)
+        loss = await abandoning.abandon(survey, set(groups), call.caller.role)
+    emptied = [
+        {"group": group, "tables": tables} for group, tables in loss.tables.items() if tables
+    ]
+    removed = [loss.cluster.hosts[it].name for it in loss.nodes]
+    return Response.of({"emptied": emptied, "removed": removed})
+
+
+ROUTES: Routes = {
+    ("GET", "/v1/shards"): (Power.MONITOR, _list_shards),
+    ("POST", "/v1/shards/abandon"): (Power.ADMIN, _abandon),
+}

@@ -198,6 +198,7 @@ class Launcher:
             self._world.random,
             parts.shards.operations,
             parts.scaling,
+            parts.sessions,
         )
         serving = parts.serving
         admin.refresh_metrics = serving.refresh_stats
@@ -234,6 +235,7 @@ class Launcher:
             cores=self._cores,
             sessions_max=self._slots.sessions(settings.limits),
             slow_statement_ms=settings.slow_statement_ms,
+            tracked_statements=settings.tracked_statements,
             log_bytes=settings.log_bytes,
             network=settings.network,
         )

@@ -7,6 +7,9 @@ import trio
 
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
+from phantomdb.control.cluster.activity import peers as activity
+from phantomdb.control.cluster.activity.sessions import Sessions
+from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.event_history import EventHistory
 from phantomdb.control.cluster.availability.roster import Roster
@@ -31,7 +34,7 @@ from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.transactions.service import TransactionService
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import LinkDown, LinkUp
-from phantomdb.core.messages import NodeReport
+from phantomdb.core.messages import RECOVERY, NodeReport
 from phantomdb.core.messages.catalog import CATALOG_BARRIERS
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.server.node.arrival import Arrival
@@ -132,6 +135,8 @@ class Parts:
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
         self.serving = self._make_serving(listening, Layouts(survey, roster))
         self.scaling = self._make_scaling(survey, world)
+        self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
+        self.sessions = Sessions(self._activity)
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
         monitor = Monitor(survey, self.roster, world.processors)
@@ -167,7 +172,10 @@ class Parts:
             self.membership,
             snapshots=self._snapshots,
         )
-        functions = ClusterFunctions(self.shards.operations, self._publish)
+        functions = ClusterFunctions(
+            self.shards.operations, self._publish, Statements(self._activity)
+        )
+        control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)
         prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
         control.on_catalog_message = prefixes.on_message

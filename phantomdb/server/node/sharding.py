@@ -19,6 +19,7 @@ from phantomdb.control.sharding.groups import ShardGroups
 from phantomdb.control.sharding.leaders import LeaderBalancer
 from phantomdb.control.sharding.rebalancing.controller import Controller
 from phantomdb.control.sharding.rebalancing.operations import Operations
+from phantomdb.control.sharding.rebalancing.repairs import Repairs
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.reconciler import Reconciler
 from phantomdb.server.node.housekeeping import Housekeeper
@@ -108,6 +109,7 @@ class ShardServices:
             lambda: self._survey.configured.known.is_paused,
         )
         nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
+        nursery.start_soon(house.keep, "repair emptied shards", Repairs(self._survey).step)
         groups = range(FIRST_SHARD_SET + 1, self._store.end + 1)
         await self.groups.wait_for_leaders(groups, LEADERS_WAIT_S)
 

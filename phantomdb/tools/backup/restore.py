@@ -10,8 +10,9 @@ import json
 import secrets
 import shutil
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import cbor2
@@ -89,7 +90,7 @@ def first_whole(
 def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress: Progress) -> None:
     """Write the state at a moment of a chain. After a `PhantomError` the directory is empty."""
     done, total = 0, sum(piece.size_bytes for piece in chain.pieces)
-    with _new_directory(directory), Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new:
+    with new_cluster(directory) as new:
         after = 0
         for piece in chain.pieces:
             for file in piece.files:
@@ -98,23 +99,52 @@ def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress:
                     done += len(page)
                     progress(done, total)
             after = piece.end.ts
-        ranges = [cbor2.loads(row) for row in new.rows(keys.SHARD_RANGES)]
-        groups = max((first + count for first, count, *_ in ranges), default=ROWS_GROUP)
-        now = time.time_ns() // 1_000_000 << COUNTER_BITS
-        # History begins after all that the old cluster has issued. Otherwise a feed could resume
-        # from one of its marks, and keep rows that this cluster does not have.
-        begin = max(now, after + 1)
-        new.finish(groups, _system_rows(new), begin, begin)
+        finish(new, after)
 
 
-def _system_rows(new: Restorer) -> list[RowWrite]:
-    """Return the rows that put every group on the one node, and end maintenance and schedules."""
+@contextmanager
+def new_cluster(directory: Path) -> Iterator[Restorer]:
+    """Yield the writer of an empty directory. The block writes pages, and then calls `finish`."""
+    with _new_directory(directory), Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new:
+        yield new
+
+
+def finish(
+    new: Restorer, newest: int, writes: Sequence[RowWrite] = (), *, to_repair: Collection[int] = ()
+) -> None:
+    """Add `writes`, and make the directory a cluster of one that repairs the groups `to_repair`.
+
+    The old cluster has issued no timestamp above `newest`.
+    """
+    added = [it.value for it in writes if it.relation == keys.SHARD_RANGES and it.value]
+    families = {
+        group: first + 1
+        for first, count, *_ in map(cbor2.loads, [*new.rows(keys.SHARD_RANGES), *added])
+        for group in range(first + 1, first + 1 + count)
+    }
+    now = time.time_ns() // 1_000_000 << COUNTER_BITS
+    # History begins after all that the old cluster has issued. Otherwise a feed could resume
+    # from one of its marks, and keep rows that this cluster does not have.
+    begin = max(now, newest + 1)
+    placed = _system_rows(new, {group: families[group] for group in to_repair})
+    new.finish(max(families, default=ROWS_GROUP), [*writes, *placed], begin, begin)
+
+
+def _system_rows(new: Restorer, to_repair: Mapping[int, int]) -> list[RowWrite]:
+    """Return the rows that put every group on the one node, and end maintenance and schedules.
+
+    `to_repair` has the family of each of those groups, since not every group has a row.
+    """
     writes = []
-    for row in new.rows(keys.PLACEMENTS):
-        old = Placement.from_wire(cbor2.loads(row))
-        placed = Placement.founded(old.group, [_FOUNDER], old.family, old.copies)
+    stored = {
+        it.group: it for it in map(Placement.from_wire, map(cbor2.loads, new.rows(keys.PLACEMENTS)))
+    }
+    for group in stored.keys() | to_repair.keys():
+        old = stored.get(group) or Placement.founded(group, [_FOUNDER], to_repair[group])
+        placed = Placement.founded(group, [_FOUNDER], old.family, old.copies)
+        placed = replace(placed, needs_repair=old.needs_repair or group in to_repair)
         value = cbor2.dumps(placed.to_wire()) if old.is_shard else None
-        writes.append(RowWrite(keys.PLACEMENTS, [old.group], value, None))
+        writes.append(RowWrite(keys.PLACEMENTS, [group], value, None))
     for row in new.rows(keys.CONFIGURATION):
         settings = {name: it for name, it in json.loads(row).items() if name in _KEPT_SETTINGS}
         writes.append(RowWrite(keys.CONFIGURATION, [0], json.dumps(settings).encode(), None))

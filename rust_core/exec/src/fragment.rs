@@ -105,6 +105,7 @@ pub struct Fragment {
     /// The reservation for the locked rows.
     locking: Reservation,
     returned: u64,
+    rows_read: u64,
     /// The measurements, under EXPLAIN ANALYZE.
     analyzed: Option<Box<Analyzed>>,
     has_ended: bool,
@@ -141,12 +142,11 @@ impl Fragment {
             query = Arc::clone(&new.query);
             analyzed = Some(Box::new(new));
         }
-        let formulas = query.indexes.as_slice().into();
         let (common, failures) = (Map::new(), Failures::default());
         let locked = LockedRows::default();
         let inputs = Inputs {
             tables,
-            formulas,
+            formulas: query.indexes.as_slice().into(),
             parameters,
             memory,
             common,
@@ -187,6 +187,7 @@ impl Fragment {
             locked,
             locking,
             returned: 0,
+            rows_read: 0,
             analyzed,
             has_ended: false,
         })
@@ -216,11 +217,13 @@ impl Fragment {
             eval: &self.eval,
             memory: &mut self.memory,
             rows: budget.rows.max(1),
+            rows_read: 0,
         };
         let progress = match (&mut self.analyzed, &mut self.root) {
             (Some(analyzed), root) => analyzed.step(root.operator(), &mut cx),
             (None, root) => root.operator().step(&mut cx),
         };
+        self.rows_read += cx.rows_read;
         // Expression values do not outlive a step. Anything that does has a reservation.
         self.eval.meter.begin(0);
         let noted = self.locked.size_bytes();
@@ -255,6 +258,11 @@ impl Fragment {
                 }))
             }
         }
+    }
+
+    /// How many rows of tables it has read so far, before any condition.
+    pub fn rows_read(&self) -> u64 {
+        self.rows_read
     }
 
     /// The size of its writes so far, so that the caller can enforce a limit early.

@@ -29,6 +29,8 @@ pub(crate) struct StepContext<'a> {
     pub memory: &'a mut Memory,
     /// How many rows may still be examined.
     pub rows: u32,
+    /// How many rows of tables the step has read.
+    pub rows_read: u64,
 }
 
 impl<'a> StepContext<'a> {
@@ -64,9 +66,10 @@ impl<'a> StepContext<'a> {
         work: impl FnOnce(&mut StepContext<'_>) -> T,
     ) -> T {
         let (storage, eval) = (self.storage, self.eval);
-        let mut inner = StepContext { storage, eval, memory, rows: self.rows };
+        let mut inner = StepContext { storage, eval, memory, rows: self.rows, rows_read: 0 };
         let worked = work(&mut inner);
         self.rows = inner.rows;
+        self.rows_read += inner.rows_read;
         worked
     }
 

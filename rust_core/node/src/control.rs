@@ -34,10 +34,12 @@ pub struct NodeSettings {
     pub intents_from_bytes: usize,
     /// The log size in bytes beyond which entries are not kept for absent members.
     pub log_bytes_max: u64,
+    /// How many statements `pg_stat_statements` tracks on this node; 0 disables that.
+    pub tracked_statements: usize,
 }
 
 /// A read starts within milliseconds of getting its timestamp, unless the process was paused.
-const KEEP_VERSIONS_NS: Nanos = 60_000_000_000;
+pub const KEEP_VERSIONS_NS: Nanos = 60_000_000_000;
 
 /// A transaction that writes less is one entry.
 const INTENTS_FROM_BYTES: usize = 2 << 20;
@@ -47,7 +49,7 @@ fn invalid(what: &str, error: &minicbor::decode::Error) -> Error {
 }
 
 /// Reads [memory bytes, cores, sessions, SQL memory bytes, milliseconds of a slow statement,
-/// `lan` | `shared` | `wan`, log bytes].
+/// `lan` | `shared` | `wan`, log bytes, tracked statements].
 pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
     let mut input = Decoder::new(bytes);
     let mut read = || -> Read<NodeSettings> {
@@ -64,6 +66,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
             keep_versions_ns: KEEP_VERSIONS_NS,
             intents_from_bytes: INTENTS_FROM_BYTES,
             log_bytes_max: input.u64()?,
+            tracked_statements: input.decode()?,
         })
     };
     read().map_err(|error| invalid("settings", &error))

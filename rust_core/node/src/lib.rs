@@ -10,6 +10,7 @@ pub mod core;
 pub mod health;
 pub mod session;
 
+pub use phantom_txn::recovery::{Source as RecoverySource, SystemRow};
 pub use phantom_types::functions::extensions::set_random_key;
 
 // The runtime does not know SQL, so its workers' stacks are checked here.

@@ -13,6 +13,7 @@ mod restore;
 mod search;
 mod security;
 mod serving;
+mod survivor;
 
 use phantom_query::catalog::Sharding;
 use phantom_sql::settings::{POSTGRES_VERSION, Settings};
@@ -46,6 +47,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<search::SearchMapping>()?;
     module.add_class::<security::Security>()?;
     module.add_class::<serving::Serving>()?;
+    module.add_class::<survivor::Survivor>()?;
     module.add_class::<reactor::Reactor>()
 }
 

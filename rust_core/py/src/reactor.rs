@@ -204,6 +204,10 @@ impl Reactor {
         self.say(Command::ShardSizes(token));
     }
 
+    fn statement_statistics(&self, token: u64, resets: bool) {
+        self.say(Command::StatementStatistics(token, resets));
+    }
+
     fn distributed_tables(&self, token: u64) {
         self.say(Command::DistributedTables(token));
     }

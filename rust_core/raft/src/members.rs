@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
-use phantom_base::{LogIndex, NodeId, ReplicaId, Set};
+use phantom_base::{LogIndex, NodeId, ReplicaId, Set, Term};
 
 use crate::Entry;
 
@@ -93,6 +93,12 @@ impl Members {
             members
         };
         Self { index: LogIndex(0), additions: 0, voters: on(voters), learners: on(learners) }
+    }
+
+    /// The term in which a group with this founding list begins. A group that is founded again, after
+    /// the loss of all its replicas, starts with additions, and so above all terms of its former life.
+    pub fn first_term(&self) -> Term {
+        Term(if self.index == LogIndex(0) { u64::from(self.additions) << 32 } else { 0 })
     }
 
     /// The voters, then the learners.
@@ -192,7 +198,7 @@ impl Members {
         };
         let mut bytes = Vec::new();
         put(&mut bytes, &self.voters);
-        if self.index > LogIndex(0) || !self.learners.is_empty() {
+        if self.index > LogIndex(0) || !self.learners.is_empty() || self.additions > 0 {
             put(&mut bytes, &self.learners);
             bytes.extend_from_slice(&self.index.0.to_le_bytes());
             bytes.extend_from_slice(&self.additions.to_le_bytes());

@@ -30,6 +30,7 @@
 /// 1048576 retention holds, the read of changes, snapshots with readable history, and the placement policy
 /// 2097152 writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications
 /// 16777216 control messages that make a node apply the newest catalog
+/// 134217728 frontiers, shards that are founded again, and statement statistics
 /// ```
 pub const FEATURES: u64 = 1
     | SUMS
@@ -48,6 +49,7 @@ pub const FEATURES: u64 = 1
     | CHANGES
     | FRAGMENTS
     | CATALOG_BARRIERS
+    | RECOVERY
     | SHARDS
     | CACHE
     | SEARCH
@@ -89,6 +91,8 @@ pub const SHARDS: u64 = 16_384;
 pub const FRAGMENTS: u64 = 65_536;
 /// Feature bit: control messages that make a node apply the newest catalog.
 pub const CATALOG_BARRIERS: u64 = 16_777_216;
+/// Feature bit: frontiers, shards that are founded again, and statement statistics.
+pub const RECOVERY: u64 = 134_217_728;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 pub const CACHE: u64 = 131_072;
 /// Feature bit: search indexes.

@@ -14,7 +14,8 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
 use phantom_lsm::{Batch, Direction, Engine, Keyspace, OpKind, Ops, Span};
-use phantom_mvcc::{Horizon, Mode};
+use phantom_mvcc::key::{DATA, value_of};
+use phantom_mvcc::{Fate, Horizon, Mode};
 use phantom_replication::entry::TxnId;
 use phantom_replication::{Applied, Observer, Replaced, records_span};
 
@@ -113,6 +114,30 @@ impl Part {
         let intents = list(input, |input| input.u64().map(Timestamp))?;
         Ok(Self { is_serializable, rows, locks, intents })
     }
+}
+
+/// Writes the end of a part: its rows and its outcome if it commits, else the end of its record.
+pub(crate) fn write_resolution(
+    (group, txn): (GroupId, TxnId),
+    record: Option<&Record>,
+    commit: Option<Timestamp>,
+    ops: &mut Batch,
+) {
+    let part = record.and_then(|record| record.part.as_ref());
+    for at in part.iter().flat_map(|part| &part.intents) {
+        commit.map_or(Fate::Aborted, Fate::Committed).write(group, *at, ops);
+    }
+    let (Some(record), Some(part), Some(commit)) = (record, part, commit) else {
+        return Record::delete(group, txn, ops);
+    };
+    for (key, row) in &part.rows {
+        match row {
+            Some(row) => ops.put_at(Keyspace(DATA), key, commit.0, &value_of(row)),
+            None => ops.delete_at(Keyspace(DATA), key, commit.0),
+        };
+    }
+    let participants = record.participants.clone();
+    Record { stamp: commit, participants, part: None }.put(group, txn, ops);
 }
 
 fn key_of(group: GroupId, txn: TxnId) -> Vec<u8> {

@@ -81,7 +81,7 @@ pub fn begin(
 }
 
 /// Loads a group's intent records from the engine, while none of its entries are applied.
-fn load(engine: &Engine, horizon: &Horizon, group: GroupId) -> Result<(), Error> {
+pub(crate) fn load(engine: &Engine, horizon: &Horizon, group: GroupId) -> Result<(), Error> {
     let answer = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
     let at = engine.snapshot();
     let (start, end) = records_span(group);

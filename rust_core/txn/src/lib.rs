@@ -11,6 +11,7 @@
 //! indexes                 the search and vector indexes of this node's replicas
 //! leader                  executes requests in a group that this node leads
 //! intent_records          the status of large transactions' intents
+//! recovery                the rows of a stopped survivor
 //! gateway                 routes this node's requests to leaders
 //! commit, span            commits and statements across several groups
 //! adapters                the interface of leaders and the gateway to replication
@@ -28,6 +29,7 @@ pub mod gateway;
 pub mod indexes;
 pub mod intent_records;
 pub mod leader;
+pub mod recovery;
 #[cfg(test)]
 mod scripts;
 pub mod span;

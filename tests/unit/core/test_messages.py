@@ -80,6 +80,8 @@ def test_tags_are_the_protocol() -> None:
         "CatalogWanted": 52,
         "CatalogApplied": 53,
         "SearchPart": 60,
+        "ActivityWanted": 80,
+        "ActivityPart": 81,
     }
 
 

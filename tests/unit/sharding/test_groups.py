@@ -65,7 +65,7 @@ class FakeNode:
             assert write.seen in (None, self.rows.get(key, Row(b"", 0)).version)
             self.rows[key] = Row(write.value, next(self.versions))
 
-    async def found_group(self, group, founders):
+    async def found_group(self, group, founders, _additions):
         return self.founded.setdefault(group, founders) is founders
 
     def campaign(self, groups):

@@ -1,4 +1,4 @@
-"""Citus's functions for moving shards, and ALTER SYSTEM.
+"""Citus's functions for moving shards, `pg_stat_statements`, and ALTER SYSTEM.
 
 The core has checked a call's rights and the types of its arguments
 (`rust_core/sql/src/statement/cluster_calls.rs`). Values travel as text, and a table as its OID. A
@@ -20,6 +20,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import AUDIT, SHARD_ID_FACTOR
+from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import check_parameters
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.sharding.jobs import ClusterState, Progress
@@ -55,12 +56,15 @@ class Result:
 class ClusterFunctions:
     """Answers the sessions' calls."""
 
-    def __init__(self, operations: Operations, publish: Callable[[], None]) -> None:
+    def __init__(
+        self, operations: Operations, publish: Callable[[], None], statements: Statements
+    ) -> None:
         """`publish` gives the core the current placements and settings, which sessions show."""
         self._operations = operations
         self._survey = operations.survey
         self._node = operations.survey.node
         self._publish = publish
+        self._statements = statements
         self._functions: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "citus_rebalance_start": self._start,
             "citus_rebalance_status": self._status,
@@ -72,6 +76,8 @@ class ClusterFunctions:
             "citus_drain_node": self._drain,
             "citus_remove_node": self._drain,
             "pg_reload_conf": self._reload,
+            "pg_stat_statements": self._list_statements,
+            "pg_stat_statements_reset": self._reset_statements,
             "ALTER SYSTEM": self._alter_system,
         }
 
@@ -89,6 +95,13 @@ class ClusterFunctions:
         else:
             self._publish()
             self._node.answer_call(session, call.event, result.rows, result.remarks)
+
+    async def _list_statements(self, call: CallWanted) -> Result:
+        shows_text = call.arguments.get("showtext") != "f"
+        return Result(*await self._statements.rows(call.role, shows_text=shows_text))
+
+    async def _reset_statements(self, _call: CallWanted) -> Result:
+        return Result(remarks=await self._statements.reset())
 
     async def _start(self, call: CallWanted) -> Result:
         rules = Rules(balances=call.arguments.get("drain_only") != "t")

@@ -113,6 +113,11 @@ class Survey:
             entry.id, entry.name, condition, is_reachable, not seen.is_nofailover, entry.labels
         )
 
+    def is_heard(self, node: int) -> bool:
+        """Whether a node is a member that this node, or any that it reaches, has a link to."""
+        members = [it for it in self._roster.members() if it.state not in AWAY]
+        return any(it.node == node or (it.report and node in it.report.linked) for it in members)
+
     def preferred_nodes(self) -> set[int]:
         """Return the members in the preferred region; none if there is no such region."""
         region, live = self.store.state.policy.prefer, self.membership.nodes.live

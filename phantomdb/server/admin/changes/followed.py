@@ -5,8 +5,9 @@ shows what a name meant at that timestamp, so no state is needed. Changes contin
 the names still mean the same objects, and every change of a row has left a version.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Self
 
 import cbor2
 
@@ -14,6 +15,7 @@ from phantomdb.base.errors import by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog.descriptors import TABLE, Table
 from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
+from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import Node
 from phantomdb.core.changes import Changes, KeyRange
 
@@ -52,6 +54,13 @@ class Followed:
             "reset": self.after is None,
             "altered": str(self.altered),
         }
+
+    def reset_if_emptied(self, placements: Mapping[int, Placement], upto: int) -> Self:
+        """Send all rows if a shard was abandoned in the window, which has left no versions."""
+        groups = self.table.sharding.groups if self.table.sharding else ()
+        emptied = (placements[it].emptied_at for it in groups if it in placements)
+        is_emptied = any(self.after is not None and self.after <= at < upto for at in emptied if at)
+        return replace(self, after=None) if is_emptied else self
 
     def parts(self) -> list[KeyRange]:
         """Return its keys in each shard."""

@@ -38,6 +38,12 @@ async def _abandoned(survey: Survey) -> list[int]:
     return dead
 
 
+def _check_not_emptied(survey: Survey, group: int, since: int) -> None:
+    """Refuse to read across the abandonment of a shard, which has left no versions."""
+    if (placement := survey.store.placements.get(group)) and since <= placement.emptied_at > 0:
+        raise by_sqlstate("72000", f"the rows of group {group} were lost with its nodes")
+
+
 async def _audit(call: Call, after: int | None, upto: int) -> None:
     """Audit each full backup, and each session that follows the changes."""
     full = {"read": "full backup", "ts": str(upto)}
@@ -63,6 +69,7 @@ async def plan(call: Call) -> Response:
     for group in range(1, survey.store.end + 1):
         if group in skipped:
             continue
+        _check_not_emptied(survey, group, upto if after is None else after)
         whole, splits = KeyRange.of_group(group), []
         if after is None:
             size_bytes = await changes.size_bytes(group, upto)
@@ -88,5 +95,8 @@ async def read_page(call: Call) -> Response:
     after, upto = await window(node, body)
     await _audit(call, after, upto)
     page = await Changes(node.reactor).read(keys, after, upto, _PAGE_BYTES, for_text=False)
+    _check_not_emptied(
+        call.services.rebalancing.survey, keys.group, upto if after is None else after
+    )
     headers = (("phantom-next", _encode(page.rest)),) if page.rest else ()
     return Response(200, page.versions, "application/octet-stream", headers)

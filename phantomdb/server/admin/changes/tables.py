@@ -113,6 +113,10 @@ async def read_changes(call: Call) -> Response:
     # It is in the query, which earlier releases ignore. They refuse unknown keys of the body.
     by_number = parse_qs(call.request.query).get("columns") == ["numbered"]
     tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
+    store = call.services.rebalancing.survey.store
+    if any(it.table.sharding and it.after is not None for it in tables):
+        await store.refresh()
+        tables = [it.reset_if_emptied(store.placements, upto) for it in tables]
     if not position and (renamed := await find_renamed(changes, tables, node.hlc())):
         message = f'table "{renamed.name}" had another name at timestamp {upto}'
         if body.get("to") is None:

@@ -241,6 +241,7 @@ impl Operator for Scan {
             }
             self.batch_rows = (self.batch_rows * 2).min(BATCH_ROWS);
             self.reserve(cx)?;
+            cx.rows_read += self.raw.ends.len() as u64;
             let batch = self.decode(cx)?;
             if batch.rows() > 0 {
                 return Ok(Progress::Batch(batch));

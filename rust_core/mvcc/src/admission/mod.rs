@@ -381,6 +381,11 @@ impl Admissions {
         }
     }
 
+    /// The least timestamp of the proposals in flight and the prepared parts.
+    pub fn oldest_proposed(&self) -> Option<Timestamp> {
+        self.proposed.values().min().copied()
+    }
+
     /// Whether `read` would queue a read of this key at timestamp `r`.
     pub fn is_committing(&self, key: &[u8], r: Timestamp) -> bool {
         let is_below = |owner: Owner| self.proposed.get(&owner).is_some_and(|commit| *commit <= r);

@@ -9,8 +9,8 @@
 //! not collected before every read sees them. Collection sets no timer: an idle node has nothing to
 //! collect.
 //!
-//! The horizon stays below the retention holds, unless the disk is short of space. A node that has
-//! started, or has lost touch with the catalog's group, may not know them all. Its horizon therefore
+//! The horizon stays below the retention holds and frontiers, unless the disk is short of space. A node that
+//! has started, or has lost touch with the catalog's group, may not know them all. Its horizon therefore
 //! waits for a read barrier there.
 
 use std::sync::OnceLock;
@@ -117,7 +117,8 @@ impl NodeCore {
         let held = if is_short {
             Timestamp::MAX
         } else {
-            self.catalog.holds().oldest(self.replication.hlc())
+            let held = self.catalog.holds().oldest(self.replication.hlc());
+            held.min(self.replication.least_frontier())
         };
         let may_collect = is_short || self.collection.holds == HoldsState::Current;
         if may_collect || held < Timestamp::MAX {

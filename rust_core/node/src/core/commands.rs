@@ -172,6 +172,11 @@ impl NodeCore {
         self.sessions.temporary_schemas()
     }
 
+    /// This node's share of `pg_stat_statements` as CBOR. With `resets`, it is emptied first.
+    pub fn statement_statistics(&mut self, resets: bool) -> Vec<u8> {
+        self.sessions.statement_statistics(resets)
+    }
+
     /// The login data of a role for a client at address `from`, as CBOR (`Sessions::role`).
     pub fn role(&mut self, name: &str, from: &str) -> Vec<u8> {
         let (sessions, services) = self.split(self.clock.monotonic_ns());

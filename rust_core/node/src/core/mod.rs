@@ -183,6 +183,7 @@ fn configure(
 ) {
     sessions.set_incarnation(replication.incarnation());
     sessions.set_slow_threshold(settings.slow_statement_ns);
+    sessions.track_statements(settings.tracked_statements);
     sessions.set_clock(Arc::clone(clock));
     sessions.draw_from(SecureRandom::drawn(&mut *random));
     let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);

@@ -15,6 +15,7 @@
 //! decisions          requests to the control plane
 //! cancel             cancellation and timeouts
 //! slow               statement timing, the slow statement log
+//! statistics         `pg_stat_statements`
 //! transaction        uncommitted writes, COMMIT
 //! sequences          `setval`
 //! roles              logins and privileges
@@ -34,6 +35,7 @@ mod run;
 mod sequences;
 mod slow;
 mod state;
+mod statistics;
 mod temporary;
 #[cfg(test)]
 mod tests;
@@ -59,6 +61,7 @@ use internal_requests::notifications::Listeners;
 use plans::PlanCache;
 use slow::{Slow, Wait};
 use state::{Again, Session, Stage};
+use statistics::Statistics;
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
@@ -153,6 +156,7 @@ pub struct Sessions {
     started: Option<i64>,
     statements: u64,
     slow: Slow,
+    statistics: Statistics,
     /// The clock for the timings of EXPLAIN ANALYZE.
     clock: Option<Arc<dyn Clock>>,
     /// Cancel requests to forward to other nodes.
@@ -210,6 +214,7 @@ impl Sessions {
             started: None,
             statements: 0,
             slow: Slow::new(0),
+            statistics: Statistics::default(),
             clock: None,
             cancels: Vec::new(),
             catalog_waits: Vec::new(),
@@ -252,6 +257,19 @@ impl Sessions {
     /// Sets the threshold of the slow statement log; 0 disables it.
     pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
         self.slow = Slow::new(limit_ns);
+    }
+
+    /// Sets how many statements `pg_stat_statements` tracks; 0 disables it.
+    pub fn track_statements(&mut self, count: usize) {
+        self.statistics = Statistics::new(count);
+    }
+
+    /// The counters of `pg_stat_statements` as CBOR. With `resets`, they are discarded first.
+    pub fn statement_statistics(&mut self, resets: bool) -> Vec<u8> {
+        if resets {
+            self.statistics.reset();
+        }
+        self.statistics.encode()
     }
 
     /// Sets the clock for the timings of EXPLAIN ANALYZE.

@@ -11,9 +11,12 @@
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, SqlState};
+use phantom_query::bound::Command;
+use phantom_sql::statement::Prepared;
 use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::{PgSession, Progress};
 
+use super::statistics::Execution;
 use super::{SessionId, Sessions, TxnServices};
 
 /// The limit on logged statements per second. People read the log, and a slow node has other work.
@@ -62,6 +65,8 @@ pub struct Timing {
     failed: Option<SqlState>,
     /// Whether the statement has finished, and only its response remains to be produced.
     is_over: bool,
+    /// The execution that `pg_stat_statements` counts. Preparing a statement is none.
+    execution: Option<Execution>,
 }
 
 impl Timing {
@@ -70,6 +75,33 @@ impl Timing {
         self.since.get_or_insert(now);
         if !self.keeps_text {
             self.text = Some(Arc::clone(text));
+        }
+    }
+
+    /// Has `pg_stat_statements` count the statement that is being timed.
+    pub fn track(&mut self, statement: &Prepared) {
+        let reads_by_key = statement.query().is_some_and(|planned| {
+            let is_insert = matches!(planned.query.command, Command::Insert(_));
+            planned.point.is_some() && !planned.tables.is_empty() && !is_insert
+        });
+        let (text, parameter_count) = (Arc::clone(&statement.text), statement.parameters.len());
+        let rows_read = self.execution.as_ref().map_or(0, |it| it.rows_read);
+        self.execution = Some(Execution { text, parameter_count, reads_by_key, rows_read });
+    }
+
+    /// Like `track`, for a COMMIT that has something to commit.
+    pub fn track_commit(&mut self) {
+        if self.since.is_some() && self.execution.is_none() {
+            let (text, reads_by_key) = ("COMMIT".into(), false);
+            self.execution =
+                Some(Execution { text, parameter_count: 0, reads_by_key, rows_read: 0 });
+        }
+    }
+
+    /// Adds rows that the statement has scanned.
+    pub fn note_rows_read(&mut self, count: u64) {
+        if let Some(execution) = &mut self.execution {
+            execution.rows_read = execution.rows_read.saturating_add(count);
         }
     }
 
@@ -239,6 +271,10 @@ impl Sessions {
         let Some(session) = self.live.get_mut(&id) else { return };
         let Some((took_ns, timing)) = session.timing.finish(services.now) else { return };
         self.tally.statements.add(took_ns);
+        if let Some(execution) = &timing.execution {
+            let rows = timing.failed.is_none().then_some(timing.rows);
+            self.statistics.count((&session.pg, &self.catalog), execution, (took_ns, rows));
+        }
         if self.slow.count_if_slow(services.now, took_ns) {
             let event = encode(took_ns, &timing, &session.pg, &session.from);
             self.slow.events.push(event);

@@ -119,6 +119,10 @@ impl Connections {
                 let schemas = control::encode_bytes(&core.temporary_schemas());
                 self.events.push_back(Event::Ended(token, schemas));
             }
+            Command::StatementStatistics(token, resets) => {
+                let counters = control::encode_bytes(&core.statement_statistics(resets));
+                self.events.push_back(Event::Ended(token, counters));
+            }
             Command::ShardSizes(token) => {
                 let sizes = control::encode_bytes(&core.shard_sizes());
                 self.events.push_back(Event::Ended(token, sizes));

@@ -153,6 +153,8 @@ pub enum Command {
     DistributedTables(u64),
     /// Lists the estimated size of each shard.
     ShardSizes(u64),
+    /// Asks for this node's statement statistics: a token, and whether to reset them first.
+    StatementStatistics(u64, bool),
     /// Founds this node's replica of a shard group whose voters are the cluster's founders.
     AddGroup(GroupId),
     /// Changes members, makes or drops a replica, or moves a snapshot: a token, and CBOR.

@@ -306,6 +306,7 @@ impl Simulation for Cluster {
         // The sockets of the previous process are gone.
         self.net.crash(n, true);
         let settings = NodeSettings {
+            tracked_statements: 10,
             memory_bytes: 16 << 20,
             cores: 2,
             sessions_max: self.plan.sessions,

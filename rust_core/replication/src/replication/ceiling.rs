@@ -3,8 +3,8 @@
 //!
 //! The horizon is only in memory. It never passes the clock's durable bound minus the time for which
 //! versions are kept, and never the *ceiling*, a slot of the log that follows the oldest retention
-//! hold. So the lower of the two is a floor for reads of history after a restart. A node that has
-//! never known a hold has no ceiling, and writes nothing.
+//! hold or frontier. So the lower of the two is a floor for reads of history after a restart. A node that
+//! has never known either has no ceiling, and writes nothing.
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Lsn, Timestamp};
@@ -26,15 +26,19 @@ impl Ceiling {
         let stored = stored.transpose().map_err(|_| Error::Damaged("the ceiling".into()))?;
         Ok(Self { durable: stored.map_or(Timestamp::MAX, Timestamp), pending: None })
     }
+
+    /// The limit of collection for a clock with this durable bound.
+    pub fn limit(&self, bound: Timestamp, keep_ms: u64) -> Timestamp {
+        let by_clock = Timestamp::from_ms(bound.ms().saturating_sub(keep_ms));
+        self.pending.map_or(self.durable, |(_, new)| new.min(self.durable)).min(by_clock)
+    }
 }
 
 impl Replication {
     /// The timestamp that the horizon must not pass, if versions are kept for `keep_ms`. Right after
     /// a start, no earlier horizon has passed it either.
     pub fn collection_limit(&self, keep_ms: u64) -> Timestamp {
-        let Ceiling { durable, pending } = self.ceiling;
-        let by_clock = Timestamp::from_ms(self.stamps.bound().ms().saturating_sub(keep_ms));
-        pending.map_or(durable, |(_, new)| new.min(durable)).min(by_clock)
+        self.ceiling.limit(self.stamps.bound(), keep_ms)
     }
 
     /// Moves the ceiling towards `wanted`, which must not be below the horizon. A higher ceiling takes

@@ -49,6 +49,8 @@ pub mod node_slot {
     pub const DROPPED: u64 = 8;
     /// The ceiling of garbage collection, u64.
     pub const CEILING: u64 = 9;
+    /// The frontiers of all groups.
+    pub const FRONTIERS: u64 = 10;
 }
 
 /// `state` slots of a group's stream.

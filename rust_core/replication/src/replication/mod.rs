@@ -40,12 +40,14 @@ mod drive;
 mod error;
 mod formation;
 mod free_space;
+mod frontiers;
 mod groups;
 mod log_view;
 mod peers;
 mod restore;
 mod routes;
 mod snapshots;
+mod survivor;
 mod syncs;
 mod workers;
 
@@ -70,12 +72,14 @@ pub use groups::stored::records_span;
 pub use peers::{Peer, Peers, Received, require_features};
 pub use restore::{RestoredRow, Restorer};
 pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
+pub use survivor::{SurvivingReplica, Survivor};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
 
 use ceiling::Ceiling;
 use clock::{Stamps, read_support};
 use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
+use frontiers::Frontiers;
 use groups::stored::{self, Dropped, Found};
 use peers::{Features, read_features};
 use snapshots::Snapshots;
@@ -196,6 +200,7 @@ pub struct Replication {
     machine: Machine,
     stamps: Stamps,
     ceiling: Ceiling,
+    frontiers: Frontiers,
     links: Map<NodeId, Link>,
     features: Features,
     barriers: Barriers,
@@ -274,6 +279,7 @@ impl Replication {
         let mut opened = Self {
             peers: Peers::read(&log, &formation)?,
             ceiling: Ceiling::read(&log)?,
+            frontiers: Frontiers::read(&log)?,
             formation,
             incarnation,
             runtime,

@@ -31,6 +31,7 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "citus", version: "12.1-1", comment: "distributed tables", marker: CITUS_SCHEMA, is_in_public: false },
     Extension { name: "vector", version: "0.8.0", comment: "vector data type and hnsw access method", marker: vector::EXTENSION_MARKER, is_in_public: true },
     Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
+    Extension { name: "pg_stat_statements", version: "1.10", comment: "execution statistics of SQL statements", marker: "pg_statements", is_in_public: false },
     Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", marker: PGCRYPTO_MARKER, is_in_public: true },
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
 ];

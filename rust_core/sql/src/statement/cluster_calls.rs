@@ -1,4 +1,5 @@
-//! Functions that the control plane runs: Citus's functions for moving shards, and ALTER SYSTEM.
+//! Functions that the control plane runs: Citus's functions for moving shards, `pg_stat_statements`, and
+//! ALTER SYSTEM.
 //!
 //! A function's result is the system relation of the same name. The session sends the call to the control
 //! plane (`phantomdb/control/sharding/rebalancing/functions.py`), and then runs its query over the
@@ -15,6 +16,9 @@ use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, TypeId, format};
 
 /// The OIDs of the relations that are results of functions.
 pub const RESULTS: RangeInclusive<u32> = 9_320..=9_339;
+
+/// The function whose result can also be read as a view.
+pub const STATEMENTS: &str = "pg_stat_statements";
 
 /// The name and type of a parameter.
 pub type Parameter = (&'static str, TypeId);
@@ -63,7 +67,7 @@ pub static ALTER_SYSTEM: ClusterFunction =
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 11] = [
+static FUNCTIONS: [ClusterFunction; 13] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -75,6 +79,8 @@ static FUNCTIONS: [ClusterFunction; 11] = [
     action("citus_drain_node", &[HOST, PORT, MODE, STRATEGY], 2),
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
+    inquiry(STATEMENTS, &[("showtext", TypeId::BOOL)]),
+    action("pg_stat_statements_reset", &[], 0),
 ];
 
 /// The functions of this name.

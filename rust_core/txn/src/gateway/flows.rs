@@ -293,6 +293,9 @@ impl Gateway {
             Reply::Sequences(sequences) => {
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
+            Reply::RowsRead(count) => {
+                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::RowsRead(count)));
+            }
             Reply::Finished { count, commit } => {
                 self.finish(id, FlowEvent::Finished(count, commit));
             }

@@ -183,13 +183,15 @@ pub enum Effect {
     Notify(Owner, FlowEvent),
 }
 
-/// A result of a flow, delivered to its owner. All but `Rows` and `Sequences` end the flow.
+/// A result of a flow, delivered to its owner. All but `Rows`, `Sequences` and `RowsRead` end the flow.
 #[derive(Debug)]
 pub enum FlowEvent {
     /// A part of the result rows.
     Rows(Delivery),
     /// The statement's effects on sequences.
     Sequences(SideEffects),
+    /// The number of rows that a part of the statement has scanned.
+    RowsRead(u64),
     /// Rows of system relations.
     SystemRows(SystemRows),
     /// Success, with the row count and the commit timestamp.

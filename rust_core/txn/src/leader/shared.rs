@@ -39,6 +39,8 @@ pub struct Shared {
     pub records: Records,
     /// Whether a request has waited long enough for the deadlock detector to look.
     pub has_long_wait: bool,
+    /// Whether all gateways can read `Reply::RowsRead`.
+    pub reports_rows_read: bool,
     /// How many deadlocks across groups were broken here.
     pub deadlocks: u64,
     /// The applied catalog.
@@ -77,6 +79,7 @@ impl Shared {
             engine,
             records: Records::new(Arc::clone(&horizon)),
             has_long_wait: false,
+            reports_rows_read: false,
             deadlocks: 0,
             horizon,
             commits: Arc::default(),

@@ -29,6 +29,7 @@ use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::catalog::Table;
 use phantom_replication::Replication;
+use phantom_replication::features::RECOVERY;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory};
@@ -270,6 +271,14 @@ impl Flows<'_, '_> {
     fn report_sequences(&mut self, drawn: phantom_types::SideEffects) {
         if !drawn.is_empty() {
             self.notify(FlowEvent::Sequences(drawn));
+        }
+    }
+
+    /// Reports scanned rows, unless the statement's gateway may run a release that cannot read that.
+    fn report_rows_read(&mut self, count: Option<u64>) {
+        let features = self.context.replication.common_features();
+        if let Some(count) = count.filter(|_| features & RECOVERY != 0) {
+            self.notify(FlowEvent::RowsRead(count));
         }
     }
 

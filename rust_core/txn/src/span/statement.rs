@@ -290,6 +290,7 @@ impl Statement {
 
     /// Takes a step back from its worker.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
+        flows.report_rows_read(stepped.rows_read());
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 self.run.parked = Some(stepped.running);

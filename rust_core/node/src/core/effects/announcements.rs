@@ -4,16 +4,17 @@
 //! [0, [[group, term, [voter..]]..]]      all groups that the sender leads
 //! [1, timestamp]                         its oldest running read, while that is old
 //! [2, [[set, [[relation, bytes]..]]..]]  sizes in the shards that it leads
+//! [3, [[group, index, timestamp]..]]     the frontiers of the groups that it leads
 //! ```
 //!
-//! Routes are sent when they change and on every new link. The other two are repeated.
+//! Routes are sent when they change and on every new link. The others are repeated.
 
 use minicbor::Decoder;
 use minicbor::decode::Error as Wrong;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_mvcc::key::set_of_group;
 use phantom_replication::Route;
-use phantom_replication::features::MEMBERS;
+use phantom_replication::features::{MEMBERS, RECOVERY};
 use phantom_replication::frame::Section;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_txn::catalog::ShardSizes;
@@ -35,6 +36,7 @@ pub struct Announcements {
     led: Map<GroupId, Route>,
     informed: Set<NodeId>,
     next_look: Nanos,
+    next_frontiers: Nanos,
     has_old_read: bool,
     /// The applied index at which the sizes of each led shard were last sent.
     measured: Map<GroupId, LogIndex>,
@@ -49,6 +51,7 @@ impl Announcements {
             led: Map::new(),
             informed: Set::new(),
             next_look: 0,
+            next_frontiers: 0,
             has_old_read: false,
             measured: Map::new(),
             sizes: runtime.mailbox(),
@@ -95,6 +98,14 @@ impl NodeCore {
             self.announce_old_read();
             self.measure_shards();
         }
+        let has_recovery = self.replication.common_features() & RECOVERY != 0;
+        self.leaders.report_rows_read(has_recovery);
+        // Without shards, any prefix of the catalog's group is a consistent cut.
+        let needs_frontiers = self.replication.has_shards() && self.replication.nodes().count() > 1;
+        if has_recovery && needs_frontiers && now >= self.announcements.next_frontiers {
+            self.announcements.next_frontiers = now + LOOK_EVERY_NS / 2;
+            self.announce_frontiers();
+        }
     }
 
     pub(super) fn linked_peers(&self) -> Vec<NodeId> {
@@ -128,6 +139,22 @@ impl NodeCore {
                 self.announcements.measured.clear();
             }
         }
+    }
+
+    fn announce_frontiers(&mut self) {
+        let mut frontiers = Vec::new();
+        for group in self.announcements.led.keys().copied() {
+            let both = self.leaders.get(group).zip(self.replication.leased_stamp(group));
+            if let Some(at) = both.and_then(|((leader, _), stamp)| leader.frontier(stamp)) {
+                let index = self.replication.applied_index(group);
+                self.replication.note_frontier(group, index, at);
+                frontiers.push((group.0, index.0, at.0));
+            }
+        }
+        if !frontiers.is_empty() {
+            self.broadcast(&encode(3, frontiers));
+        }
+        self.replication.log_frontiers();
     }
 
     fn announce_old_read(&mut self) {
@@ -177,6 +204,11 @@ impl NodeCore {
                 self.announcements.peer_reads.insert(peer, (Timestamp(input.u64()?), until));
             }
             2 => self.catalog.note_remote_sizes(input.decode()?),
+            3 => {
+                for (group, index, at) in input.decode::<Vec<(u64, u64, u64)>>()? {
+                    self.replication.note_frontier(GroupId(group), LogIndex(index), Timestamp(at));
+                }
+            }
             kind => return Err(Wrong::message(format!("announcement {kind}"))),
         }
         Ok(())

@@ -51,6 +51,10 @@ impl Sessions {
         let Again { statement, parameters, is_part, rebound, values } = begun;
         session.timing.begin(services.now, &statement.text);
         session.timing.wait(services.now, None);
+        // Internal sessions have no address.
+        if self.statistics.is_on() && !session.from.is_empty() {
+            session.timing.track(&statement);
+        }
         let mut runs = statement.clone();
         let mut failed = None;
         if statement.asks_settings() {
@@ -77,13 +81,11 @@ impl Sessions {
         let running = Running::new(Some(runs.clone()), parameters.clone(), is_part);
         self.run_next(services, id, Running { rebound, ..running });
         if let Some(error) = failed {
-            self.fail_running(services, id, error);
-            return;
+            return self.fail_running(services, id, error);
         }
         if let Err(error) = self.check_needs(id, &statement.needs) {
             if rebound > 0 {
-                self.fail_running(services, id, error);
-                return;
+                return self.fail_running(services, id, error);
             }
             // A privilege granted through another node may not be applied here yet.
             let session = self.live.get_mut(&id).expect("it has just asked");
@@ -96,8 +98,7 @@ impl Sessions {
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
             session.timing.wait(services.now, Some(Wait::Text));
-            self.prepare_again(id);
-            return;
+            return self.prepare_again(id);
         }
         match &runs.body {
             Body::Query(_) if self.has_internal_requests(id, &runs) => {

@@ -41,6 +41,7 @@ impl Sessions {
                 return self.cancel(services, id, error);
             }
             FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
+            FlowEvent::RowsRead(count) => return session.timing.note_rows_read(count),
             FlowEvent::Sequences(sequences) => {
                 session.pg.note_sequences(&sequences);
                 running.sets = sequences.set;

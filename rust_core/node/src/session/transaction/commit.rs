@@ -48,6 +48,10 @@ impl Sessions {
         if participants.is_empty() {
             return self.resume(id, done);
         }
+        let session = self.live.get_mut(&id).expect("it commits");
+        if self.statistics.is_on() && !session.from.is_empty() {
+            session.timing.track_commit();
+        }
         let procedure = if transaction.changes_catalog {
             Procedure::SchemaChange(Box::default())
         } else {

@@ -63,11 +63,12 @@ impl Replication {
         }
         let (stream, slot) = (Stream(gid.0), group_slot::CONFIGURATION);
         self.log.push(&[Record::State { stream, slot, bytes: &members.encode() }])?;
+        let hard = HardState { term: members.first_term(), ..HardState::default() };
         let restored = Restored {
             gid,
             me,
             members,
-            hard: HardState::default(),
+            hard,
             applied: LogIndex(0),
             spares_full: spares_full(gid),
             is_installing: false,
@@ -141,6 +142,9 @@ impl Replication {
         } else {
             self.marks.remove(&gid);
             self.floors.remove(&gid);
+            if self.frontiers.forget_replica(gid) {
+                self.log_frontiers();
+            }
         }
         self.replaced.insert(gid);
         if gid <= GroupId::ROWS {

@@ -65,6 +65,12 @@ fn decode_dropped(bytes: &[u8]) -> std::result::Result<Dropped, Truncated> {
     Ok(dropped)
 }
 
+pub fn read_dropped(log: &Log) -> Result<Dropped> {
+    let dropped = log.node_state(node_slot::DROPPED).map(|bytes| decode_dropped(&bytes));
+    let dropped = dropped.transpose().map_err(|_| Error::Damaged("the dropped replicas".into()))?;
+    Ok(dropped.unwrap_or_default())
+}
+
 /// The replicas that a start has found.
 #[derive(Default)]
 pub struct Found {
@@ -82,9 +88,7 @@ pub struct Found {
 /// Adds every replica in the log to the machine.
 pub fn restore(machine: &mut Machine, engine: &Engine, node: NodeId, now: Nanos) -> Result<Found> {
     let log = engine.log();
-    let dropped = log.node_state(node_slot::DROPPED).map(|bytes| decode_dropped(&bytes));
-    let dropped = dropped.transpose().map_err(|_| Error::Damaged("the dropped replicas".into()))?;
-    let mut found = Found { dropped: dropped.unwrap_or_default(), ..Found::default() };
+    let mut found = Found { dropped: read_dropped(log)?, ..Found::default() };
     let view = LogView::new(log);
     for stream in log.streams() {
         let mut restored = read_slots(log, stream, node)?;
@@ -110,7 +114,7 @@ pub fn restore(machine: &mut Machine, engine: &Engine, node: NodeId, now: Nanos)
 }
 
 /// A replica as its stream describes it, applied up to its last released entry.
-fn read_slots(log: &Log, stream: Stream, node: NodeId) -> Result<Restored> {
+pub fn read_slots(log: &Log, stream: Stream, node: NodeId) -> Result<Restored> {
     let gid = GroupId(stream.0);
     let damaged = |what: &str| Error::Damaged(format!("{what} of stream {}", stream.0));
     let slot = log.state(stream, group_slot::CONFIGURATION);
@@ -120,14 +124,14 @@ fn read_slots(log: &Log, stream: Stream, node: NodeId) -> Result<Restored> {
     let me = me.ok_or_else(|| Error::Damaged(format!("{gid} has no replica on {node}")))?;
     let hard = match log.state(stream, group_slot::HARD_STATE) {
         Some(bytes) => decode_hard_state(&bytes).map_err(|_| damaged("the state"))?,
-        None => HardState::default(),
+        None => HardState { term: members.first_term(), ..HardState::default() },
     };
     let is_installing = log.state(stream, group_slot::INSTALLING).is_some_and(|it| *it == [1]);
     let applied = LogIndex(log.bounds(stream).first - 1);
     Ok(Restored { gid, me, members, hard, applied, spares_full: spares_full(gid), is_installing })
 }
 
-fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {
+pub fn read_mark(engine: &Engine, gid: GroupId) -> Result<Mark> {
     let mark = apply::read_mark(engine, None, gid, LogIndex(engine.position(gid.0)))?;
     let bounds = engine.log().bounds(Stream(gid.0));
     if bounds.first > mark.index.0 + 1 || bounds.last < mark.index.0 {
@@ -145,7 +149,7 @@ fn read_members(engine: &Engine, gid: GroupId) -> Result<Option<Members>> {
     members.map_err(|error| Error::Damaged(format!("{gid}: {error}")))
 }
 
-fn read_floor(engine: &Engine, gid: GroupId) -> Result<Timestamp> {
+pub fn read_floor(engine: &Engine, gid: GroupId) -> Result<Timestamp> {
     let stored = engine.get(None, Keyspace::APPLIED, &floor_key(gid))?;
     let floor = stored.map(|bytes| Reader::new(&bytes).u64()).transpose();
     let floor = floor.map_err(|_| Error::Damaged(format!("the floor of {gid}")))?;

@@ -286,6 +286,20 @@ impl<'a> Chunk<'a> {
     }
 }
 
+/// Applies all entries that follow `mark` in the log, committed or not, and returns the new mark.
+pub fn apply_whole_log(engine: &Engine, gid: GroupId, mut mark: Mark) -> Result<Mark> {
+    let (log, stream) = (engine.log(), Stream(gid.0));
+    while mark.index.0 < log.bounds(stream).last {
+        let entries = log.read(stream, mark.index.next().0, CHUNK_BYTES)?;
+        let chunk = Chunk::decode(gid, mark, &entries.list)?;
+        assert!(chunk.mark.index > mark.index, "{gid}: the log gives the entries that it has");
+        engine.apply(&chunk.ops(), &[(gid.0, chunk.mark.index.0)], log.durable())?;
+        engine.run_jobs()?;
+        mark = chunk.mark;
+    }
+    Ok(mark)
+}
+
 /// The apply state, shared between the worker and the node's thread.
 pub struct Applier {
     engine: Arc<Engine>,

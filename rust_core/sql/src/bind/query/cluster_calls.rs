@@ -5,6 +5,7 @@ use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, Query};
+use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId};
 
 use crate::bind::ddl::citus::{arguments_by_position, lone_call, name_of};
@@ -12,7 +13,7 @@ use crate::bind::utility::bind_set;
 use crate::bind::{Binder, Bound, BoundStatement};
 use crate::statement::Utility;
 use crate::statement::cluster_calls::{
-    ALTER_SYSTEM, ClusterCall, ClusterFunction, functions_named,
+    ALTER_SYSTEM, ClusterCall, ClusterFunction, RESULTS, STATEMENTS, functions_named,
 };
 
 fn node(node: Node) -> protobuf::Node {
@@ -58,6 +59,18 @@ impl Binder<'_> {
         let arguments = self.call_arguments(call, function.parameters, &given)?;
         self.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
         Ok(true)
+    }
+
+    /// Records a call of `pg_stat_statements`, if `table` is that view.
+    pub(in crate::bind) fn note_statements_view(&mut self, table: &Table) -> Result<()> {
+        let is_view = table.name == STATEMENTS && RESULTS.contains(&table.oid);
+        let Some(function) = functions_named(STATEMENTS).find(|_| is_view) else { return Ok(()) };
+        let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
+        let other = self.cluster_call.get_or_insert(call).function;
+        if other != function {
+            return Err(Error::unsupported(format!("{STATEMENTS} beside {}", other.shown())));
+        }
+        Ok(())
     }
 
     /// Binds ALTER SYSTEM, as a call and a query that is never run.

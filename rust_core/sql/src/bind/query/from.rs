@@ -100,6 +100,7 @@ impl Binder<'_> {
         let table = self.look_up(range)?;
         self.reads(range, &table);
         self.add_relation(&table)?;
+        self.note_statements_view(&table)?;
         Ok(table)
     }
 

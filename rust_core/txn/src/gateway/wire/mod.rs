@@ -41,6 +41,7 @@
 //!               [8, flow, [[sequence, value]..], [[sequence, value, is called]..]]   values drawn and set
 //!               [9, flow, grant]                           the transaction is registered
 //!               [10, flow, reply]                          see `shards`
+//!               [12, flow, count]                          rows that were scanned
 //! error         [severity, sqlstate, message, detail, hint, position, schema, table, column, type, constraint,
 //!                file, line, routine]          the oldest peers omit the last three
 //! ```
@@ -254,6 +255,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         }
         Reply::Registered(receipt) => write_grant(*receipt, out.array(3)?.u8(9)?.u64(flow)?)?,
         Reply::Shard(reply) => shards::write_reply(reply, out.array(3)?.u8(10)?.u64(flow)?)?,
+        Reply::RowsRead(count) => _ = out.array(3)?.u8(12)?.u64(flow)?.u64(*count)?,
         Reply::NeedPlan => {
             out.array(2)?.u8(5)?.u64(flow)?;
         }
@@ -290,6 +292,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
         (3, 3) => Reply::Failed(read_error(&mut input)?),
         (4, 3) => Reply::NotLeader(NodeId(input.u32()?)),
         (5, 2) => Reply::NeedPlan,
+        (12, 3) => Reply::RowsRead(input.u64()?),
         (9, 3) => Reply::Registered(read_grant(&mut input)?),
         (10, 3) => Reply::Shard(shards::read_reply(&mut input)?),
         (6, 3) => Reply::SystemRows(list(&mut input, |input| {

@@ -123,6 +123,13 @@ impl GroupLeader {
         self.end_with(context, request, reply);
     }
 
+    /// The newest timestamp up to which all commits are applied here and no more can follow, given a
+    /// timestamp that this leader has just issued under its lease.
+    pub fn frontier(&self, leased: Timestamp) -> Option<Timestamp> {
+        let oldest = self.admissions.oldest_proposed();
+        self.is_ready.then(|| oldest.map_or(leased, |it| it.previous().min(leased)))
+    }
+
     /// Ends a request with its reply.
     pub(super) fn end_with(
         &mut self,

@@ -12,14 +12,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, Timestamp, mark, mutant, sqlstate};
-use phantom_lsm::{Batch, Keyspace};
-use phantom_mvcc::key::{DATA, RelationId, value_of};
-use phantom_mvcc::{Asked, Fate, Mode, intents};
+use phantom_lsm::Batch;
+use phantom_mvcc::key::RelationId;
+use phantom_mvcc::{Asked, Mode, intents};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::prepared::Prepared;
-use crate::commit_records::{Part, Record};
+use crate::commit_records::{Part, Record, write_resolution};
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
 use crate::leader::transactions::snapshots::changed_reads;
@@ -280,30 +280,6 @@ impl Forgotten {
         self.outcomes.iter().for_each(|txn| Record::delete(group, *txn, ops));
         intents::forget_committed(group, &self.intents, self.intents_upto, ops);
     }
-}
-
-/// Writes the end of a part: its rows and its outcome if it commits, else the end of its record.
-fn write_resolution(
-    (group, txn): (phantom_base::GroupId, TxnId),
-    record: Option<&Record>,
-    commit: Option<Timestamp>,
-    ops: &mut Batch,
-) {
-    let part = record.and_then(|record| record.part.as_ref());
-    for at in part.iter().flat_map(|part| &part.intents) {
-        commit.map_or(Fate::Aborted, Fate::Committed).write(group, *at, ops);
-    }
-    let (Some(record), Some(part), Some(commit)) = (record, part, commit) else {
-        return Record::delete(group, txn, ops);
-    };
-    for (key, row) in &part.rows {
-        match row {
-            Some(row) => ops.put_at(Keyspace(DATA), key, commit.0, &value_of(row)),
-            None => ops.delete_at(Keyspace(DATA), key, commit.0),
-        };
-    }
-    let participants = record.participants.clone();
-    Record { stamp: commit, participants, part: None }.put(group, txn, ops);
 }
 
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.

@@ -303,6 +303,9 @@ impl GroupLeader {
         stepped: Stepped,
     ) {
         self.steps_job(request).drawn = stepped.running.drawn();
+        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
+            context.reply(self.get(request).origin, Reply::RowsRead(count));
+        }
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 self.steps_job(request).parked = Some(stepped.running);

@@ -46,6 +46,14 @@ pub struct Stepped {
     pub result: Result<Progress>,
 }
 
+impl Stepped {
+    /// The rows that the query has scanned, if there are any and this step has ended it.
+    pub fn rows_read(&self) -> Option<u64> {
+        let has_ended = matches!(self.result, Ok(Progress::Done(_)) | Err(_));
+        self.running.fragment.as_ref().map(|it| it.rows_read()).filter(|it| has_ended && *it > 0)
+    }
+}
+
 /// The result of a step.
 pub enum Progress {
     /// Rows to return.

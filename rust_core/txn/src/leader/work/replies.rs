@@ -16,6 +16,8 @@ pub enum Reply {
     Rows(Rows),
     /// The statement's effects on sequences, sent before the final reply.
     Sequences(SideEffects),
+    /// The rows that a run of the statement has scanned, sent before the final reply.
+    RowsRead(u64),
     /// The request succeeded.
     Finished {
         /// Rows returned or written.

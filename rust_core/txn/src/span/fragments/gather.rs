@@ -412,6 +412,7 @@ impl Gather {
 
     fn on_stepped(&mut self, number: u64, stepped: Stepped, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get_mut(&number) else { return };
+        flows.report_rows_read(stepped.rows_read());
         match stepped.result {
             Ok(Progress::Rows(all)) => {
                 task.parked = Some(stepped.running);
@@ -440,6 +441,7 @@ impl Gather {
                 self.measure(task, flows.context.now, |actual| actual.workers += workers);
                 report::keep_task_plan(&mut self.inbox.report.lock(), task.fragment, task_plan);
             }
+            Reply::RowsRead(count) => flows.report_rows_read(Some(count)),
             Reply::Done => self.end_task(number, None, flows),
             Reply::Failed(error) if is_about_node(&error) => {
                 self.lose_task(number, &format!("It answered: {}.", error.message), flows);

@@ -72,6 +72,7 @@ impl Spans {
                 }
             }
             FlowEvent::Failed(error) => Reply::Failed(error),
+            FlowEvent::RowsRead(count) => Reply::RowsRead(count),
             FlowEvent::Finished(..) => Reply::Done,
             _ => Reply::Failed(Error::internal("a fragment has done more than read")),
         };

@@ -6,6 +6,7 @@
 //! order    [catalog version, read at, query, [value | null..], eval, [[set..]..], [split relation..],
 //!           driving relation, shard count, workers]       one list of sets for each relation
 //! reply    [0, .., count, credit, rows] | [1, .., workers, [line..]] summary | [2, ..] done | [3, .., error]
+//!          | [4, .., count] rows read
 //! ```
 //!
 //! Only members that have announced the feature `FRAGMENTS` receive them.
@@ -65,6 +66,8 @@ pub enum Reply {
         workers: usize,
         task_plan: Vec<String>,
     },
+    /// The number of rows that one of its tasks has scanned.
+    RowsRead(u64),
     Done,
     Failed(Error),
 }
@@ -144,6 +147,7 @@ impl Reply {
             Self::Summary { workers, task_plan } => {
                 encode(id, (1, 2), |out| out.encode(workers)?.encode(task_plan).map(drop))
             }
+            Self::RowsRead(count) => encode(id, (4, 1), |out| out.u64(*count).map(drop)),
             Self::Done => encode(id, (2, 0), |_| Ok(())),
             Self::Failed(error) => encode(id, (3, 1), |out| write_error(error, out)),
         }
@@ -161,6 +165,7 @@ impl Reply {
                 Self::Summary { workers, task_plan: list(&mut input, |it| Ok(it.str()?.into()))? }
             }
             (2, 0) => Self::Done,
+            (4, 1) => Self::RowsRead(input.u64()?),
             (3, 1) => Self::Failed(read_error(&mut input)?),
             other => return Err(Wrong::message(format!("reply {other:?} of a fragment"))),
         };

@@ -1,0 +1,60 @@
+"""The sessions of all nodes that are not idle, with the sessions that block them."""
+
+from typing import Any
+
+import cbor2
+
+from phantomdb.control.cluster.activity.peers import WAIT_S, Peers
+
+#: The most sessions of one node, and the most characters of a statement.
+SESSIONS_MAX, TEXT_MAX = 1_000, 1_000
+
+#: It leaves out the node's own sessions that only look at the cluster.
+_SESSIONS = f"""
+    SELECT pid, usename::text AS role, datname::text AS database, application_name AS application,
+        client_addr::text AS client, state, wait_event_type AS wait,
+        left(query, {TEXT_MAX}) AS statement,
+        extract(epoch FROM now() - query_start)::float8 AS statement_s,
+        extract(epoch FROM now() - xact_start)::float8 AS transaction_s
+    FROM pg_stat_activity
+    WHERE state <> 'idle' AND application_name NOT IN ('phantomdb activity', 'phantomdb console')
+        OR state <> 'idle' AND client_addr IS NOT NULL
+    ORDER BY query_start LIMIT {SESSIONS_MAX}"""  # noqa: S608 - numbers
+_SETTINGS = ("SET search_path = pg_catalog", "SET application_name = 'phantomdb activity'")
+
+
+class Sessions:
+    """Lists and cancels the sessions of any node."""
+
+    def __init__(self, peers: Peers) -> None:
+        self._peers = peers
+        self._node = peers.node
+        peers.topics["sessions"] = self._own
+
+    async def _own(self, role: str) -> bytes:
+        with await self._node.connect(role, WAIT_S) as session:
+            await session.execute_many([(it, ()) for it in _SETTINGS])
+            result = await session.execute(_SESSIONS)
+        return cbor2.dumps([dict(zip(result.columns, row, strict=True)) for row in result.rows])
+
+    async def listed(self, role: str) -> dict[str, Any]:
+        """Return the sessions, the oldest statement first, and the nodes that have not answered.
+
+        `role` sees the statements that `pg_stat_activity` would show it. Empty is the superuser.
+        """
+        shares, blockers = await self._peers.gather("sessions", role), dict[int, set[int]]()
+        for wait in await self._node.lock_waits():
+            blockers.setdefault(wait.pid, set()).update(wait.blockers)
+        sessions = [
+            it | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
+            for node, share in shares.answers.items()
+            for it in cbor2.loads(share)
+        ]
+        sessions.sort(key=lambda it: -(it["statement_s"] or 0))
+        return {"sessions": sessions, "missing": shares.missing}
+
+    async def cancel(self, pid: int, *, terminates: bool) -> None:
+        """Signal a session to cancel its statement, or with `terminates` to roll back and end."""
+        function = "pg_terminate_backend" if terminates else "pg_cancel_backend"
+        with await self._node.connect() as session:
+            await session.execute(f"SELECT pg_catalog.{function}($1::int4)", pid)

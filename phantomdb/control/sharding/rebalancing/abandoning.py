@@ -1,0 +1,135 @@
+"""Gives up shards whose copies are all lost, so that their tables can be used again.
+
+One entry removes the lost nodes and places the groups on others, which found them again, empty.
+The new replicas have greater ids and terms than any former one, so routes and reports of the former
+life are superseded. `repairs` then makes the tables whole.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+
+from phantomdb.base.errors import Refused, UsageError
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.keys import DECISIONS
+from phantomdb.control.cluster.journal import Journal
+from phantomdb.control.cluster.nodes import NodeState
+from phantomdb.control.sharding import jobs, planner
+from phantomdb.control.sharding.jobs import ClusterState
+from phantomdb.control.sharding.placement import Condition, Placement, has_quorum
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core import messages
+from phantomdb.core.changes import Changes
+
+#: A group's replica ids skip this many additions, since its last member list may be unknown.
+_SKIPPED_ADDITIONS = 1_024
+_ADDITIONS_MAX = 65_535
+
+
+class CannotAbandon(Refused):
+    """Giving up the shards would lose more than was asked for."""
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """What abandoning costs."""
+
+    cluster: ClusterState
+    #: The tables of each group that is founded again. Groups that no table uses have none.
+    tables: dict[int, list[str]]
+    #: The members that are removed.
+    nodes: list[int]
+
+
+async def assess(survey: Survey, groups: Collection[int]) -> Loss:
+    """Return the cost of abandoning these groups. Raises `CannotAbandon` or `UsageError`."""
+    if not survey.membership.has_feature(messages.RECOVERY):
+        hint = "Every member must have run this release. Use `phantomdb recover` instead."
+        raise CannotAbandon("some member's release cannot found a shard again", hint=hint)
+    await survey.node.barrier(ROWS_GROUP)
+    found = [(db, Table.decode(it)) for db, it in await survey.node.distributed_tables()]
+    cluster = await survey.look()
+    hosts, shards = cluster.hosts, [it for it in cluster.placements.values() if it.is_shard]
+    tables: dict[int, list[str]] = {it.group: [] for it in shards}
+    for database, table in found:
+        for group in table.sharding.groups if table.sharding else ():
+            tables[group].append(f"{database}.{table.schema}.{table.name}")
+    if unknown := sorted(set(groups) - tables.keys()):
+        raise UsageError(
+            f"there is no shard group {unknown[0]}", hint="See `phantomdb shard list`."
+        )
+    led = survey.leaders()
+    dead = {it.group for it in shards if it.group not in led and not has_quorum(it.voters, hosts)}
+    holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
+    for group in sorted(it for it in holders if it in groups or tables[it]):
+        if alive := sorted(it for it in holders[group] if survey.is_heard(it)):
+            hint = "Start the other nodes, or stop all and use `phantomdb recover`, which keeps it."
+            message = f"{survey.membership.nodes.name_of(alive[0])} has a copy of group {group}"
+            raise CannotAbandon(message, hint=hint if group in dead else "")
+    if others := sorted(it for it in dead if tables[it] and it not in groups):
+        named = " ".join(map(str, sorted([*groups, *others])))
+        message = f"the copies of group {', '.join(map(str, others))} are lost too"
+        raise CannotAbandon(message, hint=f"Start their nodes, or abandon all of: {named}")
+    live = survey.membership.nodes.live
+    lost = sorted(it for it in live if any(it in of for of in holders.values()))
+    lost = [it for it in lost if not survey.is_heard(it)]
+    # A member that missed the removal could still link to a lost node that comes back.
+    if away := [
+        it.name for it in live.values() if it.id not in lost and not survey.is_heard(it.id)
+    ]:
+        raise CannotAbandon(f"{away[0]} is unreachable", hint="Start it, or remove it first.")
+    return Loss(cluster, {group: sorted(tables[group]) for group in sorted(holders)}, lost)
+
+
+def _holders(survey: Survey, placement: Placement) -> set[int]:
+    """Return the nodes that may have a copy: the wanted, the reported, and those of a move."""
+    job = survey.store.state.running
+    before = job.previous.get(placement.group, placement) if job else placement
+    return {*placement.nodes, *before.nodes, *survey.holders(placement.group)}
+
+
+async def abandon(survey: Survey, groups: Collection[int], author: str) -> Loss:
+    """Remove the lost nodes, and have the groups founded again. Raises as `assess` does.
+
+    Raises `Conflict` if the placements or the nodes have changed meanwhile.
+    """
+    now, _ = await Changes(survey.node.reactor).now()
+    loss = await assess(survey, groups)
+    state, nodes, restored = survey.store.state, survey.membership.nodes, list[Placement]()
+    if state.running:
+        # It would restore the lost placements if it failed. Its moves are planned again.
+        job, restored = jobs.cancel(state.running, loss.cluster)
+        state = replace(state, job=job)
+    placements = {it.group: it for it in restored} | _founded_again(survey, loss, now)
+    rows = survey.store.writes(state, list(placements.values()))
+    names = ", ".join(map(nodes.name_of, loss.nodes)) or "removed nodes"
+    what = f"the shards in group {', '.join(map(str, sorted(groups)))} are abandoned"
+    why = f"{author} has asked for it: their copies were on {names}"
+    decision = {"kind": "abandon", "subject": "cluster", "what": what, "why": why}
+    rows += await Journal(survey.node, DECISIONS).writes(decision)
+    for node in loss.nodes:
+        nodes = nodes.with_state(node, NodeState.REMOVED)
+    await survey.membership.update(nodes, rows)
+    await survey.store.refresh()
+    return loss
+
+
+def _founded_again(survey: Survey, loss: Loss, now: int) -> dict[int, Placement]:
+    cluster, new = loss.cluster, dict[int, Placement]()
+    removed = {it: replace(cluster.hosts[it], condition=Condition.REMOVED) for it in loss.nodes}
+    hosts = {**cluster.hosts, **removed}
+    kept = [it for it in cluster.placements.values() if it.group not in loss.tables]
+    for group in loss.tables:
+        old, reported = cluster.placements[group], survey.reports.groups.get(group)
+        additions = reported.members.additions if reported and reported.members else 0
+        additions = max(additions, old.additions) + _SKIPPED_ADDITIONS
+        if additions > _ADDITIONS_MAX - _SKIPPED_ADDITIONS:
+            raise CannotAbandon(f"group {group} has no replica ids left", hint="Restore a backup.")
+        others = [*kept, *new.values()]
+        found = planner.found(range(group, group + 1), old.copies, hosts, others, cluster.policy)
+        if not found:
+            raise CannotAbandon("no node can take the shards", hint="See `phantomdb node list`.")
+        new[group] = replace(
+            found[0], family=old.family, additions=additions, emptied_at=now, needs_repair=True
+        )
+    return new

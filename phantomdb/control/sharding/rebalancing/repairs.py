@@ -1,0 +1,164 @@
+"""Makes tables whole after a shard was emptied, or after a recovery that may have torn commits.
+
+The leader of the system group takes the placements that need a repair, and:
+
+1. writes the schema keys that a group lacks, without which it refuses its tables' statements;
+2. rebuilds the unique indexes whose entries are placed by their own key, and so in other shards
+   than their rows;
+3. counts the rows whose foreign keys have no parent, and records that as a decision.
+
+Each step can be repeated, and the placements are cleared last, so a new leader starts over.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import trio
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.control.catalog import keys
+from phantomdb.control.catalog.descriptors import Index, Table
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.rows import RowSpan, RowWrite
+from phantomdb.core.sql import SqlSession
+
+#: The time limit of one statement, which may read a whole table.
+STATEMENT_S = 6 * 3_600.0
+#: The pause after an index has met duplicates, which an operator must remove.
+RETRY_S = 30.0
+_UNIQUE_VIOLATION = "23505"
+
+#: The definitions of an index, of its constraint, and of the foreign keys that rest on it.
+_INDEX = "SELECT $1::oid::regclass::text, pg_get_indexdef($1), quote_literal(obj_description($1))"
+_CONSTRAINTS = """
+    SELECT conrelid::regclass::text, quote_ident(conname), pg_get_constraintdef(oid),
+        contype = 'f', quote_literal(obj_description(oid))
+    FROM pg_constraint WHERE conindid = $1 ORDER BY 4"""
+_FOREIGN_KEYS = """
+    SELECT conname::text, conrelid::regclass::text, confrelid::regclass::text,
+        a.attname::text, b.attname::text
+    FROM pg_constraint, generate_series(1, 32) n, pg_attribute a, pg_attribute b
+    WHERE contype = 'f' AND (conrelid = ANY($1::oid[]) OR confrelid = ANY($1::oid[]))
+        AND a.attrelid = conrelid AND a.attnum = conkey[n]
+        AND b.attrelid = confrelid AND b.attnum = confkey[n]"""
+
+
+class Repairs:
+    """Repairs the groups whose placements ask for that."""
+
+    def __init__(self, survey: Survey) -> None:
+        self._survey = survey
+        self._node = survey.node
+        self._retry_at = 0.0
+        #: Why the last attempt has stopped at an index, which is recorded only once.
+        self._obstacle = ""
+
+    def _pending(self) -> set[int]:
+        return {it.group for it in self._survey.store.placements.values() if it.needs_repair}
+
+    async def step(self) -> None:
+        """Repair all that is pending, if this node leads. Raises `PhantomError`."""
+        groups, survey = self._pending(), self._survey
+        if not groups or self._node.group(SYSTEM_GROUP).leader != self._node.id:
+            return
+        emptied = {group: survey.store.placements[group].emptied_at for group in groups}
+        for group in sorted(groups):
+            await self._write_schema_keys(group)
+        if trio.current_time() < self._retry_at:
+            return
+        tables = await self._tables(groups)
+        found = []
+        for database in sorted({database for database, _ in tables}):
+            with await self._node.connect("", STATEMENT_S, database=database) as session:
+                await session.execute("SET search_path = pg_catalog")
+                own = [table for of, table in tables if of == database]
+                found += [f"{database}: {it}" for it in await self._repair(session, own)]
+        await survey.store.refresh()
+        done = [
+            it for it in survey.store.placements.values() if emptied.get(it.group) == it.emptied_at
+        ]
+        rows = survey.store.writes(
+            survey.store.state, [replace(it, needs_repair=False) for it in done]
+        )
+        what = f"the tables in group {', '.join(map(str, sorted(groups)))} are repaired"
+        await survey.commit(rows, _decision(what, "; ".join(found) or "no row is orphaned"))
+
+    async def _tables(self, groups: set[int]) -> list[tuple[str, Table]]:
+        await self._node.barrier(ROWS_GROUP)
+        found = ((db, Table.decode(it)) for db, it in await self._node.distributed_tables())
+        return [(db, it) for db, it in found if it.sharding and groups & set(it.sharding.groups)]
+
+    async def _write_schema_keys(self, group: int) -> None:
+        # This read waits for a schema change that the loss has left prepared in the catalog.
+        await self._node.read_rows(ROWS_GROUP, [RowSpan(keys.schema_keys(ROWS_GROUP))])
+        [rows] = await self._node.read_rows(group, [RowSpan(keys.schema_keys(group))])
+        present = {keys.value_number(row.value[4:]) for row in rows}
+        # No schema change can commit while a key is missing, so these versions stay current.
+        writes = [
+            RowWrite(keys.schema_keys(group), [table.oid], table.schema_key_value, seen=0)
+            for _, table in await self._tables({group})
+            if table.oid not in present
+        ]
+        if writes:
+            await self._node.write_rows(group, writes)
+
+    async def _repair(self, session: SqlSession, tables: Sequence[Table]) -> list[str]:
+        """Repair the tables of one database, and return what was done and found."""
+        found = []
+        for table in tables:
+            for index in (it for it in table.indexes if table.is_placed_by_its_key(it)):
+                try:
+                    await _rebuild(session, index)
+                except PhantomError as error:
+                    if error.sqlstate == _UNIQUE_VIOLATION:
+                        await self._pause(f"{index.name} of {table.name} has duplicates")
+                    raise
+                found.append(f"{index.name} is rebuilt")
+        return found + await _orphans(session, tables)
+
+    async def _pause(self, obstacle: str) -> None:
+        self._retry_at = trio.current_time() + RETRY_S
+        hint = "Delete the duplicates, or drop the index. Until then, it may miss rows."
+        if obstacle != self._obstacle:
+            await self._survey.commit([], _decision("the repair waits", f"{obstacle}. {hint}"))
+            self._obstacle = obstacle
+        raise Refused(obstacle, hint=hint)
+
+
+def _decision(what: str, why: str) -> dict[str, str]:
+    return {"kind": "shard repair", "subject": "cluster", "what": what, "why": why}
+
+
+async def _rebuild(session: SqlSession, index: Index) -> None:
+    """Drop and create an index in one transaction, with its constraints and comments."""
+    [[name, definition, comment]] = (await session.execute(_INDEX, index.oid)).rows
+    drops, creates = ([], []) if index.is_constraint else ([f"DROP INDEX {name}"], [definition])
+    constraints = (await session.execute(_CONSTRAINTS, index.oid)).rows
+    for table, constraint, rule, is_foreign, remark in constraints:
+        drops.insert(0, f"ALTER TABLE {table} DROP CONSTRAINT {constraint}")
+        # Its parents may be lost.
+        unchecked = " NOT VALID" if is_foreign and not rule.endswith(" NOT VALID") else ""
+        creates.append(f"ALTER TABLE {table} ADD CONSTRAINT {constraint} {rule}{unchecked}")
+        creates += [f"COMMENT ON CONSTRAINT {constraint} ON {table} IS {remark}"] * bool(remark)
+    creates += [f"COMMENT ON INDEX {name} IS {comment}"] * bool(comment)
+    await session.execute_many([(it, ()) for it in ("BEGIN", *drops, *creates, "COMMIT")])
+
+
+async def _orphans(session: SqlSession, tables: Sequence[Table]) -> list[str]:
+    """Describe the foreign keys of these tables, and to them, that have rows without a parent."""
+    pairs: dict[tuple[str, str, str], list[tuple[str, str]]] = {}
+    listed = await session.execute(_FOREIGN_KEYS, [table.oid for table in tables])
+    for name, child, parent, own, referenced in listed.rows:
+        pair = f"c.{quote_identifier(own)}", f"p.{quote_identifier(referenced)}"
+        pairs.setdefault((name, child, parent), []).append(pair)
+    found = []
+    for (name, child, parent), columns in sorted(pairs.items()):
+        is_set = " AND ".join(f"{own} IS NOT NULL" for own, _ in columns)
+        matches = " AND ".join(f"{own} = {referenced}" for own, referenced in columns)
+        query = f"SELECT count(*) FROM {child} c WHERE {is_set}"  # noqa: S608 - quoted names
+        query += f" AND NOT EXISTS (SELECT 1 FROM {parent} p WHERE {matches})"  # noqa: S608
+        [[count]] = (await session.execute(query)).rows
+        found += [f"{count:,} rows of {child} have no parent for {name}"] * bool(count)
+    return found

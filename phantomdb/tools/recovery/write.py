@@ -1,0 +1,62 @@
+"""Writes the directory of a recovered cluster."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import cbor2
+
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.catalog import keys
+from phantomdb.core.changes.survivor import NEWEST
+from phantomdb.core.rows import RowWrite
+from phantomdb.tools.backup import restore
+from phantomdb.tools.recovery.plan import Plan
+
+#: The OID counter is in another group than the descriptors, and may lag behind them.
+_SKIPPED_OIDS = 10_000
+
+
+def write(plan: Plan, directory: Path, progress: Callable[[int, int], None]) -> None:
+    """Write a cluster of one. After a `PhantomError` the directory is empty.
+
+    `progress` gets the number of groups that are done, and of all groups.
+    """
+    with restore.new_cluster(directory) as new:
+        for done, group in enumerate(plan.sources, 1):
+            for page in plan.survivor_of(group).pages(group, plan.read_ts(group)):
+                new.write(page, 0, NEWEST)
+            progress(done, len(plan.sources))
+        writes = [
+            *plan.catalog.advanced_sequences(plan.survivor_of(ROWS_GROUP)),
+            *_counters(plan),
+            *_missing_range(plan),
+            # With these, a shard without rows can be read as soon as the node starts.
+            *(
+                RowWrite(keys.schema_keys(group), [it.oid], it.schema_key_value, None)
+                for group, tables in plan.emptied.items()
+                for it in tables
+            ),
+        ]
+        # A torn transaction can have left an index entry or a child row in any shard.
+        suspect = plan.emptied if plan.cut is not None else plan.catalog.shards()
+        replicas = (it for survivor in plan.survivors.values() for it in survivor.replicas)
+        stamps = [ts for it in replicas for ts in (it.newest, *(part.ts for part in it.parts))]
+        newest = max(*stamps, *(it.bound for it in plan.survivors.values()))
+        restore.finish(new, newest, writes, to_repair=suspect)
+
+
+def _counters(plan: Plan) -> list[RowWrite]:
+    rows = {key: row for key, row, _ in plan.survivor_of(SYSTEM_GROUP).rows(keys.COUNTERS)}
+    used = [keys.FIRST_USER_OID, keys.value_number(rows.get(keys.OID_COUNTER, b""))]
+    for table in plan.catalog.tables + plan.catalog.sequences:
+        used += [table.storage_id, *(index.storage_id for index in table.indexes)]
+    value = keys.number_value(max(used) + _SKIPPED_OIDS)
+    return [RowWrite(keys.COUNTERS, [keys.OID_COUNTER], value, None)]
+
+
+def _missing_range(plan: Plan) -> list[RowWrite]:
+    """Return the range of the groups that tables use, if the system group lags behind them."""
+    ranges = (cbor2.loads(it[1]) for it in plan.survivor_of(SYSTEM_GROUP).rows(keys.SHARD_RANGES))
+    end = max((first + count for first, count, *_ in ranges), default=keys.FIRST_SHARD_SET)
+    count = max(plan.catalog.shards(), default=0) - end
+    return [RowWrite(keys.SHARD_RANGES, [end], cbor2.dumps([end, count]), None)] * (count > 0)
