@@ -9,7 +9,7 @@ from contextlib import closing
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
-from kit.console import MARKUP, PAGES, fetch, furnish, lock_wait, operations
+from kit.console import MARKUP, PAGES, details, fetch, furnish, lock_wait, operations
 from kit.members import wait_state, wait_voters
 from kit.rebalancing import wait_moved, wait_moving, wait_status
 from playwright.sync_api import expect, sync_playwright
@@ -48,12 +48,12 @@ def tab(browser):
         assert not faults
 
 
-def visit_all(tab, node, scene):
+def visit_all(tab, node, scene, paths):
     """Open every page, check its layout, and return its text by name."""
     texts, requested = {}, []
     tab.on("request", note := lambda request: requested.append(request.url))
     for page in PAGES:
-        assert tab.goto(f"http://{node.admin}/ui/{page}").status == 200
+        assert tab.goto(f"http://{node.admin}/ui/{paths.get(page, page)}").status == 200
         for width in (360, 910, 1280):
             tab.set_viewport_size({"width": width, "height": 800})
             assert not tab.evaluate(CUT_OFF), (page, width)
@@ -69,15 +69,30 @@ def visit_all(tab, node, scene):
 
 def test_every_page_of_one_node(tab, furnished):
     with lock_wait(furnished), operations(furnished):
-        texts = visit_all(tab, furnished, "one")
+        texts = visit_all(tab, furnished, "one", details(furnished))
     assert all("<script>" in texts[page] for page in ("tables", "shards"))
-    assert all(MARKUP in texts[page] for page in ("tables", "statements", "sagas", "backups"))
+    marked = ("tables", "table", "statements", "statement", "sessions", "sagas", "backups")
+    assert all(MARKUP in texts[page] for page in marked)
+
+
+def test_a_button_ends_the_session_that_blocks_another(browser, furnished):
+    with closing(browser.new_page()) as page, lock_wait(furnished) as holder:
+        page.goto(f"http://{furnished.admin}/ui/sessions")
+        button, questions = page.locator(f'button[data-pid="{holder}"]'), []
+        page.once("dialog", lambda dialog: dialog.dismiss())
+        button.click()
+        assert f"for {holder}" in fetch(furnished, "/ui/sessions")[1]
+        page.on("dialog", lambda dialog: (questions.append(dialog.message), dialog.accept()))
+        button.click()
+        expect(page.locator("main")).to_contain_text("No statement is running", timeout=WAIT_MS)
+        assert questions == [f"Roll back and close session {holder}?"]
 
 
 def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
     with running_cluster(tmp_path, nodes=4, serves_resp=True, serves_search=True) as cluster:
         first = cluster.nodes[0]
         furnish(first, shards=32)
+        paths = details(first)
         with session(first) as db:
             db.execute("SELECT citus_rebalance_stop()")
         fifth = cluster.add("--labels", "zone=b")
@@ -91,7 +106,7 @@ def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
         expect(tab.locator(".cells .arriving, .cells .planned").first).to_be_visible(
             timeout=WAIT_MS
         )
-        texts = visit_all(tab, first, "moving")
+        texts = visit_all(tab, first, "moving", paths)
         assert "below the mean" in texts["balancing"]
         fifth.resume()
         wait_moved(first, cluster.nodes)
@@ -103,14 +118,14 @@ def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
         second.kill()
         expect(tab.locator(".cells .down").first).to_be_visible(timeout=WAIT_MS)
         wait_until(asked, "one problem", lambda: "1 problem" in fetch(asked, "/ui")[1])
-        texts = visit_all(tab, asked, "dead")
+        texts = visit_all(tab, asked, "dead", paths)
         assert all(f"{second.name} is unreachable" in text for text in texts.values())
         assert f"phantomdb node remove {second.name} --address {asked.admin}" in texts["nodes"]
 
         third.kill()
         wait_state([asked], third, "unreachable")
         wait_until(asked, "no quorum", lambda: "has no quorum" in fetch(asked, "/ui")[1])
-        texts = visit_all(tab, asked, "minority")
+        texts = visit_all(tab, asked, "minority", paths)
         assert all(f"phantomdb start --name {third.name}" in text for text in texts.values())
         assert all("<script>" in texts[page] for page in ("tables", "shards"))
         assert "needs a majority" in texts["backups"]

@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
-from kit.console import MARKUP, PAGES, fetch, lock_wait, operations
+from kit.console import MARKUP, PAGES, details, fetch, linked_from, lock_wait, operations
 from kit.resp import login_role, without_connect
 from psycopg.errors import DuplicateObject
 
@@ -49,7 +49,7 @@ def test_the_tests_know_every_page():
 
 @pytest.mark.parametrize("page", PAGES)
 def test_a_page_is_whole_and_names_only_this_node(furnished, page):
-    status, body, headers = fetch(furnished, f"/ui/{page}")
+    status, body, headers = fetch(furnished, f"/ui/{details(furnished).get(page, page)}")
     assert status == 200
     assert "Not available" not in body
     assert "<img src=x" not in body
@@ -69,6 +69,46 @@ def test_the_pages_show_what_is_in_the_cluster(furnished):
     assert "products green 1 1 of 1 1 " in search
     assert "Hit rate 50 %" in search
     assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "sagas")
+
+
+def test_a_table_has_a_page_with_its_indexes_and_shards(furnished):
+    text = text_of(furnished, details(furnished)["table"])
+    assert f"Placement distributed by {MARKUP}" in text
+    assert 'CREATE INDEX "<b>" ON' in text
+    assert re.search(r"2 shards .* n1 n1 .* n1 n1 ", text)
+    for query in ("", "?oid=1", "?oid=x'", "?oid=99999999999999999999"):
+        assert "has no such table" in text_of(furnished, f"table{query}")
+
+
+def test_a_statement_has_a_page_with_its_plan(furnished):
+    text = text_of(furnished, details(furnished)["statement"])
+    assert f'WHERE "{MARKUP}" % $1 = $2' in text
+    assert re.search(r"Calls 3 .* Rows read 100 .* Rows returned 1 .* Plan .*Scan", text)
+    assert "No node has counted" in text_of(furnished, "statement?id=';")
+
+
+def test_showing_a_plan_does_not_run_the_statement(furnished):
+    with session(furnished) as db:
+        db.execute("CREATE TABLE planned (k serial, at timestamptz)")
+        db.execute("INSERT INTO planned (at) VALUES (now() - interval '1 day')")
+        page = linked_from(furnished, "statements?order=mean", "INSERT INTO planned")
+        assert "Insert on planned" in text_of(furnished, page)
+        assert db.execute("SELECT count(*), currval('planned_k_seq') FROM planned").fetchall() == [
+            (1, 1)
+        ]
+        db.execute("DROP TABLE planned")
+        assert '"planned" does not exist' in text_of(furnished, page)
+
+
+def test_the_overview_shows_stuck_sagas(furnished):
+    assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "")
+
+
+def test_only_its_own_pages_may_cancel(furnished):
+    own = {"origin": f"http://{furnished.admin}", "phantom-console": "1"}
+    for headers in ({}, {"origin": own["origin"]}, own | {"origin": "https://site.example"}):
+        assert fetch(furnished, "/ui/cancel", "POST", **headers)[0] == 403
+    assert fetch(furnished, "/ui/cancel", "POST", **own)[0] == 400
 
 
 def test_the_pages_show_policies_backups_and_links(furnished):
@@ -125,9 +165,12 @@ def test_a_monitor_sees_no_more_than_sql_would_show_it(furnished):
         for page in PAGES:
             assert "Not available" not in text_of(furnished, page, **basic(monitor)), page
         with lock_wait(furnished) as holder:
-            assert f"waiting for {holder}" in text_of(furnished, "statements")
-            assert "SET k = 1" in text_of(furnished, "statements")
-            assert "SET k = 1" not in text_of(furnished, "statements", **basic(monitor))
+            assert f"waiting for {holder}" in text_of(furnished, "sessions")
+            assert "SET k = 1" in text_of(furnished, "sessions")
+            assert "SET k = 1" not in text_of(furnished, "sessions", **basic(monitor))
+            assert "<button" not in fetch(furnished, "/ui/sessions", **basic(monitor))[1]
+            own = {"origin": f"http://{furnished.admin}", "phantom-console": "1"}
+            assert fetch(furnished, "/ui/cancel", "POST", **own, **basic(monitor))[0] == 403
         assert "is stuck" not in text_of(furnished, "sagas", **basic(monitor))
         [grant] = commands_of(furnished, "sagas", **basic(monitor))
         run(grant)
@@ -141,25 +184,26 @@ def test_a_monitor_reads_nothing_of_a_database_without_connect(furnished):
         login_role(furnished, "phantom_monitor") as monitor,
         without_connect(db),
     ):
-        for page in ("tables", "statements", "sagas"):
+        for page in ("tables", "statements", "sessions", "sagas"):
             assert "no CONNECT privilege" in text_of(furnished, page, **basic(monitor)), page
         assert "Not available" not in text_of(furnished, "nodes", **basic(monitor))
 
 
 @pytest.mark.slow
 def test_the_command_beside_a_problem_mends_it(furnished):
+    for command in commands_of(furnished, "sagas"):
+        run(command)
+    assert "is stuck" not in text_of(furnished, "sagas")
+    wait_until(furnished, "the overview knows", lambda: not commands_of(furnished, ""))
     for words in ("ha pause", "rebalance stop"):
         run(f"phantomdb {words} --address {furnished.admin}")
         wait_until(furnished, "the page shows it", lambda: commands_of(furnished, ""))
         run(*commands_of(furnished, ""))
         wait_until(furnished, "it is mended", lambda: not commands_of(furnished, ""))
     with lock_wait(furnished):
-        wait_until(furnished, "the wait is long", lambda: commands_of(furnished, "statements"))
-        run(*commands_of(furnished, "statements"))
-        assert not commands_of(furnished, "statements")
-    for command in commands_of(furnished, "sagas"):
-        run(command)
-    assert "is stuck" not in text_of(furnished, "sagas")
+        wait_until(furnished, "the wait is long", lambda: commands_of(furnished, "sessions"))
+        run(*commands_of(furnished, ""))
+        assert not commands_of(furnished, "sessions")
 
 
 @pytest.mark.slow

@@ -1,6 +1,8 @@
 """Data for every page of the console, with markup in each name that a user can choose."""
 
+import html
 import http.client
+import re
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 
@@ -15,7 +17,8 @@ from kit.waiting import blocked
 import phantomdb
 from phantomdb.client.admin import Admin
 
-PAGES = ("", "nodes", "shards", "tables", "statements", "balancing", "sagas", "search", "backups")
+PAGES = ("", "nodes", "shards", "tables", "table", "statements", "statement", "sessions")
+PAGES += ("balancing", "sagas", "search", "backups")
 MARKUP = "<img src=x onerror=alert(1)>"
 LONG_NAME = "a_name_without_spaces_that_is_as_long_as_an_identifier_can_be_x"
 
@@ -28,6 +31,20 @@ def fetch(node, path: str, method: str = "GET", **headers: str) -> tuple[int, st
         return response.status, response.read().decode(), dict(response.getheaders())
 
 
+def linked_from(node, page: str, words: str) -> str:
+    """Return the page that another one links to with these words."""
+    links = re.findall(r'<a href="/ui/([^"]*)">(.*?)</a>', fetch(node, f"/ui/{page}")[1], re.DOTALL)
+    return next(html.unescape(to) for to, text in links if words in html.unescape(text))
+
+
+def details(node) -> dict[str, str]:
+    """Return the paths of the pages about one table and one statement."""
+    return {
+        "table": linked_from(node, "tables", "<script>"),
+        "statement": linked_from(node, "statements?order=read", 'count(*) FROM "<script>" WHERE'),
+    }
+
+
 def furnish(node, *, shards: int) -> None:
     """Create tables, a stuck saga, a search index and keys."""
     with session(node) as db:
@@ -36,6 +53,9 @@ def furnish(node, *, shards: int) -> None:
         db.execute(f"CREATE TABLE {LONG_NAME} AS SELECT generate_series(1, 100) k")
         distribute(db, '"<script>"', MARKUP, shards=shards)
         db.execute('INSERT INTO "<script>" SELECT generate_series(1, 100)')
+        db.execute(f'CREATE INDEX "<b>" ON "<script>" (("{MARKUP}" % 7))')
+        for remainder in range(3):
+            db.execute(f'SELECT count(*) FROM "<script>" WHERE "{MARKUP}" % 3 = {remainder}')
 
     def refuse(_):
         raise phantomdb.Refused(MARKUP)

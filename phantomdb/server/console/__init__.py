@@ -1,10 +1,11 @@
-"""The web console: read-only pages under `/ui` on the admin listener.
+"""The web console: pages under `/ui` on the admin listener. Its one action cancels a session.
 
 ```text
 service    routes and authenticates requests, and passes the control plane's facts to the child
 pages      the list of pages, and the facts that each one loads
 sources    reads facts from admin routes, SQL and the node, each under a time limit
 queries    the facts that come from SQL
+statements the counters and plans of statements
 surfaces   the facts about search indexes and the cache
 problems   turns facts into problems, each with the commands that mend it
 samples    the last ten minutes of statements, latencies and errors

@@ -9,9 +9,17 @@ from typing import Any
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.cluster.availability.roster import AWAY
-from phantomdb.server.console import charts, queries, rendering, shard_map, surfaces
+from phantomdb.server.console import charts, queries, rendering, shard_map, statements, surfaces
 from phantomdb.server.console.problems import Advisor, Problem, worst_first
-from phantomdb.server.console.sources import FIRST_DATABASE, Json, Missing, Sources, attempt, gather
+from phantomdb.server.console.sources import (
+    FIRST_DATABASE,
+    Json,
+    Missing,
+    Sources,
+    Throttled,
+    attempt,
+    gather,
+)
 
 #: The admin routes whose problems every page shows.
 _STATUS: dict[str, tuple[str, Callable[[Advisor, Any], Iterator[Problem]]]] = {
@@ -21,6 +29,8 @@ _STATUS: dict[str, tuple[str, Callable[[Advisor, Any], Iterator[Problem]]]] = {
     "regions": ("/v1/regions", Advisor.of_regions),
 }
 _RECENT_DECISIONS = 8
+#: Finding them scans all sagas, and the overview refreshes often.
+_STUCK_SAGAS = Throttled(queries.stuck_sagas)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +41,8 @@ class Page:
     template: str
     load: Callable[[Sources, Advisor], Awaitable[Json]]
     refresh_s: int = 2
+    #: The page that links to it, if the navigation does not.
+    parent: str | None = None
 
     async def values(self, sources: Sources) -> Json:
         """Return all that the page's template needs."""
@@ -46,10 +58,10 @@ class Page:
             yield from status.get("problems", ())
 
         return status | {
-            "title": self.title,
+            "title": status.get("title", self.title),
             "refresh_s": self.refresh_s,
-            "pages": {name: page.title for name, page in PAGES.items()},
-            "page": next(name for name, page in PAGES.items() if page is self),
+            "pages": {name: page.title for name, page in PAGES.items() if not page.parent},
+            "page": self.parent or sources.page,
             "now": sources.node.now(),
             "role": sources.role,
             "cluster": cluster,
@@ -69,10 +81,18 @@ def _shares(sources: Sources) -> Json:
     }
 
 
-async def _overview(sources: Sources, _: Advisor) -> Json:
-    decisions = partial(sources.route, "/v1/decisions", f"limit={_RECENT_DECISIONS}")
+async def _overview(sources: Sources, advisor: Advisor) -> Json:
+    reads = {
+        "decisions": partial(sources.route, "/v1/decisions", f"limit={_RECENT_DECISIONS}"),
+        "activity": partial(sources.route, "/v1/sessions"),
+    }
+    found = await gather(reads)
+    problems = [*advisor.of_activity(found["activity"]["sessions"] if found["activity"] else [])]
+    for database, sagas in (await _STUCK_SAGAS.attempt(sources) or {}).items():
+        problems += advisor.of_sagas(sagas, database)
     return _shares(sources) | {
-        "decisions": await attempt(decisions),
+        "decisions": found["decisions"],
+        "problems": problems,
         "charts": charts.overview(sources.samples()),
         "stats": sources.stats,
         "job": sources.job(),
@@ -117,12 +137,34 @@ async def _tables(sources: Sources, _: Advisor) -> Json:
     return choice | {"tables": tables, "known": known}
 
 
-async def _statements(sources: Sources, advisor: Advisor) -> Json:
-    reads = {"sessions": queries.sessions, "locks": queries.locks}
-    found = await gather({name: partial(read, sources) for name, read in reads.items()})
+async def _table(sources: Sources, _: Advisor) -> Json:
+    choice, table = await _in_database(sources, queries.table)
+    title = f"{table['schema']}.{table['name']}" if table else "Table"
+    return choice | {"table": table, "title": title}
+
+
+async def _statements(sources: Sources, _: Advisor) -> Json:
+    order = next(it for it in (sources.parameters.get("order"), "total") if it in statements.ORDERS)
+    found = await attempt(partial(statements.listed, sources, str(order)))
+    return {"statements": found, "order": order, "orders": statements.ORDERS}
+
+
+async def _statement(sources: Sources, _: Advisor) -> Json:
+    found = await attempt(partial(statements.one, sources, sources.parameters.get("id", "")))
+    plan = (
+        await attempt(partial(statements.plan, sources, found)) if isinstance(found, dict) else []
+    )
+    return {"statement": found, "plan": plan}
+
+
+async def _sessions(sources: Sources, advisor: Advisor) -> Json:
+    activity = partial(sources.route, "/v1/sessions")
+    found = await gather({"activity": activity, "locks": partial(queries.locks, sources)})
+    sessions = found["activity"] and found["activity"]["sessions"]
     return found | {
-        "stats": sources.stats,
-        "problems": advisor.of_activity(found["sessions"] or []),
+        "sessions": sessions,
+        "may_cancel": sources.may_cancel,
+        "problems": advisor.of_activity(sessions or []),
     }
 
 
@@ -163,7 +205,10 @@ PAGES = {
     "nodes": Page("Nodes", "nodes", _nodes),
     "shards": Page("Shards", "shards", _shards),
     "tables": Page("Tables", "tables", _tables, refresh_s=10),
-    "statements": Page("Statements and locks", "statements", _statements),
+    "table": Page("Table", "table", _table, refresh_s=10, parent="tables"),
+    "statements": Page("Statements", "statements", _statements, refresh_s=10),
+    "statement": Page("Statement", "statement", _statement, refresh_s=10, parent="statements"),
+    "sessions": Page("Sessions and locks", "sessions", _sessions),
     "balancing": Page("Balancing and scaling", "balancing", _balancing),
     "sagas": Page("Sagas", "sagas", _sagas, refresh_s=10),
     "search": Page("Search and cache", "search", _search, refresh_s=10),

@@ -23,6 +23,7 @@ BLOCKED_S, IDLE_S, LAG_S = 5.0, 60.0, 5.0
 HOLD_S = 900.0
 #: The most problems of one kind that are listed one by one.
 LISTED_MAX = 5
+_RECOVER = "phantomdb recover DIR --data NEW"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,12 +85,14 @@ class Advisor:
         if groups[0] > ROWS_GROUP:
             title = f"{counted(len(groups), 'shard group has', 'shard groups have')} no leader"
             detail = "Statements that need their rows wait, and then fail."
+            abandon = self._command("shard", "abandon", *map(str, groups))
+            steps += [("Or, if all their copies are lost for good", abandon)] * bool(away)
             return Problem("critical", title, detail, steps)
         detail = (
             "It cannot reach a majority, so its reads and writes fail, and these pages show only "
-            "what it last knew. Start the missing nodes, or repair the network. Do not restart "
-            "this one."
+            "what it last knew. Start the missing nodes, or repair the network."
         )
+        steps.append(("If they are lost for good, stop this one, then", _RECOVER))
         return Problem("critical", f"{self._cluster['answered_by']} has no quorum", detail, steps)
 
     def _of_member(self, member: Json, *, has_quorum: bool) -> Iterator[Problem]:
@@ -173,7 +176,7 @@ class Advisor:
             again = self._command("region", "link", name, *words, "--database", link["database"])
             if state in ("stopped", "paused"):
                 detail = link["reason"].rstrip(".") or "No write reaches the other cluster"
-                detail += ". If it had a --resolver, give that again."
+                detail += ". If it had --repair or a --resolver, give that again."
                 purpose = "Run it again" if state == "stopped" else "Mend the cause, then"
                 yield Problem("critical", f"The link {name} is {state}", detail, [(purpose, again)])
             elif state == "waiting" or (state == "running" and (link["lag_s"] or 0) > LAG_S):

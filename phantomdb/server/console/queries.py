@@ -1,15 +1,17 @@
-"""The facts that come from SQL: tables, sessions, locks and sagas.
+"""The facts that come from SQL: tables, locks and sagas.
 
 Each list has at most `ROWS_MAX` rows. Columns are cast, because users can alter these tables.
 """
 
-import re
+from functools import partial
 
-from phantomdb.server.console.sources import APPLICATION, Json, Sources
+from phantomdb.server.console.sources import Json, Sources
 
 ROWS_MAX = 200
-#: The most characters of a statement or an error that are shown.
+#: The most characters of an error that are shown.
 _TEXT_MAX = 1_000
+#: The overview looks for stuck sagas in this many databases.
+_DATABASES_SEARCHED = 20
 
 _DATABASES = """
     SELECT datname::text AS name FROM pg_database
@@ -21,15 +23,19 @@ _TABLES = """
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind = 'r' AND nspname <> 'information_schema' AND left(nspname, 3) <> 'pg_'
     ORDER BY size_bytes DESC, 2, 3 LIMIT $1"""
-_SESSIONS = f"""
-    SELECT pid, usename::text AS role, datname::text AS database, application_name AS application,
-           client_addr::text AS client, state, wait_event_type AS wait,
-           left(query, {_TEXT_MAX}) AS statement, pg_blocking_pids(pid)::text AS blockers,
-           extract(epoch FROM now() - query_start)::float8 AS statement_s,
-           extract(epoch FROM now() - xact_start)::float8 AS transaction_s
-    FROM pg_stat_activity WHERE state <> 'idle'
-     AND NOT (application_name = '{APPLICATION}' AND client_addr IS NULL)
-    ORDER BY query_start LIMIT $1"""
+_TABLE = f"SELECT * FROM ({_TABLES.replace('LIMIT $1', '')}) t WHERE oid::text = $1"
+_COLUMNS = """
+    SELECT attname::text AS name, format_type(atttypid, atttypmod) AS type,
+           attnotnull AS is_required, pg_get_expr(adbin, adrelid) AS default
+    FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+    WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum"""
+_INDEXES = """
+    SELECT relname::text AS name, indisprimary AS is_primary, indisunique AS is_unique,
+           pg_get_indexdef(indexrelid) AS definition, pg_relation_size(indexrelid) AS size_bytes
+    FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = $1 ORDER BY 2 DESC, 1"""
+_SHARDS = """
+    SELECT shardid AS id, raft_group AS group, shard_size AS size_bytes FROM phantom_shards
+    WHERE table_name::oid = $1 ORDER BY 1"""
 _LOCKS = """
     SELECT pid, locktype AS kind, mode, granted AS is_held, relation::int8 AS oid,
            (SELECT relname::text FROM pg_class WHERE oid = relation) AS name,
@@ -49,6 +55,7 @@ _SAGAS = f"""
            extract(epoch FROM now() - wake_at)::float8 AS overdue_s
     FROM phantom_saga.saga WHERE state NOT IN ('done', 'compensated')
     ORDER BY state <> 'stuck', started_at LIMIT $1"""
+_STUCK_SAGAS = _SAGAS.replace("NOT IN ('done', 'compensated')", "= 'stuck'")
 
 
 async def databases(sources: Sources) -> list[str]:
@@ -63,10 +70,19 @@ async def tables(sources: Sources, database: str) -> list[Json]:
     return [row | {"placed": placed.get(row["oid"])} for row in rows]
 
 
-async def sessions(sources: Sources) -> list[Json]:
-    """Return this node's sessions that are not idle, the oldest statement first."""
-    rows = await sources.rows(_SESSIONS, ROWS_MAX)
-    return [it | {"blockers": [*map(int, re.findall(r"\d+", it["blockers"] or ""))]} for it in rows]
+async def table(sources: Sources, database: str) -> Json | None:
+    """Return the table whose OID is the parameter `oid`, with its columns, indexes and shards."""
+    read = partial(sources.rows, database=database)
+    for found in await read(_TABLE, sources.parameters.get("oid", "")):
+        oid, groups = found["oid"], {it.id: it for it in sources.groups()}
+        placed = next((it for it in await sources.placed_tables() if it.oid == oid), None)
+        shards = await read(_SHARDS, oid) if placed and placed.column else []
+        for shard in shards:
+            group = groups.get(shard["group"])
+            shard |= {"leader": group and group.leader, "holders": group.holders if group else ()}
+        lists = {"columns": await read(_COLUMNS, oid), "indexes": await read(_INDEXES, oid)}
+        return found | lists | {"placed": placed, "shards": shards}
+    return None
 
 
 async def locks(sources: Sources) -> list[Json]:
@@ -83,4 +99,13 @@ async def sagas(sources: Sources, database: str) -> Json:
         for row in await sources.rows(_SAGA_COUNTS, ROWS_MAX, database=database):
             found["counts"].setdefault(row["name"], {})[row["state"]] = row["count"]
         found["open"] = await sources.rows(_SAGAS, ROWS_MAX, database=database)
+    return found
+
+
+async def stuck_sagas(sources: Sources) -> dict[str, list[Json]]:
+    """Return the first stuck sagas of each database in which the caller may read them."""
+    found = {}
+    for database in (await databases(sources))[:_DATABASES_SEARCHED]:
+        if any(it["may_read"] for it in await sources.rows(_SAGA_RIGHTS, database=database)):
+            found[database] = await sources.rows(_STUCK_SAGAS, ROWS_MAX, database=database)
     return found

@@ -1,6 +1,7 @@
 """Serves the requests under `/ui`.
 
-- Only GET is served, and no page changes anything.
+- No page changes anything. The one action, `POST /ui/cancel`, needs `phantom_operator`, and is
+  accepted only from this node's own pages.
 - Every page needs `phantom_monitor`. Without a quorum, the node's own catalog decides the login.
 - A page may load nothing but this node's style sheet, script and icon.
 
@@ -34,6 +35,7 @@ from phantomdb.server.admin.login import (
     is_trusted,
     log_in,
 )
+from phantomdb.server.admin.sessions import CANCEL
 from phantomdb.server.console.samples import Samples
 from phantomdb.server.console.sources import NEEDS_QUORUM
 
@@ -57,7 +59,10 @@ PAGE_NAMES = (
     "nodes",
     "shards",
     "tables",
+    "table",
     "statements",
+    "statement",
+    "sessions",
     "balancing",
     "sagas",
     "search",
@@ -109,20 +114,26 @@ class Console:
         from phantomdb.server.console import rendering  # noqa: PLC0415
 
         name = request.path.removeprefix("/ui").strip("/")
-        if request.method not in ("GET", "HEAD", "OPTIONS"):
+        is_action = (request.method, name) == ("POST", "cancel")
+        if request.method not in ("GET", "HEAD", "OPTIONS") and not is_action:
             return replace(_notice(405, "The console is read-only"), headers=(("allow", "GET"),))
         if name in rendering.STATIC:
             return Response(200, rendering.static(name), rendering.STATIC[name])
-        if name not in PAGE_NAMES:
+        if name not in PAGE_NAMES and not is_action:
             return _notice(404, "There is no such page")
         if self._facts is None:
             hint = "`/readiness` says what it is waiting for."
             return _notice(503, "This node is starting", hint, refresh_s=2)
         services = self._facts.services
+        request = _from_own_page(request) if is_action else request
         if is_trusted(request):
             own = services.rebalancing.survey.membership.own
             check_host(request, Address.parse(own.admin).host if own.admin else "")
-        caller = await log_in(services.node, request, guesses, needs_quorum=False)
+        caller = await log_in(services.node, request, guesses, needs_quorum=is_action)
+        if is_action:
+            power, cancel = ROUTES[CANCEL]
+            caller.needs(power)
+            return await cancel(Call(request, caller, services))
         if caller.power < Power.MONITOR:
             role, wanted = quote_identifier(caller.role), Power.MONITOR.role
             hint = f"As a superuser, run `GRANT {wanted} TO {role}`; create that role if needed."
@@ -131,6 +142,19 @@ class Console:
         call = Call(request, caller, services)
         visit = _describe(name, call, self._facts, self._samples)
         return Response(200, await self._facts.render(visit, partial(_route, call)), _HTML)
+
+
+def _from_own_page(request: HttpRequest) -> HttpRequest:
+    """Return an action without its `Origin`. Raises `NotAllowed` if another site may have sent it.
+
+    A browser adds the user's login to any site's request. But it lets no other site set a header
+    of its own without a CORS preflight, which this listener never approves.
+    """
+    headers = dict(request.headers)
+    is_own = headers.get("origin", "").partition("://")[2] == headers.get("host")
+    if not is_own or "phantom-console" not in headers:
+        raise NotAllowed("requests from other web pages are refused")
+    return replace(request, headers=[it for it in request.headers if it[0] != "origin"])
 
 
 def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict[str, object]:
@@ -144,6 +168,7 @@ def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict
         "role": call.caller.role,
         "is_trusted": call.caller.login == "trust",
         "is_superuser": call.caller.is_superuser,
+        "may_cancel": call.caller.power >= ROUTES[CANCEL][0],
         "query": call.request.query,
         "cluster": cluster,
         "has_quorum": _has_quorum(survey),

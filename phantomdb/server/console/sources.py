@@ -8,7 +8,7 @@
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, TypeVar, cast
 from urllib.parse import parse_qsl
 
@@ -31,10 +31,8 @@ FACT_S = 3.0
 FIRST_DATABASE = "postgres"
 NEEDS_QUORUM = "this needs a majority of the nodes"
 APPLICATION = "phantomdb console"
-_SETTINGS = (
-    "SET search_path = pg_catalog",
-    f"SET application_name = '{APPLICATION}'",
-)
+_NAME = f"SET application_name = '{APPLICATION}'"
+_PATH = "SET search_path = pg_catalog"
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +79,25 @@ async def gather(reads: Mapping[str, Callable[[], Awaitable[Any]]]) -> Json:
     return found
 
 
+class Throttled:
+    """A fact that may be costly to read. Its last result is reused for 20 times that cost."""
+
+    def __init__(self, read: "Callable[[Sources], Awaitable[Any]]") -> None:
+        self._read = read
+        #: By role: the result, and until when it is reused.
+        self._last: dict[str, tuple[Any, float]] = {}
+
+    async def attempt(self, sources: "Sources") -> Any:
+        """Return the fact as the caller may see it, or why it is missing."""
+        began = trio.current_time()
+        self._last = {role: it for role, it in self._last.items() if began < it[1]}
+        if last := self._last.get(sources.role):
+            return last[0]
+        found = await attempt(partial(self._read, sources))
+        self._last[sources.role] = found, began + 20 * (trio.current_time() - began)
+        return found
+
+
 class Sources:
     """The facts, as one caller may see them. Methods that wait raise `PhantomError`."""
 
@@ -98,6 +115,7 @@ class Sources:
         self.topology = topology
         self.page: str = visit["page"]
         self.role: str = visit["role"]
+        self.may_cancel: bool = visit["may_cancel"]
         self.parameters = dict(parse_qsl(visit["query"]))
         #: The body of `/cluster`.
         self.cluster: Json = json.loads(visit["cluster"])
@@ -114,14 +132,16 @@ class Sources:
         """Return the JSON of an admin route."""
         return json.loads(await self._route(path, query))
 
-    async def rows(self, text: str, *parameters: Parameter, database: str = "") -> list[Json]:
+    async def rows(
+        self, text: str, *parameters: Parameter, database: str = "", has_default_path: bool = False
+    ) -> list[Json]:
         """Return the rows of a query, each by column name."""
         self.require_quorum()
         role = "" if self._visit["is_trusted"] else self.role
         if not self._visit["is_superuser"]:
             await require_connect(self.node, role, database)
         with await self.node.connect(role, FACT_S, database=database) as session:
-            await session.execute_many([(it, ()) for it in _SETTINGS])
+            await session.execute_many([(_NAME, ())] + [(_PATH, ())] * (not has_default_path))
             result = await session.execute(text, *parameters)
         return [dict(zip(result.columns, row, strict=True)) for row in result.rows]
 

@@ -1,4 +1,5 @@
-// Refreshes the page in place. The server renders all HTML; this script only swaps it in.
+// Refreshes the page in place. The server renders all HTML; this script swaps it in, and sends
+// the one action.
 "use strict";
 
 const TIMEOUT_MS = 15000;
@@ -40,4 +41,20 @@ function update(shown, fresh) {
   before.slice(after.length).forEach((child) => child.remove());
 }
 
+function cancel(event) {
+  const button = event.target.closest("button[data-pid]");
+  if (!button || !confirm(button.dataset.question)) return;
+  const request = new XMLHttpRequest();
+  request.open("POST", "/ui/cancel");
+  request.setRequestHeader("Phantom-Console", "1");
+  request.responseType = "document";
+  request.timeout = TIMEOUT_MS;
+  request.onloadend = () => {
+    const refusal = request.response?.querySelector("h1")?.textContent;
+    if (request.status !== 200) alert(refusal ?? "The node has not answered. The outcome is unknown.");
+  };
+  request.send(JSON.stringify({ pid: Number(button.dataset.pid), terminate: "terminate" in button.dataset }));
+}
+
+document.addEventListener("click", cancel);
 schedule();

@@ -1,0 +1,59 @@
+"""The facts about statements: their counters in the whole cluster, and their plans."""
+
+import re
+
+from phantomdb.base.errors import Refused
+from phantomdb.server.console.queries import ROWS_MAX
+from phantomdb.server.console.sources import Json, Sources
+
+#: The orders of the list: each one's label and column.
+ORDERS = {
+    "total": ("Total time", "total_exec_time"),
+    "mean": ("Mean time", "mean_exec_time"),
+    "calls": ("Calls", "calls"),
+    "read": ("Rows read", "rows_read"),
+    "errors": ("Errors", "errors"),
+}
+_STATEMENTS = """
+    SELECT queryid, userid::int8, dbid::int8, pg_get_userbyid(userid)::text AS role,
+           (SELECT datname::text FROM pg_database WHERE oid = dbid) AS database, query AS text,
+           calls, errors, rows, rows_read, total_exec_time / 1000 AS total_s,
+           mean_exec_time / 1000 AS mean_s, min_exec_time / 1000 AS min_s,
+           max_exec_time / 1000 AS max_s, sum(total_exec_time / 1000) OVER () AS all_s
+    FROM pg_stat_statements"""
+_ONE = f"SELECT * FROM ({_STATEMENTS}) s WHERE concat_ws('.', dbid, userid, queryid) = $1"
+_HAS_PLAN = re.compile(r"[( ]*(select|insert|update|delete|with|values|table)\b", re.IGNORECASE)
+#: A quoted name, or a parameter with the type that was written before its constant.
+_PARAMETER = re.compile(
+    r'"[^"]*"|(?:\b(interval|date|time|timestamp|timestamptz) )?(?<![\w$])\$(\d{1,5})',
+    re.IGNORECASE,
+)
+
+
+async def listed(sources: Sources, order: str) -> list[Json]:
+    """Return the first statements in one of `ORDERS`."""
+    return await sources.rows(f"{_STATEMENTS} ORDER BY {ORDERS[order][1]} DESC LIMIT $1", ROWS_MAX)
+
+
+async def one(sources: Sources, key: str) -> Json | None:
+    """Return the statement with the key `database.role.queryid`."""
+    return next(iter(await sources.rows(_ONE, key)), None)
+
+
+async def plan(sources: Sources, statement: Json) -> list[str]:
+    """Return the plan that a statement gets now, for unknown parameters. Nothing is executed."""
+    if not _HAS_PLAN.match(statement["text"]):
+        return []
+    if statement["database"] is None:
+        raise Refused("its database has been dropped")
+    numbers = [0]
+
+    def as_cast(found: re.Match[str]) -> str:
+        numbers.append(int(found[2] or 0))
+        return f"${found[2]}::{found[1]}" if found[1] else found[0]
+
+    # The options are explicit, so that the user's text cannot add any.
+    text = "EXPLAIN (ANALYZE false) " + _PARAMETER.sub(as_cast, statement["text"])
+    nulls, database = [None] * max(numbers), statement["database"]
+    rows = await sources.rows(text, *nulls, database=database, has_default_path=True)
+    return [line for row in rows for line in row.values()]
