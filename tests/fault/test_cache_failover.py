@@ -4,17 +4,15 @@ import os
 import subprocess
 import sys
 import threading
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from celery import chord
 from kit import celery_tasks
-from kit.cluster import LOOK_S, ROWS_GROUP, WAIT_S, running_cluster, wait_until
+from kit.cluster import WAIT_S, running_cluster, wait_until
+from kit.key_shards import a_follower, create_key_table, kill_a_shard_leader
 from kit.resp import Raw, client
-
-from phantomdb.client import view
 
 #: Each adds 1 to a counter and returns the sum: by the core, by Python, in EXEC, and in a script.
 INCREMENTS = {
@@ -23,34 +21,6 @@ INCREMENTS = {
     "exec": [["MULTI"], *(["INCR", f"exec:{number}"] for number in range(4)), ["EXEC"]],
     "script": [["EVAL", "return redis.call('incr', KEYS[1])", 1, "script"]],
 }
-
-
-def shard_leaders(cluster, asked):
-    groups = view.ask(asked.admin, LOOK_S).groups
-    return [cluster.node(it.leader) for it in groups if it.id > ROWS_GROUP and it.leader]
-
-
-def a_follower(cluster):
-    """Create the key table, and return a node that does not lead its shard."""
-    first = cluster.nodes[0]
-    with client(first) as cache:
-        assert cache.hlen("none") == 0
-    wait_until(first, "the shard has a leader", lambda: shard_leaders(cluster, first))
-    return next(it for it in cluster.nodes if it not in shard_leaders(cluster, first))
-
-
-def kill_a_shard_leader(cluster, gateway):
-    """Kill a node other than `gateway` that leads a shard."""
-    found = []
-
-    def is_found():
-        found[:] = [it for it in shard_leaders(cluster, gateway) if it is not gateway]
-        return bool(found)
-
-    wait_until(gateway, "another node leads a shard", is_found)
-    victim = Counter(found).most_common(1)[0][0]
-    victim.kill()
-    return victim
 
 
 def test_increments_sum_exactly_across_failovers(tmp_path):
@@ -80,7 +50,8 @@ def test_increments_sum_exactly_across_failovers(tmp_path):
         wait_until(gateway, "all counters advance", has_progressed)
 
     with running_cluster(tmp_path, serves_resp=True) as cluster, ThreadPoolExecutor(8) as pool:
-        gateway = a_follower(cluster)
+        gateway = cluster.nodes[0]
+        create_key_table(gateway, shards=4)
         counting = [pool.submit(count, name) for name in list(INCREMENTS) * 2]
         try:
             for _ in range(3):

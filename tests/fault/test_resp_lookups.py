@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 from kit.cluster import running_cluster, wait_until
+from kit.key_shards import create_key_table
 from kit.resp import Raw
 
 #: Enough keys to have some in each of the four shards.
@@ -15,6 +16,7 @@ def set_all(raw, value):
 
 def test_a_paused_leader_answers_with_no_old_value_when_it_resumes(tmp_path):
     with running_cluster(tmp_path, serves_resp=True) as cluster:
+        create_key_table(cluster.nodes[0], shards=4)
         for number, paused in enumerate(cluster.nodes):
             other = cluster.nodes[number - 1]
             with Raw(other.resp.port) as writer:
@@ -43,6 +45,7 @@ def test_a_read_sees_all_of_an_acknowledged_commit_across_shards(tmp_path):
                 assert raw("GET", KEYS[value % len(KEYS)]) == b"%d" % value
 
     with running_cluster(tmp_path, nodes=1, serves_resp=True) as cluster:
+        create_key_table(cluster.nodes[0], shards=4)
         port, seen = cluster.nodes[0].resp.port, set()
         with Raw(port) as raw, ThreadPoolExecutor() as pool:
             assert set_all(raw, 0)

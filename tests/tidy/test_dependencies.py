@@ -228,8 +228,8 @@ def test_our_python_imports_only_what_has_a_line() -> None:
 
 @pytest.mark.parametrize("folder", ["tests", "bench", "rust_core"])
 def test_tests_import_only_what_has_a_line(folder: str) -> None:
-    # These get environments of their own, which `tests/clients/programs` pins.
-    programs = {path.stem for path in ROOT.glob(f"{folder}/clients/programs/*.txt")}
+    # These get environments of their own, which folders of `tests/clients` pin.
+    programs = {path.stem for path in ROOT.glob(f"{folder}/clients/*/*.txt")}
     assert set(imports(folder)) <= set(PYTHON) | programs
 
 
