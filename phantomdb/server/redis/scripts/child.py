@@ -47,8 +47,16 @@ class _Run:
         #: The script's last request.
         self._request: Value = None
 
-    def resume(self, reply: Reply) -> Response:
+    def resume(self, message: Resume) -> Response:
         """Pass the server's reply to the script, and run it until it needs the server again."""
+        response, taken = self._step(message.reply), 0
+        for words, reply in message.foreseen:
+            if not isinstance(response, Call) or response.words != words:
+                break
+            response, taken = self._step(reply), taken + 1
+        return response._replace(taken=taken) if taken else response
+
+    def _step(self, reply: Reply) -> Call | Log | Done:
         is_call = self._request in (b"call", b"pcall")
         is_ok, result = self._converted(reply) if is_call else (True, None)
         while True:
@@ -111,7 +119,7 @@ class _Runs:
         try:
             if isinstance(request, Resume):
                 run = self._suspended.pop(request.number)
-                return self._resume(request.number, run, request.reply)
+                return self._resume(run, request)
             return self._begin(request)
         except ScriptOverrun as error:
             return Exceeded(error.message)
@@ -132,14 +140,14 @@ class _Runs:
             self._keep(interpreter)
             return Done(failure)
         interpreter.start(request.body, request.keys, request.arguments)
-        return self._resume(request.number, _Run(interpreter, request.sha1), None)
+        return self._resume(_Run(interpreter, request.sha1), Resume(request.number, None))
 
-    def _resume(self, number: int, run: _Run, reply: Reply) -> Response:
-        response = run.resume(reply)
+    def _resume(self, run: _Run, message: Resume) -> Response:
+        response = run.resume(message)
         if isinstance(response, Done):
             self._keep(run.interpreter)
         else:
-            self._suspended[number] = run
+            self._suspended[message.number] = run
         return response
 
     def _keep(self, interpreter: Interpreter) -> None:

@@ -96,6 +96,7 @@ class _Run:
         self._may_write = may_write
         self._has_written = False
         self._ahead = ReadAhead()
+        self._foreseen: list[tuple[Args, Reply]] = []
 
     async def run(self, process: LuaProcess, start: Start) -> Reply:
         paused_at = trio.current_time()
@@ -110,7 +111,11 @@ class _Run:
                 await trio.lowlevel.checkpoint()
                 check_time()
                 paused_at = trio.current_time()
-            response = await process.ask(Resume(start.number, reply))
+            foreseen, self._foreseen = self._foreseen, []
+            response = await process.ask(Resume(start.number, reply, foreseen))
+            for words, expected in foreseen[: response.taken]:
+                reply = await self._call(words)
+                assert reply == expected, "the keys are locked, so DEL finds what was foreseen"
         return response.reply
 
     async def _answer(self, request: Call | Log) -> Reply:
@@ -155,8 +160,10 @@ class _Run:
         if self._db.store.is_full and "denyoom" in command.flags and not self._has_written:
             raise out_of_memory()
         self._has_written |= command.writes
-        await self._ahead.load(self._db, command.keys(words))
+        ahead = await self._ahead.load(self._db, command.keys(words))
         reply = await execute(self._db, command, words)
+        if ahead and command.name in ("del", "unlink"):
+            self._foreseen = [([words[0], key], int(self._db[key].exists)) for key in ahead]
         self._ahead.note(reply)
         return reply
 

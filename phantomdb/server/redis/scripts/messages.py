@@ -6,6 +6,7 @@ Both ends run the same installation, so messages are pickled, behind their lengt
 import hashlib
 import pickle
 import struct
+from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
 from phantomdb.server.redis.replies import Reply
@@ -35,12 +36,16 @@ class Resume(NamedTuple):
 
     number: int
     reply: Reply
+    #: The calls that may come next, in order, with their replies. The script gets those at once,
+    #: and the server runs as many as the next response has `taken`.
+    foreseen: Sequence[tuple[list[bytes], Reply]] = ()
 
 
 class Call(NamedTuple):
     """The script calls a command."""
 
     words: list[bytes]
+    taken: int = 0
 
 
 class Log(NamedTuple):
@@ -48,12 +53,14 @@ class Log(NamedTuple):
 
     level: int
     text: str
+    taken: int = 0
 
 
 class Done(NamedTuple):
     """The script has returned or failed."""
 
     reply: Reply
+    taken: int = 0
 
 
 class Exceeded(NamedTuple):

@@ -31,16 +31,17 @@ class ReadAhead:
                     self._listed = [it for it in elements if isinstance(it, bytes)]
                     self._positions, self._window = None, 1
 
-    async def load(self, db: Keyspace, keys: Args) -> None:
-        """Load the keys that follow a command's only key in the list, if that one is new."""
+    async def load(self, db: Keyspace, keys: Args) -> Args:
+        """If a command's only key is new and listed, load and return the keys that follow it."""
         if not self._listed or len(keys) != 1 or keys[0] in db.entries:
-            return
+            return []
         if self._positions is None:
             self._positions = dict(zip(self._listed, range(len(self._listed)), strict=True))
-        if (at := self._positions.get(keys[0])) is not None:
-            is_bound = db.store.bindings.is_bound
-            window = self._listed[at : at + self._window]
-            self._window = min(2 * self._window, _WINDOW_MAX)
-            await db.load(
-                k for k in window if len(k) <= KEY_BYTES_MAX and not is_bound(db.number, k)
-            )
+        is_bound = db.store.bindings.is_bound
+        if (at := self._positions.get(keys[0])) is None or is_bound(db.number, keys[0]):
+            return []
+        window = dict.fromkeys(self._listed[at : at + self._window])
+        self._window = min(2 * self._window, _WINDOW_MAX)
+        stored = [it for it in window if len(it) <= KEY_BYTES_MAX and not is_bound(db.number, it)]
+        await db.load(stored)
+        return [it for it in stored if it != keys[0]]
