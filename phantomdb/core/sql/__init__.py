@@ -19,6 +19,8 @@ Parameter = bytes | str | int | float | bool | Sequence["Parameter"] | None
 Statement = tuple[str, Sequence[Parameter]]
 
 _OPEN, _CALL, _CLOSE = range(3)
+#: Parameters of these types travel as they are.
+_NATIVE = frozenset({bytes, str, type(None)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +78,10 @@ class SqlSession:
         The first failure skips the rest and raises its `PhantomError`. Cancellation closes the
         session; a commit in flight may still take effect.
         """
-        encoded = [(text, [_encode(it) for it in parameters]) for text, parameters in statements]
+        encoded = [
+            (text, [it if type(it) in _NATIVE else _encode(it) for it in parameters])
+            for text, parameters in statements
+        ]
         answer = await self._ask([_CALL, self._handle, encoded])
         self.in_transaction, (has_succeeded, outcome) = cast("list[Any]", answer)
         if not has_succeeded:

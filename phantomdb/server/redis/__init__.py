@@ -3,7 +3,7 @@
 The core parses the protocol and answers the most frequent string commands itself. Everything else
 arrives at `service`, and the packages below it import only downwards:
 
-    clients   connections: login, pipelines, MULTI, pub/sub, INFO and CONFIG
+    clients   connections: login, pipelines, MULTI, pub/sub, INFO, CONFIG and failover
     scripts   EVAL, in a Lua sandbox
     commands  commands on keys, one module for each type
     space     sweeping and eviction

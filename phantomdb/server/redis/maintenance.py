@@ -93,11 +93,6 @@ class Maintenance:
         for number in await self._swept():
             await self._sweeper.sweep_items(number)
 
-    def touch(self, ids: list[bytes]) -> None:
-        """Record the use of keys, if the policy needs that."""
-        if self._tracks_uses():
-            self._resp.touch(ids)
-
     async def _swept(self) -> list[int]:
         return await self._store.tables.databases() if self._peers.is_first() else []
 
@@ -119,6 +114,7 @@ class Maintenance:
         # The shortcut cannot lengthen a time to live, so it leaves writes to Python then too.
         defers_writes = self._store.is_full or self._is_clock_fast
         self._resp.configure(is_full=defers_writes, tracks_uses=self._tracks_uses())
+        self._store.touch = self._resp.touch if self._tracks_uses() else None
 
     def _watch_clock(self) -> None:
         clock = self._store.clock

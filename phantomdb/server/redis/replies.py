@@ -7,6 +7,7 @@ below are the replies that no built-in type expresses.
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
 from dataclasses import dataclass
 from itertools import chain, islice
+from operator import itemgetter
 from typing import TypeAlias, cast
 
 from phantomdb.base.budget import OverBudget
@@ -17,8 +18,10 @@ RESP2, RESP3 = 2, 3
 OK = "OK"
 #: A piece of an encoded reply ends with the element that takes it beyond this size.
 _PIECE_BYTES = 1 << 20
-#: From this many strings on, one format call for all of them is faster than one for each.
+#: From this many short strings on, one join is faster than a format call for each.
 _RUN_MIN = 16
+#: By length, the bytes between the previous string and one of that length.
+_JOINTS = [b"\r\n$%d\r\n" % it for it in range(1_024)]
 
 
 class ReplyError(Exception):
@@ -136,6 +139,13 @@ def encode(reply: Reply, protocol: int) -> bytes:
     return b"".join(pieces(reply, protocol))
 
 
+def encode_scalar(reply: Reply) -> bytes | None:
+    """Encode a string or an integer, which most replies are, and nothing else."""
+    if type(reply) is bytes:
+        return b"$%d\r\n%b\r\n" % (len(reply), reply)
+    return b":%d\r\n" % reply if type(reply) is int else None
+
+
 def pieces(reply: Reply, protocol: int) -> Iterator[bytes]:
     """Encode a reply in pieces, each of which takes a bounded time."""
     out: list[bytes] = []
@@ -174,12 +184,12 @@ def _in_runs(elements: Iterator[Reply]) -> Iterator[Reply | bytearray]:
     """Yield elements, with each long run of short strings as its encoding."""
     while run := list(islice(elements, SLICE)):
         lengths = string_lengths(run) if len(run) >= _RUN_MIN else None
-        if lengths is None or sum(lengths) > _PIECE_BYTES:
+        if lengths is None or max(lengths) >= len(_JOINTS):
             yield from run
         else:
-            values = run * 2
-            values[::2], values[1::2] = lengths, run
-            yield bytearray(b"$%d\r\n%b\r\n" * len(run) % tuple(values))
+            parts = [b"\r\n"] * (2 * len(run) + 1)
+            parts[:-1:2], parts[1::2] = itemgetter(*lengths)(_JOINTS), cast("list[bytes]", run)
+            yield bytearray(b"".join(parts)[2:])
 
 
 def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | None]:

@@ -13,7 +13,7 @@ async def size_of(reply: Reply) -> int:
     """Return about the bytes of a reply's encoding."""
     if type(reply) is bytes:
         return len(reply) + _FRAMING_BYTES
-    if isinstance(reply, int | float):
+    if reply is None or isinstance(reply, (int, float)):
         return _NUMBER_BYTES
     head, children = split(reply, is_resp3=False)
     size_bytes = len(head)

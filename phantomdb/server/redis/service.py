@@ -83,7 +83,6 @@ class CacheService:
             waiters.on_appended,
             self._notify_removal,
             is_upgraded,
-            lambda ids: maintenance.touch(ids),  # noqa: PLW0108 - it is assigned below
         )
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store), Library(pool, tables, peers)

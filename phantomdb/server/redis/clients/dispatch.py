@@ -1,6 +1,5 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
-from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients import connection, failover, multi, pubsub, server
 from phantomdb.server.redis.clients.blocking import may_block, run_blocking
 from phantomdb.server.redis.clients.connection import NO_AUTH
@@ -36,14 +35,15 @@ _ECHOED_MAX = 128
 async def run_batch(client: Client, batch: list[Args]) -> None:
     """Run commands and buffer their replies. Consecutive ones on keys share a transaction."""
     jobs: list[Job] = []
-    async for some in Slices(batch, BATCH_MAX):
-        for words in some:
-            await client.server.budget.wait()
-            if client.is_closing:
-                break
-            client.server.store.counts.commands += 1
-            await _dispatch(client, words, jobs)
-        await _finish(client, jobs)
+    for words in batch:
+        await client.server.budget.wait()
+        if client.is_closing:
+            break
+        client.server.store.counts.commands += 1
+        await _dispatch(client, words, jobs)
+        if len(jobs) >= BATCH_MAX:
+            await _finish(client, jobs)
+    await _finish(client, jobs)
 
 
 async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:

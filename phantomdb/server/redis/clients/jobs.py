@@ -35,5 +35,5 @@ async def run_alone(client: Client, job: Job) -> Reply:
 
 async def run_some(client: Client, jobs: Sequence[Job]) -> int:
     """Run as many jobs as one budget allows, and return their number."""
-    budget = client.new_budget(writes=any(job.access is Access.WRITE for job in jobs))
+    budget = client.new_budget(writes=Access.WRITE in [job.access for job in jobs])
     return await client.server.runner.run(client.role, jobs, budget)

@@ -1,6 +1,7 @@
 """The state of one connection, and of the server that all connections of a node share."""
 
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TypeAlias
 
 import trio
@@ -16,7 +17,7 @@ from phantomdb.server.redis.clients.logins import Login, Logins
 from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.limits import LEFT_S
 from phantomdb.server.redis.maintenance import Maintenance
-from phantomdb.server.redis.replies import RESP2, Reply, from_sql, pieces
+from phantomdb.server.redis.replies import RESP2, Reply, encode_scalar, from_sql, pieces
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Keyspace, Store
 from phantomdb.server.redis.store.runner import Key, Runner
@@ -28,6 +29,9 @@ from phantomdb.server.redis.waiters import Waiter, Waiters
 REDIS_VERSION = "7.0.15"
 #: Replies are passed to the core once they have this many bytes, without waiting for their batch.
 _BUFFER_BYTES_MAX = 1 << 20
+
+#: Few modes occur, and building one for each reply would cost more than finding it.
+_mode = lru_cache(maxsize=256)(Mode)
 
 #: A watched key's version, or the JSON of a watched row.
 Version: TypeAlias = int | bytes | None
@@ -121,7 +125,7 @@ class Client:
         """Return what the core's shortcut must know of this connection."""
         is_plain = self.queue is None and not self.subscriptions and not self.muted
         role = self.login.role if self.login else None
-        return Mode(role, self.database, self.protocol, shortcut=is_plain and role is not None)
+        return _mode(role, self.database, self.protocol, is_plain and role is not None)
 
     async def require(self, command: str, *roles: str) -> None:
         """Raise NOPERM unless the client, which has logged in, is a member of one of `roles`."""
@@ -148,7 +152,8 @@ class Client:
         if self.muted:
             self.muted -= 1
             return
-        for at, piece in enumerate(pieces(reply, self.protocol)):
+        scalar = encode_scalar(reply)
+        for at, piece in enumerate((scalar,) if scalar else pieces(reply, self.protocol)):
             if at:
                 if self._out_bytes > _BUFFER_BYTES_MAX and not self.subscriptions:
                     self.flush()

@@ -61,7 +61,7 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
         raise ReplyError("ERR a key that follows a table can only hold a string")
     await db.load(named)
     if not command.writes or command.name == "getex":
-        hits = sum(db[key].exists for key in named)
+        hits = [db[key].exists for key in named].count(True)
         store.counts.hits += hits
         store.counts.misses += len(named) - hits
         for key in followed:
@@ -76,7 +76,8 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
         if db[key].exists and db[key].follows is None:
             is_kept = await bindings.accept_fill(db[key], db.databases.caller.number)
             store.counts.dropped_fills += not is_kept
-    store.touch([db[key].id for key in named if db[key].exists])
+    if store.touch is not None:
+        store.touch([db[key].id for key in named if db[key].exists])
     return reply
 
 

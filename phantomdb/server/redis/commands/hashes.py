@@ -34,6 +34,10 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset") -> Reply:
     if len(names) != len(values):
         raise wrong_arity(command)
     items = db.items(key, Kind.HASH)
+    if len(names) == 1 and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
+        await items.get(field := field_of(names[0]))
+        was_missing = items.put(field, values[0])
+        return int(was_missing) if command == "hset" else OK
     check_fields(db, key, names)
     check_values(values)
     if max(map(len, names)) > KEY_BYTES_MAX:

@@ -99,15 +99,17 @@ class Bindings:
         self._misses = misses
         self.bound: dict[bytes, Binding] = {}
         self.followed: dict[bytes, Binding] = {}
+        self._bound_prefixes: tuple[bytes, ...] = ()
 
     def replace(self, bindings: Sequence[Binding]) -> None:
         """Adopt the catalog's bindings."""
         self.bound = {it.key_prefix.encode(): it for it in bindings if it.key_prefix}
         self.followed = {it.follow_prefix.encode(): it for it in bindings if it.follow_prefix}
+        self._bound_prefixes = tuple(self.bound)
 
     def is_bound(self, number: int, key: bytes) -> bool:
         """Whether a key of a database is a table's row."""
-        return number == 0 and key.startswith(tuple(self.bound))
+        return number == 0 and key.startswith(self._bound_prefixes)
 
     def is_followed(self, number: int, key: bytes) -> bool:
         """Whether a key of a database follows a table's row."""

@@ -16,7 +16,7 @@ from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.limits import ELEMENT_BYTES, ELEMENTS_MAX, KEY_BYTES_MAX, READ_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.store.item_rows import Item, ItemRows
+from phantomdb.server.redis.store.item_rows import RUN_ROWS_MAX, Item, ItemRows
 from phantomdb.server.redis.store.ranks import BUCKET_ROWS_MAX, ORDER, Ranks
 from phantomdb.server.redis.store.tables import PAGE_ROWS, ROW_BYTES, Kind
 from phantomdb.server.redis.store.transaction import Transaction
@@ -28,8 +28,8 @@ INLINE_BYTES_MAX = 8 << 10
 END = b"\xff" * 16
 
 _PAGE_BYTES = 4 << 20
-#: The elements of a list that one statement reads, if the whole list would fit a result.
-_RUN_ROWS, _RUN_BYTES = 16_384, 32 << 20
+#: A list of up to this size is read in long runs, since any part of it fits a result.
+_RUN_BYTES = 32 << 20
 #: The most that a field adds to its name: a letter and a score.
 _FIELD_HEAD_BYTES = 9
 
@@ -63,7 +63,7 @@ class Entry:
     @property
     def exists(self) -> bool:
         """Whether the key has a value."""
-        return self.kind is not Kind.NONE
+        return self.kind != 0  # Looking up `Kind.NONE` would take most of the time.
 
     @property
     def size_bytes(self) -> int:
@@ -217,9 +217,8 @@ class Items:
             return [value for _, value in found]
         _check_size(len(positions), 0)
         values: list[bytes] = []
-        for first in positions[::_RUN_ROWS]:
-            end = min(first + _RUN_ROWS, positions.stop)
-            run = await self.rows.values(first.to_bytes(8), end.to_bytes(8))
+        for at in range(0, len(positions), RUN_ROWS_MAX):
+            run = await self.rows.values_at(positions[at : at + RUN_ROWS_MAX])
             self._charge_read(sum(map(len, run)), len(run))
             values += run
         return values

@@ -19,7 +19,14 @@ Item = tuple[bytes, bytes]
 
 #: Up to this many rows are read or deleted one by one.
 POINTS_MAX = 8
+#: Its bytes all differ, so two occurrences cannot overlap.
+SEPARATOR = b"\xf7\x01\xd3\x9a\xc0\x1e"
+#: Up to this many consecutive positions differ in their last two bytes.
+RUN_ROWS_MAX = 1 << 16
 
+#: Those bytes, for two runs.
+_HIGH_BYTES = b"".join(bytes([it]) * 256 for it in range(256)) * 2
+_LOW_BYTES = bytes(range(256)) * 512
 #: The prefix length, unless longer fields are already stored in full.
 _PREFIX_BYTES = 1_024
 #: No row's key is longer.
@@ -131,10 +138,22 @@ class ItemRows:
                 break
         return items[:limit]
 
-    async def values(self, start: bytes, stop: bytes) -> list[bytes]:
-        """Return all values between two fields, in a collection without long fields."""
-        text = f"SELECT value FROM {self.table} WHERE {_RANGE} ORDER BY field"
-        [result] = await self._read([(text, (*self.owner, start, stop))])
+    async def values_at(self, positions: range) -> list[bytes]:
+        """Return the values of a list, whose fields are consecutive numbers of eight bytes.
+
+        One joined string costs a third of what as many rows do. It is used if the fields prove its
+        order, and if no value contains the separator.
+        """
+        parameters = (*self.owner, positions.start.to_bytes(8), positions.stop.to_bytes(8))
+        rows = f"FROM {self.table} WHERE {_RANGE}"
+        joined = f"SELECT string_agg(field, ''::bytea), string_agg(value, $5::bytea) {rows}"
+        [result] = await self._read([(joined, (*parameters, SEPARATOR))])
+        fields, values = (it or b"" for it in byte_rows(result)[0])
+        counted = slice(first := positions.start % RUN_ROWS_MAX, first + len(positions))
+        is_ordered = fields[6::8] == _HIGH_BYTES[counted] and fields[7::8] == _LOW_BYTES[counted]
+        if is_ordered and len(found := values.split(SEPARATOR, len(positions))) == len(positions):
+            return found
+        [result] = await self._read([(f"SELECT value {rows} ORDER BY field", parameters)])
         return [value for [value] in byte_rows(result)]
 
     async def stored_fields(

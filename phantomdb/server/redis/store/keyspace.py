@@ -6,7 +6,7 @@ missing row. Commands then change entries in memory, and the changes are written
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import partial
 from typing import Protocol, TypeAlias, cast
 
 from phantomdb.base.budget import charge
@@ -77,8 +77,8 @@ class Store:
     on_removed: Callable[[int, str, list[bytes]], None]
     #: Returns whether all nodes can read streams, long fields and ranks.
     is_upgraded: Callable[[], bool]
-    #: Records the use of keys, by their IDs, for eviction.
-    touch: Callable[[list[bytes]], None]
+    #: Records the use of keys, by their IDs, while the policy of eviction needs that.
+    touch: Callable[[list[bytes]], None] | None = None
     counts: Counts = field(default_factory=Counts)
     #: Whether `maxmemory` is exceeded, and nothing can be evicted.
     is_full: bool = False
@@ -132,9 +132,10 @@ class Databases:
             await transaction.commit()
         else:
             await transaction.roll_back()
-        async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
-            for effect in effects:
-                effect()
+        if transaction.on_commit:
+            async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
+                for effect in effects:
+                    effect()
 
 
 class Keyspace:
@@ -156,11 +157,14 @@ class Keyspace:
         self._expired: list[bytes] = []
         #: The streams whose readers the commit wakes.
         self._appended: set[bytes] = set()
+        self._pacer: Pacer | None = None
 
-    @cached_property
+    @property
     def pacer(self) -> Pacer:
         """Lets other tasks run between commands. Its first slice starts with the first command."""
-        return Pacer(_SLICE_S)
+        if self._pacer is None:
+            self._pacer = Pacer(_SLICE_S)
+        return self._pacer
 
     def __getitem__(self, key: bytes) -> Entry:
         return self.entries[key]
@@ -173,25 +177,31 @@ class Keyspace:
         if max(map(len, missing)) > KEY_BYTES_MAX:
             raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
         await self.store.tables.ensure(self.number)
-        transaction, bindings = self.transaction, self.store.bindings
+        if len(missing) == 1:
+            await self._load_ids([kv_id(missing[0])])
+            return
         ids: list[bytes] = []
         async for some in Slices(dict.fromkeys(missing)):
             ids += map(kv_id, some)
         ids.sort()
-        if transaction.access is Access.READ and len(ids) > _READ_AT_ONCE_MAX:
+        if self.transaction.access is Access.READ and len(ids) > _READ_AT_ONCE_MAX:
             raise Restart(Access.SNAPSHOT)
         async for some in Slices(ids, _READ_AT_ONCE_MAX):
-            entries = {row_id: Entry(row_id[HASH_BYTES:], row_id) for row_id in some}
-            for result in await transaction.run(self._loading(some)):
-                for row in cast("list[_Row]", result.rows):
-                    self._fill(entries[row[0]], row)
-            charge(sum(len(it.id) + len(it.value) + ELEMENT_BYTES for it in entries.values()))
-            for entry in entries.values():
-                if self.number == 0 and (bindings.followed or entry.follows is not None):
-                    await bindings.validate(entry)
-                self.entries[entry.key] = entry
-                if entry.key in self._hidden:
-                    self.hide(entry.key)
+            await self._load_ids(some)
+
+    async def _load_ids(self, some: list[bytes]) -> None:
+        bindings = self.store.bindings
+        entries = {row_id: Entry(row_id[HASH_BYTES:], row_id) for row_id in some}
+        for result in await self.transaction.run(self._loading(some)):
+            for row in cast("list[_Row]", result.rows):
+                self._fill(entries[row[0]], row)
+        charge(sum(len(it.id) + len(it.value) + ELEMENT_BYTES for it in entries.values()))
+        for entry in entries.values():
+            if self.number == 0 and (bindings.followed or entry.follows is not None):
+                await bindings.validate(entry)
+            self.entries[entry.key] = entry
+            if entry.key in self._hidden:
+                self.hide(entry.key)
 
     def hide(self, key: bytes) -> None:
         """Delete a followed key whose row this transaction changed, now or once it is loaded."""

@@ -92,8 +92,9 @@ class Runner:
         return len(jobs)
 
     async def _run_in_lanes(self, role: str, jobs: Sequence[Job]) -> None:
-        access = next((it.access for it in jobs if it.access is Access.WRITE), jobs[0].access)
-        keys = jobs[0].keys
+        access, keys = jobs[0].access, jobs[0].keys
+        if len(jobs) > 1 and any(it.access is Access.WRITE for it in jobs):
+            access = Access.WRITE
         if len(jobs) == len(keys) == 1 and not self._store.bindings.is_bound(*keys[0]):
             [(number, key)] = keys
             shared = partial(self._try, self._pool(role, SHARED_LOCK_TIMEOUT_MS), access)
@@ -186,20 +187,25 @@ class Runner:
                     await _prefetch(databases, jobs)
             except OverBudget as error:
                 raise LimitExceeded(error.message) from error  # So the jobs run one by one.
-        async for some in Slices(jobs, 32):
-            for job in some:
-                try:
-                    with Spending(job.budget):
-                        if len(jobs) == 1:
-                            await self._load(databases, jobs)
-                        job.reply = await job.run(databases)
-                except ReplyError as error:
-                    job.reply = error
-                except OverBudget as error:
-                    job.overrun = error
-                    raise _JobStopped from error
+        # The pacer of each keyspace lets other tasks run between these.
+        for job in jobs:
+            try:
+                with Spending(job.budget):
+                    if len(jobs) == 1:
+                        await self._load(databases, jobs)
+                    job.reply = await job.run(databases)
+            except ReplyError as error:
+                job.reply = error
+            except OverBudget as error:
+                job.overrun = error
+                raise _JobStopped from error
 
     async def _load(self, databases: Databases, jobs: Sequence[Job]) -> None:
+        if len(jobs) == len(jobs[0].keys) == 1:
+            [(number, key)] = jobs[0].keys
+            if len(key) <= KEY_BYTES_MAX and not self._store.bindings.is_bound(number, key):
+                await databases[number].load([key])
+            return
         for number, keys in sorted((await self._stored_keys(jobs)).items()):
             await databases[number].load(keys)
 

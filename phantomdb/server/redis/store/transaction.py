@@ -21,6 +21,9 @@ _INTERRUPTIONS = CONNECTION_FAILED | CANCELLED | SESSION_ENDED | INTERNAL_ERROR
 class Access(Enum):
     """How a transaction isolates itself. The value is its first statement."""
 
+    # Lanes are found by their access, and `Enum` hashes in Python.
+    __hash__ = object.__hash__
+
     #: Each statement is a snapshot of its own.
     READ = ""
     SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ"
@@ -28,6 +31,9 @@ class Access(Enum):
     WRITE = "BEGIN ISOLATION LEVEL READ COMMITTED"
     #: The same, and reads of bound tables are validated at the commit.
     SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
+
+
+_WRITING = (Access.WRITE, Access.SERIALIZABLE)
 
 
 class Restart(Exception):
@@ -49,7 +55,7 @@ class Transaction:
     def __init__(self, session: SqlSession, access: Access) -> None:
         self._session = session
         self.access = access
-        self.writes = access in (Access.WRITE, Access.SERIALIZABLE)
+        self.writes = access in _WRITING
         #: Whether anything other than a lock was written.
         self.has_changes = False
         #: Effects outside the database. They are dropped if the attempt fails.
