@@ -38,6 +38,17 @@ def test_messages_reach_subscribers_on_all_nodes_in_order(cache_cluster, raws):
     assert received == [(">", [b"pmessage", b"n*", b"news", it]) for it in messages]
 
 
+def test_shard_channels_reach_all_nodes_and_no_other_subscriber(cache_cluster, raws):
+    publisher, sharded, plain = raws
+    assert sharded("SSUBSCRIBE", "part") == [b"ssubscribe", b"part", ":1"]
+    plain.pipeline([["SUBSCRIBE", "part"], ["PSUBSCRIBE", "p*"]])
+    counted = ("PUBSUB", "SHARDNUMSUB", "part")
+    wait_until(cache_cluster.nodes[0], "it is known", lambda: publisher(*counted)[1] == ":1")
+    assert publisher("SPUBLISH", "part", "m") == ":1"
+    assert sharded.read() == [b"smessage", b"part", b"m"]
+    assert plain("PING") == [b"pong", b""]
+
+
 def test_a_push_ends_a_blocking_pop_on_another_node(cache_cluster, raws):
     pusher, popper, _ = raws
     popper.send("BLMOVE", "waiting", "taken", "LEFT", "RIGHT", 0)

@@ -66,6 +66,7 @@ def test_a_row_survives_a_round_trip_through_json(raw):
         (["HINCRBY", "thing:1", "stock", -6], "violates check constraint"),
         (["HINCRBY", "thing:1", "id", 10], "must match the key"),
         (["RENAME", "plain", "thing:1"], "not supported"),
+        (["XADD", "view:1", "*", "f", 1], "can only hold a string"),
         (["LPUSH", "view:1", "x"], "can only hold a string"),
     ],
     ids=lambda it: str(it)[:40],
@@ -104,6 +105,38 @@ def test_only_a_fill_after_a_miss_of_an_existing_row_is_kept(raw, db, things):
     assert raw("EXISTS", "view:1") == ":0"
     db.execute(f"ALTER TABLE {things} RESET (phantom.follow_prefix)")
     assert raw("GET", "view:1") == "$-1"
+
+
+@pytest.mark.parametrize(
+    "steps", ["write miss fill rollback", "miss write fill rollback", "write miss rollback fill"]
+)
+def test_a_fill_is_dropped_if_a_writer_holds_the_row(raw, db, things, steps):
+    actions = {
+        "write": lambda: db.execute(f"BEGIN; UPDATE {things} SET r = 'never' WHERE id = 1"),
+        "miss": lambda: raw("GET", "view:1"),
+        "fill": lambda: raw("SET", "view:1", "never"),
+        "rollback": lambda: db.execute("ROLLBACK"),
+    }
+    for step in steps.split():
+        actions[step]()
+    assert raw("GET", "view:1") == "$-1"
+
+
+def test_a_fill_needs_a_miss_on_its_own_connection(cache_node, raw, db, things):
+    db.execute(f"INSERT INTO {things} (id) VALUES (21)")
+    with Raw(cache_node.resp.port) as refresher, db.transaction():
+        db.execute(f"SELECT FROM {things} WHERE id = 21 FOR SHARE")  # A reader is no writer.
+        assert raw.pipeline([["GET", "view:21"], ["SET", "view:21", "new"]]) == ["$-1", "+OK"]
+        assert refresher("GET", "view:21") == b"new"
+        assert refresher.pipeline([["SET", "view:21", "old"], ["GET", "view:21"]]) == ["+OK", "$-1"]
+
+
+def test_a_round_trip_keeps_both_kinds_of_null(raw, db, things):
+    db.execute(f"UPDATE {things} SET extra = 'null' WHERE id = 1")
+    for key in ("thing:1", "thing:2"):
+        assert raw("SET", key, raw("GET", key)) == "+OK"
+    found = db.execute(f"SELECT extra::text FROM {things} ORDER BY id").fetchall()
+    assert found == [("null",), (None,)]
 
 
 def test_a_transaction_does_not_read_a_page_of_a_row_that_it_has_changed(raw, things):  # noqa: ARG001

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -92,6 +93,26 @@ def test_a_write_without_a_majority_is_never_called_failed_if_it_happens(tmp_pat
                 gateway, "reads go on", lambda: isinstance(raw("HGET", "counter", "n"), bytes)
             )
             assert raw("HGET", "counter", "n") in ((b"1", b"2") if code == "-UNKNOWN" else (b"1",))
+
+
+def test_a_stream_and_its_group_survive_and_no_ttl_ends_early_after_an_outage(tmp_path):
+    with running_cluster(tmp_path, nodes=1, serves_resp=True) as cluster:
+        [node] = cluster.nodes
+        with Raw(node.resp.port) as raw:
+            raw.pipeline([["XADD", "x", f"{it}-1", "n", it] for it in range(400)])
+            raw("XGROUP", "CREATE", "x", "g", 0)
+            raw("XREADGROUP", "GROUP", "g", "ann", "COUNT", 5, "STREAMS", "x", ">")
+            before = raw("XINFO", "STREAM", "x", "FULL", "COUNT", 0)
+        node.kill()
+        time.sleep(6)  # The cluster's clock then runs fast for two minutes.
+        node.start()
+        node.wait_ready()
+        with Raw(node.resp.port) as raw:
+            assert raw("XINFO", "STREAM", "x", "FULL", "COUNT", 0) == before
+            began = time.monotonic()
+            assert raw("SET", "lock", 1, "NX", "PX", 10_000) == "+OK"
+            wait_until(node, "the lock expires", lambda: raw("EXISTS", "lock") == ":0")
+            assert time.monotonic() - began >= 10
 
 
 # Celery leaves its connections to the garbage collector.
