@@ -1,9 +1,9 @@
-"""GET and SET beside Redis 7 with `appendfsync always`, by redis-benchmark.
+"""GET, SET and a long LRANGE beside Redis 7 with `appendfsync always`, by redis-benchmark.
 
     PHANTOMDB_BENCH_REQUESTS=200000 pytest -s bench/suites/test_cache_shortcut.py
 
 There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. Three nodes keep three
-copies, and the clients connect to one of them, which leads about a third of the shards.
+copies, and the clients connect to one of them, which may or may not lead the keys' shard.
 `PHANTOMDB_BENCH_NODES=1` leaves them out.
 """
 
@@ -17,12 +17,13 @@ from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.endpoints import ROUNDS
 from kit.resp import Raw, redis_server
-from kit.table import Cell, figures, row
+from kit.table import Cell, figures, row, times_figures, times_row
 from kit.targets import DECLARED, verdict
 
 REQUESTS = int(os.environ.get("PHANTOMDB_BENCH_REQUESTS", "200000"))
 NODES = int(os.environ.get("PHANTOMDB_BENCH_NODES", "3"))
 KEYS = min(100_000, REQUESTS)
+ELEMENTS = 100_000
 PEER = "Redis 7"
 #: redis-benchmark's test, the depth of its pipelines, and the requests as a multiple of `REQUESTS`.
 CASES = {
@@ -84,3 +85,25 @@ def test_commands_of_the_shortcut(benchmark, servers, case):
         print(f"  {name}: {cell.spread} a second, {cell.cpu:.1f} us")
     if case in DECLARED["targets"]["cache_shortcut"]:
         print(verdict("cache_shortcut", case, cells["one node"].rate / cells[PEER].rate))
+
+
+def test_lrange_of_a_long_list(benchmark, servers):
+    """One client reads 100,000 numbers, ten times in each round."""
+    times = {name: [] for name in servers}
+    for port, _ in servers.values():
+        with Raw(port) as raw:
+            for first in range(0, ELEMENTS, 1_000):
+                raw("RPUSH", "list", *range(first, first + 1_000))
+            assert raw("LRANGE", "list", 0, -1) == [b"%d" % it for it in range(ELEMENTS)]
+
+    def one_round():
+        for name in random.sample(list(servers), len(servers)):
+            command = f"redis-benchmark -p {servers[name][0]} -c 1 -n 10 --csv LRANGE list 0 -1"
+            out = subprocess.check_output(command.split(), text=True, timeout=600)
+            # Its latencies end at a reply's first byte, so the rate gives the whole time.
+            times[name].append(1_000 / float(out.splitlines()[-1].split('","')[1]))
+
+    benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
+    benchmark.extra_info.update(found := times_figures(PEER, times))
+    print(f"\n{times_row('LRANGE of 100,000', PEER, times)}")
+    print(verdict("cache_shortcut", "time of LRANGE", found[f"one node / {PEER} p50"]))
