@@ -282,6 +282,9 @@ class Reactor:
     def statement_statistics(self, token: int, resets: bool) -> None:
         """List this node's counters of `pg_stat_statements`; `resets` empties them first."""
 
+    def churn(self, token: int, of_all: bool) -> None:
+        """List the writes since the last ANALYZE, of the written tables or of all."""
+
     def shard_sizes(self, token: int) -> None:
         """List the estimated size of each shard of each distributed table."""
 

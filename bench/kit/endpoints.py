@@ -1,6 +1,7 @@
 """Where a benchmark's statements go: PostgreSQL 15 and nodes of PhantomDB, side by side."""
 
 import random
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -8,11 +9,20 @@ from pathlib import Path
 
 import psycopg
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
-from kit.servers import DURABLE, has_postgres, postgres_server
+from kit.servers import (
+    ATTEMPT_S,
+    DURABLE,
+    START_S,
+    has_postgres,
+    postgres_server,
+    replicated_postgres,
+)
 from kit.table import Cell, figures, row
 from pytest_benchmark.fixture import BenchmarkFixture
 
 PEER = "postgres"
+#: PostgreSQL with as many copies as three nodes keep.
+REPLICATED = "postgres with standbys"
 ROUNDS = 3
 
 
@@ -24,6 +34,10 @@ class Endpoint:
     pids: list[int]
     database: str = "postgres"
 
+    @property
+    def url(self) -> str:
+        return f"postgresql://postgres@127.0.0.1:{self.port}/{self.database}"
+
 
 @contextmanager
 def peer_endpoint(**settings: str) -> Iterator[Endpoint]:
@@ -34,9 +48,23 @@ def peer_endpoint(**settings: str) -> Iterator[Endpoint]:
 
 
 @contextmanager
-def three_endpoints(directory: Path) -> Iterator[tuple[Endpoint, Endpoint]]:
+def replicated_endpoint(**settings: str) -> Iterator[Endpoint]:
+    """Run it with two standbys too. A commit waits for two copies on disk, as ours do."""
+    with replicated_postgres(**DURABLE | {"max_connections": "100"} | settings) as servers:
+        endpoint = Endpoint(servers[0].port, [server.pid for server in servers])
+        streaming = "SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'"
+        with connect(endpoint) as db:
+            end = time.monotonic() + START_S
+            while db.execute(streaming).rowcount < 2:
+                assert time.monotonic() < end, "the standbys have not connected"
+                time.sleep(ATTEMPT_S)
+        yield endpoint
+
+
+@contextmanager
+def three_endpoints(directory: Path, **options) -> Iterator[tuple[Endpoint, Endpoint]]:
     """Run three nodes, and give the leader of the rows and a follower."""
-    with running_cluster(directory) as three:
+    with running_cluster(directory, **options) as three:
         leader = leader_of(three, ROWS_GROUP)
         follower = next(node for node in three.nodes if node is not leader)
         pids = [node.pid for node in three.nodes]
@@ -53,13 +81,7 @@ def one_endpoint(directory: Path) -> Iterator[Endpoint]:
 
 def connect(endpoint: Endpoint) -> psycopg.Connection:
     """Open a connection in autocommit."""
-    return psycopg.connect(
-        host="127.0.0.1",
-        port=endpoint.port,
-        user="postgres",
-        dbname=endpoint.database,
-        autocommit=True,
-    )
+    return psycopg.connect(endpoint.url, autocommit=True)
 
 
 def measure(
@@ -67,6 +89,7 @@ def measure(
     endpoints: dict[str, Endpoint],
     what: str,
     take: Callable[[Endpoint], tuple[float, float]],
+    peer: str = PEER,
 ) -> dict[str, Cell]:
     """Take each endpoint in turn, round by round, and print its row: rates, and CPU of each."""
     taken: dict[str, list[tuple[float, float]]] = {name: [] for name in endpoints}
@@ -80,7 +103,8 @@ def measure(
         name: Cell([rate for rate, _ in found], [cpu for _, cpu in found])
         for name, found in taken.items()
     }
-    benchmark.extra_info.update(figures(PEER, cells))
-    print(f"\n{row(what, PEER, cells)}")
+    for beside in {peer, REPLICATED} & cells.keys():
+        benchmark.extra_info.update(figures(beside, cells))
+    print(f"\n| | {' | '.join(cells)} |\n{row(what, peer, cells)}")
     print(f"  spread: {', '.join(f'{name} {cell.spread}' for name, cell in cells.items())}")
     return cells

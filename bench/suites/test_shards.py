@@ -22,7 +22,16 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.copying import copy, rows_of
 from kit.cpu import used_s
-from kit.endpoints import PEER, ROUNDS, Endpoint, connect, measure, peer_endpoint
+from kit.endpoints import (
+    PEER,
+    REPLICATED,
+    ROUNDS,
+    Endpoint,
+    connect,
+    measure,
+    peer_endpoint,
+    replicated_endpoint,
+)
 from kit.pgbench import SUMS, Ran, builtin, initialize, pgbench
 from kit.spread import start_shard_groups, wait_spread
 from kit.table import times_figures, times_row
@@ -46,6 +55,12 @@ PGBENCH_COLUMNS = {"accounts": "aid", "branches": "bid", "tellers": "tid", "hist
 @pytest.fixture(scope="module")
 def peer() -> Iterator[Endpoint]:
     with peer_endpoint(shared_buffers="256MB", autovacuum="on") as endpoint:
+        yield endpoint
+
+
+@pytest.fixture(scope="module")
+def replicated() -> Iterator[Endpoint]:
+    with replicated_endpoint(shared_buffers="256MB", autovacuum="on") as endpoint:
         yield endpoint
 
 
@@ -150,8 +165,8 @@ def test_select_by_key(benchmark, peer, cluster, clients):
     )
 
 
-def test_two_updates(benchmark, peer, cluster):
-    endpoints = through(peer, cluster, leader=True)
+def test_two_updates(benchmark, peer, replicated, cluster):
+    endpoints = through(peer, cluster, leader=True) | {REPLICATED: replicated}
     rows = "SELECT owner, kind, 0 FROM generate_series(1, 1000) owner, generate_series(1, 2) kind"
     for endpoint in endpoints.values():
         columns = "owner int, kind int, balance bigint, PRIMARY KEY (owner, kind)"
@@ -168,6 +183,7 @@ def test_two_updates(benchmark, peer, cluster):
 
     cases = {
         PEER: partial(median_ms, PEER, "two_shards"),
+        REPLICATED: partial(median_ms, REPLICATED, "two_shards"),
         LOCAL: partial(median_ms, LOCAL, "two_shards"),
         "one shard": partial(median_ms, DISTRIBUTED, "one_shard"),
         "two shards": partial(median_ms, DISTRIBUTED, "two_shards"),
@@ -182,8 +198,8 @@ def test_two_updates(benchmark, peer, cluster):
             assert sums.fetchall() == [(-booked[name],), (booked[name],)], name
 
 
-def test_tpcb(benchmark, peer, cluster):
-    endpoints = through(peer, cluster, leader=True)
+def test_tpcb(benchmark, peer, replicated, cluster):
+    endpoints = through(peer, cluster, leader=True) | {REPLICATED: replicated}
     for name, endpoint in endpoints.items():
         initialize(endpoint.port, "dtp", scale=SCALE, database=endpoint.database)
         if name == DISTRIBUTED:

@@ -1,8 +1,8 @@
 """Statements by key, and of many rows, driven over prepared statements: how many a second?
 
-Four endpoints in one run, in a random order each round: PostgreSQL 15 (one copy), three nodes of
-PhantomDB through the leader of the rows and through a follower (three copies), and one node alone.
-All fsync every commit. The figures are the ratios of medians to PostgreSQL's, of rates and of
+Five endpoints in one run, in a random order each round: PostgreSQL 15 with one copy and with three,
+three nodes of PhantomDB through the leader of the rows and through a follower, and one node alone.
+All fsync every commit. The figures are the ratios of medians to the first one's, of rates and of
 processor time a statement (of all processes of an endpoint: rates of few clients on few cores
 depend on who wakes whom where).
 
@@ -19,7 +19,16 @@ from contextlib import nullcontext
 import psycopg
 import pytest
 from kit.cpu import one_core, used_s
-from kit.endpoints import PEER, Endpoint, connect, one_endpoint, peer_endpoint, three_endpoints
+from kit.endpoints import (
+    PEER,
+    REPLICATED,
+    Endpoint,
+    connect,
+    one_endpoint,
+    peer_endpoint,
+    replicated_endpoint,
+    three_endpoints,
+)
 from kit.endpoints import measure as measure_endpoints
 from kit.pgbench import pgbench as run_pgbench
 from pytest_benchmark.fixture import BenchmarkFixture
@@ -37,12 +46,19 @@ def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, En
     directory = tmp_path_factory.mktemp("point")
     with (
         peer_endpoint() as peer,
+        replicated_endpoint() as replicated,
         three_endpoints(directory / "three") as (leader, follower),
         one_endpoint(directory / "one") as alone,
     ):
-        for endpoint in (peer, leader, alone):
+        for endpoint in (peer, replicated, leader, alone):
             fill(endpoint)
-        yield {PEER: peer, "leader": leader, "follower": follower, "one node": alone}
+        yield {
+            PEER: peer,
+            REPLICATED: replicated,
+            "leader": leader,
+            "follower": follower,
+            "one node": alone,
+        }
 
 
 def fill(endpoint: Endpoint) -> None:

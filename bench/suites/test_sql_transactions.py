@@ -1,8 +1,8 @@
 """pgbench's own workloads at scale 10: TPC-B's transactions, updates alone, and selects.
 
-Three endpoints in one run, in a random order each round: PostgreSQL 15 with one copy, and three
-nodes through the leader of the rows and through a follower. All fsync every commit. The figures are
-the medians of transactions a second with their ratio to PostgreSQL's, and processor time a
+Four endpoints in one run, in a random order each round: PostgreSQL 15 with one copy and with three,
+and three nodes through the leader of the rows and through a follower. All fsync every commit. The
+figures are the medians of transactions a second with their ratio to the first, and processor time a
 transaction. Afterwards the sums of all balances must agree, as they do only if no transaction was
 lost or ran twice.
 
@@ -14,7 +14,16 @@ from collections.abc import Iterator
 
 import pytest
 from kit.cpu import used_s
-from kit.endpoints import PEER, Endpoint, connect, measure, peer_endpoint, three_endpoints
+from kit.endpoints import (
+    PEER,
+    REPLICATED,
+    Endpoint,
+    connect,
+    measure,
+    peer_endpoint,
+    replicated_endpoint,
+    three_endpoints,
+)
 from kit.pgbench import SUMS, builtin, initialize
 from pytest_benchmark.fixture import BenchmarkFixture
 
@@ -26,11 +35,12 @@ SCALE = 10
 def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
     with (
         peer_endpoint(shared_buffers="256MB", autovacuum="on") as peer,
+        replicated_endpoint(shared_buffers="256MB", autovacuum="on") as replicated,
         three_endpoints(tmp_path_factory.mktemp("transactions")) as (leader, follower),
     ):
-        for endpoint in (peer, leader):
+        for endpoint in (peer, replicated, leader):
             initialize(endpoint.port, "dtgvp", scale=SCALE)
-        yield {PEER: peer, "leader": leader, "follower": follower}
+        yield {PEER: peer, REPLICATED: replicated, "leader": leader, "follower": follower}
 
 
 @pytest.mark.timeout(900)

@@ -34,6 +34,8 @@ LABELS_MAX = 16
 SLOW_STATEMENT_MS_DEFAULT = 500
 #: The default size of a node's share of `pg_stat_statements`: at most about 9 MiB.
 TRACKED_STATEMENTS_DEFAULT = 2_000
+#: How often, by default, tables are checked for stale statistics.
+AUTO_ANALYZE_S_DEFAULT = 10.0
 
 
 def memory_bytes(machine_bytes: int) -> int:
@@ -171,6 +173,8 @@ class NodeSettings:
     distrusts_loopback: bool = False
     #: Statements that take at least this long are logged; 0 turns this off.
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT
+    #: The seconds between checks for stale statistics; 0 turns automatic ANALYZE off.
+    auto_analyze_s: float = AUTO_ANALYZE_S_DEFAULT
     #: How much of the log is kept for absent members.
     log_bytes: int = LOG_BYTES_DEFAULT
     network: Network = Network.LAN

@@ -11,6 +11,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import (
+    AUTO_ANALYZE_S_DEFAULT,
     LABELS_MAX,
     LOG_BYTES_MIN,
     MEMORY_BYTES_MIN,
@@ -262,6 +263,13 @@ def _join_entry(text: str) -> Address | Source:
     help="How many different statements this node counts for pg_stat_statements; 0 counts none.",
 )
 @click.option(
+    "--auto-analyze-s",
+    type=click.FloatRange(0, 86_400),
+    default=AUTO_ANALYZE_S_DEFAULT,
+    show_default=True,
+    help="Seconds between checks for tables that need ANALYZE; 0 turns automatic ANALYZE off.",
+)
+@click.option(
     "--join",
     type=_Text(),
     default="",
@@ -413,6 +421,7 @@ def start(
     log_retention: int,
     slow_statement_ms: int,
     tracked_statements: int,
+    auto_analyze_s: float,
     join: tuple[Address | Source, ...],
     replace: bool,
     labels: tuple[tuple[str, str], ...] | None,
@@ -479,6 +488,7 @@ def start(
         distrusts_loopback=distrusts_loopback,
         slow_statement_ms=slow_statement_ms,
         tracked_statements=tracked_statements,
+        auto_analyze_s=auto_analyze_s,
         log_bytes=log_retention,
         network=Network(network),
     )

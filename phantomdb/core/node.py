@@ -350,6 +350,11 @@ class Node:
         found = await self._reactor.ask(lambda it: self._core.statement_statistics(it, resets))
         return cast("bytes", found)
 
+    async def churn(self, *, of_all: bool) -> list[list[Any]]:
+        """Return the fields of `planning.churn.Churn` for the written tables, or for all."""
+        found = await self._reactor.ask(lambda token: self._core.churn(token, of_all))
+        return cast("list[list[Any]]", cbor2.loads(cast("bytes", found)))
+
     async def role(self, name: str, whence: str) -> KnownRole:
         """Look up a role in this node's catalog, for a login from the address `whence`."""
         found = await self._reactor.ask(lambda token: self._core.role(token, name, whence))

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -66,14 +66,43 @@ def postgres(**overrides: str) -> Iterator[int]:
 @contextmanager
 def postgres_server(programs: Path = POSTGRES_BIN, /, **overrides: str) -> Iterator[Server]:
     """Run a fresh PostgreSQL, by default 15; `overrides` are settings."""
+    initdb = [str(programs / "initdb"), "--lc-collate=C", "--lc-ctype=C.UTF-8", "-EUTF8"]
+    with _server(programs, [*initdb, "-A", "trust"], overrides) as server:
+        yield server
+
+
+@contextmanager
+def replicated_postgres(**overrides: str) -> Iterator[list[Server]]:
+    """Run a primary and two synchronous standbys. A commit waits for one of them."""
+    with ExitStack() as stack:
+        quorum = {"synchronous_standby_names": "ANY 1 (*)"}
+        servers = [stack.enter_context(postgres_server(**overrides | quorum))]
+        source = ("-h", "127.0.0.1", "-p", str(servers[0].port))
+        for slot in ("first", "second"):
+            copy = [
+                str(POSTGRES_BIN / "pg_basebackup"),
+                *source,
+                "-R",
+                "-c",
+                "fast",
+                "-C",
+                "-S",
+                slot,
+            ]
+            servers.append(stack.enter_context(_server(POSTGRES_BIN, copy, overrides)))
+        yield servers
+
+
+@contextmanager
+def _server(programs: Path, fill: list[str], overrides: dict[str, str]) -> Iterator[Server]:
+    """Run a server on the data directory that the command `fill` writes."""
     # Under /tmp: its own user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-oracle-") as top:
         Path(top).chmod(0o755)
         home = Path(top) / "data"
-        home.mkdir()
+        home.mkdir(mode=0o700)
         subprocess.run(["chown", "postgres", str(home)], check=True)
-        initdb = [str(programs / "initdb"), "--lc-collate=C", "--lc-ctype=C.UTF-8", "-EUTF8"]
-        run = [*initdb, "-A", "trust", "--no-sync", "-U", "postgres", "-D", str(home)]
+        run = [*fill, "--no-sync", "-U", "postgres", "-D", str(home)]
         subprocess.run(run, check=True, capture_output=True, user="postgres", group="postgres")
         [port] = free_ports(1, RealWorld.make().random)
         arguments = [str(programs / "postgres"), "-D", str(home), "-p", str(port)]

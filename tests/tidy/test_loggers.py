@@ -27,6 +27,7 @@ NAMES = {
     "phantomdb.cluster.scaling.controller",
     "phantomdb.consensus.snapshots",
     "phantomdb.console.service",
+    "phantomdb.node.analyzer",
     "phantomdb.node.events",
     "phantomdb.node.housekeeping",
     "phantomdb.node.launch",

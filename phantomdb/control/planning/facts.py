@@ -56,6 +56,8 @@ class Facts:
     volatile: frozenset[int] = frozenset()
     #: Aggregates whose value shows the order of their rows, such as `array_agg`.
     listing: frozenset[int] = frozenset()
+    #: The aggregates `min` and `max`.
+    extremes: frozenset[int] = frozenset()
 
     def is_volatile(self, expr: Expr) -> bool:
         """Whether an expression is itself a call of a volatile function."""

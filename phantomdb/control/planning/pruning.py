@@ -17,10 +17,18 @@ from phantomdb.control.planning.bound.tree import (
     Rows,
     Scan,
     Tag,
+    conjuncts,
     outer_values,
 )
 from phantomdb.control.planning.facts import Facts, Table, bare
-from phantomdb.control.planning.sources import Constraint, Source, Value, input_column, sources_of
+from phantomdb.control.planning.sources import (
+    Constraint,
+    Source,
+    Value,
+    constraints_of,
+    input_column,
+    sources_of,
+)
 
 Values: TypeAlias = tuple[Value, ...]
 
@@ -51,7 +59,12 @@ def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans
     """Analyze one query, some of whose own or outer columns can only have the `given` values."""
     sources = sources_of(query, facts)
     known = _known_values(sources, given, facts)
-    few = _with_few_rows(sources, facts)
+    indexed = _indexed_columns(sources, facts)
+    united = _united_columns(query, indexed, facts)
+    first = _first_columns(query, facts)
+    direct = united.union(first) if indexed.issuperset(first) else united
+    few = _with_few_rows(sources, {it[0] for it in direct if it}, facts)
+    scans.undivided.update(it for it, at in united if at in facts.tables[it].globally_indexed)
     for source in sources:
         item = source.item
         if isinstance(item, Scan):
@@ -131,16 +144,55 @@ def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans:
     scans.rows[relation] = rows
 
 
-def _with_few_rows(sources: list[Source], facts: Facts) -> set[int]:
-    """Return the tables that are looked up by index: by constants, outer columns or such tables."""
-    many = {source.item.relation for source in sources}
+def _indexed_columns(sources: list[Source], facts: Facts) -> set[Column]:
+    """Return the columns that lead a key or an index of a table that can drive the query."""
+    return {
+        (source.item.relation, column)
+        for source in sources
+        if isinstance(source.item, Scan) and source.is_preserved
+        for column in facts.tables[source.item.relation].indexed
+    }
+
+
+def _united_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Column]:
+    """Return the columns by which all arms of some OR look up the rows of one table."""
+
+    def looked_up(arm: Expr) -> set[Column]:
+        equalities = (it for it in constraints_of(arm, facts) if not it.is_bound)
+        constant = (it for it in equalities if all(_is_constant(v.expr, facts) for v in it.values))
+        return {it.column for it in constant} & indexed
+
+    found: set[Column] = set()
+    for condition in conjuncts(query.filter):
+        if condition.tag == Tag.OR:
+            arms = [looked_up(arm) for arm in condition.operands]
+            tables = set.intersection(*({it[0] for it in arm} for arm in arms))
+            found.update(it for arm in arms for it in arm if it[0] in tables)
+    return found
+
+
+def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
+    """Return the columns in whose orders a query needs only its first rows."""
+    grouping = query.grouping
+    if grouping and not grouping.keys and len(query.tables()) == 1:
+        return [
+            bare(it.arguments[0]).column if it.function in facts.extremes else None
+            for it in grouping.aggregates
+        ]
+    if query.limit and query.sort and not query.windows:
+        return [input_column(query, query.targets[query.sort[0][0]].expr)]
+    return []
+
+
+def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[int]:
+    """Add the tables that are looked up by index: by constants, outer columns or such tables."""
+    many = {source.item.relation for source in sources} - few
 
     def finds_few(constraint: Constraint, table: Table) -> bool:
         read = (it.column for value in constraint.values for it in value.expr.walk())
         is_indexed = not constraint.is_bound and constraint.column[1] in table.indexed
         return is_indexed and not any(column and column[0] in many for column in read)
 
-    few: set[int] = set()
     while found := {
         source.item.relation
         for source in sources
@@ -148,6 +200,6 @@ def _with_few_rows(sources: list[Source], facts: Facts) -> set[int]:
         and source.item.relation in many
         and any(finds_few(it, facts.tables[source.item.relation]) for it in source.constraints)
     }:
-        few |= found
+        few = few | found
         many -= found
     return few

@@ -68,24 +68,25 @@ def sources_of(query: Query, facts: Facts) -> list[Source]:
             yield Source(item, is_preserved, own)
             return
         is_inner, is_full = item.kind == JoinKind.INNER, item.kind == JoinKind.FULL
-        with_on = governing if is_full else governing + _constraints(item.on, facts)
+        with_on = governing if is_full else governing + constraints_of(item.on, facts)
         left = with_on if is_inner else governing
         yield from visit(item.left, left, is_preserved=is_preserved and not is_full)
         yield from visit(item.right, with_on, is_preserved=is_preserved and is_inner)
 
-    where = _constraints(query.filter, facts)
+    where = constraints_of(query.filter, facts)
     return [source for item in query.items for source in visit(item, where, is_preserved=True)]
 
 
-def _constraints(condition: Expr | None, facts: Facts) -> list[Constraint]:
+def constraints_of(condition: Expr | None, facts: Facts) -> list[Constraint]:
+    """Return the constraints that follow from a condition."""
     return [it for conjunct in conjuncts(condition) for it in _implied(conjunct, facts)]
 
 
 def _implied(condition: Expr, facts: Facts) -> list[Constraint]:
-    """Return the constraints that follow from one condition."""
+    """Return the constraints that follow from one conjunct."""
     operands = condition.operands
     if condition.tag == Tag.OR:
-        return _common_to([_constraints(operand, facts) for operand in operands])
+        return _common_to([constraints_of(operand, facts) for operand in operands])
     if condition.tag not in (Tag.CALL, Tag.IN, Tag.ANY_OF):
         return []
     is_equality = condition.head[0] in facts.equalities

@@ -54,6 +54,7 @@ _GAUGES = {
 _COUNTERS = {
     "cache_hits": "Block lookups served from the cache.",
     "cache_misses": "Block lookups that read the disk.",
+    "keys_read": "Keys that lookups and scans visited, deleted ones included.",
     "flushes": "Completed memtable flushes.",
     "compactions": "Completed compactions.",
     "table_bytes_written": "Bytes written by flushes and compactions.",

@@ -10,6 +10,7 @@ from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
 from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.activity.statements import Statements
+from phantomdb.control.cluster.analyzer import Analyzer
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.event_history import EventHistory
 from phantomdb.control.cluster.availability.roster import Roster
@@ -101,6 +102,7 @@ class Parts:
         self._orphaned_schemas = OrphanedSchemas(
             node, lambda: self.links.connected, self.membership.is_removed
         )
+        self._analyzer = Analyzer(node, settings.auto_analyze_s)
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(node, lambda: self.links.connected)
         first = _first_report(software, read_port, settings)
@@ -216,6 +218,7 @@ class Parts:
         nursery.start_soon(house.clear)
         nursery.start_soon(self._disk_log.run)
         nursery.start_soon(self.switcher.run)
+        nursery.start_soon(self._analyzer.run)
         reading = "read the cluster's configuration"
         await house.see_to(reading, self.configured.follow)
         await self.shards.start(nursery, house)

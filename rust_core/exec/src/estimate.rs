@@ -14,7 +14,7 @@
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Expr, ExprKind, JoinKind, Query, Test};
+use phantom_query::bound::{Expr, ExprKind, IndexFormulas, JoinKind, Query, Test};
 use phantom_query::catalog::{ColumnStatistics, Table};
 use phantom_query::equality::is_equality;
 use phantom_query::statistics::Known;
@@ -28,7 +28,7 @@ pub(crate) const UNKNOWN_PART: f64 = 1.0 / 3.0;
 /// The same for an equality.
 const UNKNOWN_EQUAL_PART: f64 = 0.005;
 /// The assumed number of rows in a group.
-const UNKNOWN_GROUP_ROWS: f64 = 10.0;
+pub(crate) const UNKNOWN_GROUP_ROWS: f64 = 10.0;
 
 /// An estimated number of rows.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -49,7 +49,7 @@ impl Estimate {
         Self { rows: self.rows * part, ..self }
     }
 
-    fn times_guess(self, part: f64) -> Self {
+    pub fn times_guess(self, part: f64) -> Self {
         Self { rows: self.rows * part, is_guess: true }
     }
 }
@@ -63,8 +63,15 @@ pub(crate) struct Estimator<'a> {
     pub known: &'a [Option<Known>],
     /// Evaluates constant expressions.
     pub compiler: Compiler<'a>,
-    /// Whether the parameters have real values, not samples.
+    /// The expressions and predicates of the tables' indexes.
+    pub formulas: &'a [IndexFormulas],
+    /// Whether estimates may depend on the values of parameters. They do not in a subquery that runs
+    /// for each outer row.
     pub has_values: bool,
+    /// Whether those values are only samples, for EXPLAIN.
+    pub are_samples: bool,
+    /// The columns that conditions equate with one value.
+    pub fixed: &'a [(u16, u16)],
 }
 
 /// The selectivities of the lower and upper bounds on a column.
@@ -96,7 +103,24 @@ impl Estimator<'_> {
         if !self.has_values && has_parameter(expr) {
             return None;
         }
-        self.compiler.compile(expr, &Shape::default()).ok()?.constant().cloned()
+        self.compiler.constant(expr)
+    }
+
+    /// The statistics of a table's column.
+    pub fn statistics(&self, relation: u16, attnum: u16) -> Option<&ColumnStatistics> {
+        let (table, known) = self.of(relation)?;
+        known.of.column(table, attnum)
+    }
+
+    /// Whether ANALYZE has seen rows of a table.
+    pub fn has_statistics(&self, relation: u16) -> bool {
+        self.of(relation).is_some_and(|(_, known)| !known.of.columns.is_empty())
+    }
+
+    /// The keys of a join that still select pairs. Those with a fixed value on both sides do not.
+    fn selective<'e>(&self, keys: &[(&'e Expr, &'e Expr)]) -> Vec<(&'e Expr, &'e Expr)> {
+        let is_fixed = |key| plain_column(key).is_some_and(|column| self.fixed.contains(&column));
+        keys.iter().copied().filter(|(a, b)| !(is_fixed(a) && is_fixed(b))).collect()
     }
 
     /// The rows of a table.
@@ -120,14 +144,6 @@ impl Estimator<'_> {
     /// The average number of rows with the same values in columns of a table.
     pub fn rows_per_value(&self, relation: u16, columns: &[u16]) -> Option<f64> {
         Some(self.table_rows(relation)? / self.distinct(relation, columns)?)
-    }
-
-    /// Whether a condition compares a column with values, so that an index could serve it.
-    pub fn is_bound(&self, condition: &Expr) -> bool {
-        let constant = |expr: &Expr| self.constant(expr);
-        let span = Premises { conditions: &[], constant: &constant }.span(condition);
-        let compared = span.map(|(expr, _)| expr).or_else(|| equated_column(condition));
-        compared.and_then(plain_column).is_some()
     }
 
     /// Estimates the rows of a table that satisfy all conditions.
@@ -284,6 +300,10 @@ impl Estimator<'_> {
     /// The selectivity of a join's keys, and whether it is a guess. The keys of each side belong to
     /// one relation, with `left` or `right` rows.
     pub fn matching(&self, keys: &[(&Expr, &Expr)], (left, right): (f64, f64)) -> (f64, bool) {
+        let keys = self.selective(keys);
+        if keys.is_empty() {
+            return (1.0, false);
+        }
         let a = self.key_values(keys.iter().map(|(key, _)| *key));
         let b = self.key_values(keys.iter().map(|(_, key)| *key));
         let whole = |key: Option<&Expr>, rows: f64| {
@@ -306,6 +326,7 @@ impl Estimator<'_> {
 
     /// The fraction of left rows that have a match among `right` rows.
     pub fn partnered(&self, keys: &[(&Expr, &Expr)], right: f64, has_conditions: bool) -> f64 {
+        let keys = self.selective(keys);
         let Some((of_left, there)) = self.key_values(keys.iter().map(|(key, _)| *key)) else {
             return UNKNOWN_PART;
         };
@@ -376,7 +397,7 @@ impl Estimator<'_> {
     }
 }
 
-fn has_parameter(expr: &Expr) -> bool {
+pub(crate) fn has_parameter(expr: &Expr) -> bool {
     expr.any(&mut |expr| matches!(expr.kind, ExprKind::Param(_)))
 }
 
@@ -390,7 +411,7 @@ pub(crate) fn plain_column(expr: &Expr) -> Option<(u16, u16)> {
 }
 
 /// The side of an equality that reads columns, if the other side is the same for all rows.
-fn equated_column(condition: &Expr) -> Option<&Expr> {
+pub(crate) fn equated_column(condition: &Expr) -> Option<&Expr> {
     let ExprKind::Call(procedure, sides) = &condition.kind else { return None };
     let [left, right] = sides.as_slice() else { return None };
     let of = match (left.reads_columns(), right.reads_columns()) {

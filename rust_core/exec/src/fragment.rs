@@ -142,20 +142,20 @@ impl Fragment {
             query = Arc::clone(&new.query);
             analyzed = Some(Box::new(new));
         }
-        let (common, failures) = (Map::new(), Failures::default());
         let locked = LockedRows::default();
         let inputs = Inputs {
             tables,
             formulas: query.indexes.as_slice().into(),
             parameters,
             memory,
-            common,
-            failures,
+            common: Map::new(),
+            failures: Failures::default(),
             locked: locked.clone(),
             defers,
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
             known,
             first_outer: None,
+            upcoming: None,
             transient: Arc::default(),
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
         };

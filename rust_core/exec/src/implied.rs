@@ -8,7 +8,9 @@
 //! - Expressions are compared after normalisation by `bare`, and ranges by the keys of their
 //!   bounds.
 
-use phantom_base::Set;
+use std::sync::LazyLock;
+
+use phantom_base::{Map, Set};
 use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::{Datum, NO_TYPMOD, catalog, codec};
@@ -27,17 +29,21 @@ pub(crate) enum Comparison {
 impl Comparison {
     /// The comparison that an operator's function implements.
     pub fn of(procedure: u32) -> Option<Self> {
-        let named =
-            |name| catalog::operators_named(name).any(|operator| operator.procedure == procedure);
-        let all = [
-            ("=", Self::Equal),
-            ("<", Self::Less),
-            ("<=", Self::LessOrEqual),
-            (">", Self::Greater),
-            (">=", Self::GreaterOrEqual),
-            ("<>", Self::NotEqual),
-        ];
-        all.into_iter().find(|(name, _)| named(name)).map(|(_, comparison)| comparison)
+        static ALL: LazyLock<Map<u32, Comparison>> = LazyLock::new(|| {
+            let names = [
+                ("=", Comparison::Equal),
+                ("<", Comparison::Less),
+                ("<=", Comparison::LessOrEqual),
+                (">", Comparison::Greater),
+                (">=", Comparison::GreaterOrEqual),
+                ("<>", Comparison::NotEqual),
+            ];
+            let named = |(name, comparison)| {
+                catalog::operators_named(name).map(move |it| (it.procedure, comparison))
+            };
+            names.into_iter().flat_map(named).collect()
+        });
+        ALL.get(&procedure).copied()
     }
 
     /// The same with the sides exchanged.

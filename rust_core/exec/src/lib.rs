@@ -5,8 +5,8 @@
 //! then commits or has the statement retried.
 //!
 //! - `point` runs statements by primary key. All others run as a `Fragment`, in budgeted steps.
-//! - `plan` orders the joins, `build` makes the operators of `op`, and `program` evaluates
-//!   expressions over batches. `explain` prints the same plan.
+//! - `plan` orders the joins, `path` chooses the keys that each scan reads, `build` makes the
+//!   operators of `op`, and `program` evaluates expressions over batches. `explain` prints the same plan.
 //! - Rows are read through the traits of `storage`.
 //! - This crate knows nothing of SQL text, nodes, networks or threads.
 
@@ -25,6 +25,7 @@ mod memory;
 mod merge_sort;
 mod op;
 mod operator;
+mod path;
 mod plan;
 pub mod point;
 mod program;
@@ -42,6 +43,7 @@ pub use foreign::Concerns;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
 pub use implied::{Premises, bare};
 pub use keys::key_of;
+pub use path::{Place, Span};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use storage::{
     Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, RowSource, RowWrite, ScannedRow,

@@ -15,7 +15,8 @@ pub(crate) enum Progress {
     Batch(Batch),
     /// The step's budget is spent.
     Yield,
-    /// The operator has finished, and must not be stepped again.
+    /// The operator has finished. Only the inner side of a lookup join is stepped again: a `FedScan`,
+    /// perhaps below filters.
     Done,
 }
 
@@ -92,7 +93,7 @@ pub(crate) trait Operator: Send {
         0
     }
 
-    /// How it has used the keys of joins.
+    /// How it has found its rows.
     fn key_use(&self) -> KeyUse {
         KeyUse::default()
     }
@@ -124,14 +125,18 @@ pub(crate) trait Writer: Operator {
 /// The OID of a table, and a key in it.
 pub(crate) type TableKey = (u32, Arc<[u8]>);
 
-/// How a scan has used the keys that joins have fed to it.
+/// How an operator has found its rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyUse {
     /// The position of the feed whose keys were looked up, and the number of keys.
     pub feed: Option<usize>,
     pub keys: u64,
-    /// Whether an index yielded too many rows, and was abandoned.
-    pub has_left_index: bool,
+    /// The OID of the index or table that it has gone on with, after a path yielded too many rows.
+    pub switched_to: Option<u32>,
+    /// Whether a lookup join has gone on by hashing its inner table.
+    pub has_hashed: bool,
+    /// The keys that it has looked up or visited, including deleted ones and old versions.
+    pub read: u64,
     /// How a search by distance has found its rows.
     pub search: &'static str,
     /// Rows that Bloom filters have dropped.

@@ -7,6 +7,7 @@ use phantom_query::bound::{LockStrength, WhenTaken};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, TypeId};
 
+use crate::path::Place;
 use crate::report::PlanReport;
 
 /// One snapshot of the rows of a group's tables. Keys are encoded key columns, without the table.
@@ -74,6 +75,11 @@ pub trait Storage: Send + Sync {
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>>;
 
+    /// Announces that these places will be read in turn, so that remote shards can answer together.
+    fn prefetch(&self, _table: &Table, _places: &[Place]) -> Result<()> {
+        Ok(())
+    }
+
     /// The same rows in any order, which may be cheaper.
     fn scan_unordered(
         &self,
@@ -128,6 +134,11 @@ pub enum Fetch {
 pub trait RowSource: Send {
     /// The next row.
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>>;
+
+    /// The deleted keys and other versions that it has stepped over.
+    fn skipped(&self) -> u64 {
+        0
+    }
 
     /// Passes rows to `take` until it returns false. Returns whether the rows ended first.
     ///

@@ -8,6 +8,7 @@ use phantom_query::bound::LockStrength;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_types::{CatalogView, EncodedRows};
 
+use crate::path::Place;
 use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
 
 /// The rows of the system relations that a query reads, by OID. They are fixed while it runs.
@@ -65,6 +66,10 @@ impl Storage for Before<'_> {
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         self.stored.is_as_new_as(table)
+    }
+
+    fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
+        self.stored.prefetch(table, places)
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {

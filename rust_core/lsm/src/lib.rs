@@ -9,7 +9,7 @@
 //!   before the files that it replaces are removed. The log is durable before a flush edit covers
 //!   it.
 //! - Every byte is verified before a reader sees it; damage is `Corruption`, with file and offset.
-//! - Readers take no lock and wait for no writer. The `_cached` reads never block on the disk.
+//! - Readers wait for no write to the log or to a file. The `_cached` reads never block on the disk.
 //! - Background work is handed out as jobs; nothing here starts a thread, reads a clock or draws
 //!   randomness.
 //!

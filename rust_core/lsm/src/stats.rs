@@ -10,6 +10,7 @@ pub(crate) struct Counters {
     pub table_bytes_written: AtomicU64,
     pub replayed_bytes: AtomicU64,
     pub stalls: AtomicU64,
+    pub keys_read: AtomicU64,
 }
 
 /// The engine's counters and sizes at one moment.
@@ -45,6 +46,9 @@ pub struct Stats {
     pub cut_bytes: u64,
     /// Writes that stalled for background work.
     pub stalls: u64,
+    /// Look-ups of versions, and the entries that finished scans of versions have visited,
+    /// tombstones included.
+    pub keys_read: u64,
     /// Whether writes are refused because the disk is nearly full.
     pub read_only: bool,
     /// Whether a failed write or sync ended all writing.

@@ -20,7 +20,7 @@ pub struct Reader {
 struct Pinned {
     snapshot: Snapshot,
     /// `None` for a reader of the newest versions, which are never collected.
-    _reading: Option<Reading>,
+    reading: Option<Reading>,
 }
 
 /// A stored row, pinned in place without a copy, and its version.
@@ -51,7 +51,7 @@ impl Reader {
     }
 
     fn pinned(engine: Arc<Engine>, sight: Sight, reading: Option<Reading>) -> Self {
-        let pinned = Arc::new(Pinned { snapshot: engine.snapshot(), _reading: reading });
+        let pinned = Arc::new(Pinned { snapshot: engine.snapshot(), reading });
         Self { engine, pinned, sight }
     }
 
@@ -124,10 +124,12 @@ impl Reader {
         let span = Span { start: Some(start), end: Some(end) };
         let (snapshot, sight) = (&self.pinned.snapshot, self.sight.clone());
         let iter = self.engine.scan_at(snapshot, Keyspace(DATA), span, sight, None, direction);
-        Ok(RowIter {
-            iter: iter.map_err(|error| answer(&error))?,
-            _pinned: Arc::clone(&self.pinned),
-        })
+        let mut iter = iter.map_err(|error| answer(&error))?;
+        // Other readers may see the tombstones of undecided intents.
+        if self.pinned.reading.is_some() {
+            iter.record_deleted_runs();
+        }
+        Ok(RowIter { iter, _pinned: Arc::clone(&self.pinned) })
     }
 }
 
@@ -149,6 +151,11 @@ pub struct RowIter {
 }
 
 impl RowIter {
+    /// The tombstones and other versions that it has stepped over.
+    pub fn skipped(&self) -> u64 {
+        self.iter.skipped()
+    }
+
     /// The next row.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "called, it hands each row over through memory")]

@@ -200,6 +200,10 @@ impl Reactor {
         self.say(Command::Look(token));
     }
 
+    fn churn(&self, token: u64, of_all: bool) {
+        self.say(Command::Churn(token, of_all));
+    }
+
     fn shard_sizes(&self, token: u64) {
         self.say(Command::ShardSizes(token));
     }

@@ -1,12 +1,18 @@
 //! Decides whether an equality can be tested by comparing encoded keys, as hash tables and indexes do.
 
+use std::sync::LazyLock;
+
+use phantom_base::Set;
 use phantom_types::{TypeId, catalog};
 
 use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
 
 /// Whether a function implements an `=` operator.
 pub fn is_equality(procedure: u32) -> bool {
-    catalog::operators_named("=").any(|operator| operator.procedure == procedure)
+    static ALL: LazyLock<Set<u32>> = LazyLock::new(|| {
+        catalog::operators_named("=").map(|operator| operator.procedure).collect()
+    });
+    ALL.contains(&procedure)
 }
 
 /// Whether two types have the same representation in columns: they are equal, or both are text.

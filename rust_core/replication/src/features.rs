@@ -31,8 +31,10 @@
 /// 2097152 writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications
 /// 16777216 control messages that make a node apply the newest catalog
 /// 134217728 frontiers, shards that are founded again, and statement statistics
+/// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// ```
 pub const FEATURES: u64 = 1
+    | KEY_LISTS
     | SUMS
     | INTENTS
     | FORMULAS
@@ -57,6 +59,8 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Feature bit: statements by lists of composite keys, and reads of many spans of a shard.
+pub const KEY_LISTS: u64 = 268_435_456;
 /// Feature bit: heartbeats summarise idle groups.
 pub const SUMS: u64 = 2;
 /// Feature bit: intents, for transactions that are too large for one entry.

@@ -8,7 +8,7 @@ use phantom_types::catalog::{self, Meaning};
 
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
-use super::{Builder, Built, First};
+use super::{Builder, Built};
 use crate::build::rerun::{Each, EachCall, EachParts, Maker};
 use crate::memory::Memory;
 use crate::op::OneRow;
@@ -26,7 +26,7 @@ impl Builder<'_> {
         let mut below = Source::of_all(conditions.iter().copied());
         below.extend(Source::of_all(read_by(derived)));
         below.extend(needed);
-        let built = self.rows(input, &below, First::ALL)?;
+        let built = self.rows(input, &below)?;
         self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_unmatched))
     }
 

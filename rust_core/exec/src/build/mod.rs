@@ -24,14 +24,17 @@ use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 use phantom_query::statistics::Known;
 use phantom_types::catalog::Meaning;
-use phantom_types::{BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, TypeId};
+use phantom_types::{Batch, Column, Datum, EvalContext, QueryMemory, TypeId};
+pub(crate) use subquery::query_of;
 
 use crate::estimate::Estimator;
 use crate::op::{
-    Aggregator, CommonRows, Counts, Distinct, Filter, HashAggregate, HashJoin, JoinParts, Limit,
-    LockedRows, OneRow, Order, Probe, Project, Side, Sort, TransientIndexes, Watch,
+    Aggregator, Append, CommonRows, Counts, Distinct, Filter, FirstGroups, FirstRow, HashAggregate,
+    HashJoin, IncrementalSort, JoinParts, Limit, LockedRows, LookupJoin, OneRow, Probe, Project,
+    Side, Sort, TransientIndexes, Watch,
 };
 use crate::operator::Operator;
+use crate::path::Wanted;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
@@ -70,6 +73,8 @@ pub(crate) struct Inputs {
     /// The position of the first parameter that is an outer reference, if any. The plan is the same
     /// for all their values.
     pub first_outer: Option<usize>,
+    /// The values of the last parameters for all runs of the current batch of outer rows.
+    pub upcoming: Option<Arc<[Column]>>,
     /// Indexes that the runs of its subqueries share.
     pub transient: TransientIndexes,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
@@ -81,35 +86,33 @@ impl Inputs {
     pub fn with_values(&self, values: Vec<Datum>) -> Self {
         let first_outer = self.first_outer.or((!values.is_empty()).then(|| self.parameters.len()));
         let parameters = self.parameters.iter().cloned().chain(values).collect();
-        Self { parameters, first_outer, ..self.clone() }
+        Self { parameters, first_outer, upcoming: None, ..self.clone() }
+    }
+
+    /// A copy whose further parameters are one row of outer values.
+    pub fn with_row(&self, outer: &Arc<[Column]>, row: usize) -> Self {
+        let values = outer.iter().map(|column| column.datum(row)).collect();
+        Self { upcoming: Some(Arc::clone(outer)), ..self.with_values(values) }
+    }
+
+    /// The estimator of row counts.
+    fn estimator<'a>(&'a self, eval: &'a EvalContext) -> Estimator<'a> {
+        let Self { tables, known, formulas, parameters, failures, first_outer, .. } = self;
+        let compiler = Compiler { parameters, eval, failures: Some(failures) };
+        let has_values = first_outer.is_none();
+        Estimator { tables, known, compiler, formulas, has_values, are_samples: false, fixed: &[] }
     }
 }
 
 type Built = (Box<dyn Operator>, Shape);
 
-/// A hint about the first rows that the consumer needs.
-#[derive(Clone, Copy)]
-struct First<'a> {
-    /// The number of rows; a whole batch if all rows are needed.
-    rows: usize,
-    /// Their order, if the consumer needs only the first rows in that order.
-    order: Option<&'a Order<'a>>,
-}
-
-impl First<'_> {
-    const ALL: Self = Self { rows: BATCH_ROWS, order: None };
-}
-
 impl Builder<'_> {
     fn compiler(&self) -> Compiler<'_> {
-        let Inputs { parameters, failures, .. } = self.inputs;
-        Compiler { parameters, eval: self.eval, failures: Some(failures) }
+        self.estimator().compiler
     }
 
-    /// The estimator of row counts.
     fn estimator(&self) -> Estimator<'_> {
-        let Inputs { tables, known, first_outer, .. } = self.inputs;
-        Estimator { tables, known, compiler: self.compiler(), has_values: first_outer.is_none() }
+        self.inputs.estimator(self.eval)
     }
 
     /// Wraps an operator in a probe under EXPLAIN ANALYZE.
@@ -163,20 +166,21 @@ impl Builder<'_> {
         let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?.unwrap_or(0);
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
-        let is_streaming =
-            !is_ordered && !query.distinct && query.grouping.is_none() && query.windows.is_empty();
-        let wanted = limit.filter(|_| !query.with_ties).map(|limit| limit.saturating_add(offset));
-        let rows = wanted.and_then(|wanted| usize::try_from(wanted).ok());
-        let rows = rows.filter(|rows| *rows < BATCH_ROWS);
-        let order = Order::of(query).filter(|_| rows.is_some());
-        let first = match rows {
-            Some(rows) if is_streaming || order.is_some() => First { rows, order: order.as_ref() },
-            _ => First::ALL,
-        };
-        let plan = plan(query, &self.estimator())?;
+        let bound = limit.map(|limit| limit.saturating_add(offset));
+        let wanted = Wanted::of(query, &self.estimator());
+        let plan = plan(query, wanted.as_ref(), &self.estimator())?;
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
-        let mut built = self.without_taken(self.rows(&plan, &needed, first)?)?;
+        let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
+        let has_on = !query.distinct_on.is_empty();
+        let mut sorted = wanted.filter(|wanted| !wanted.order.is_empty());
+        if let Some(wanted) =
+            sorted.take_if(|_| query.grouping.is_some() || query.distinct && !has_on)
+        {
+            let keys = self.compiler().compile_all(wanted.order.iter().map(|it| it.0), &built.1)?;
+            let groups = bound.unwrap_or(u64::MAX);
+            built.0 = Box::new(FirstGroups::new(built.0, keys, wanted.presorted, groups));
+        }
         if let Some(grouping) = &query.grouping {
             built = self.group(grouping, built)?;
         }
@@ -194,19 +198,13 @@ impl Builder<'_> {
         targets.extend(self.shown_identities(exported, &shape)?);
         let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();
         let mut operator: Box<dyn Operator> = Box::new(Project::new(input, targets));
-        let has_on = !query.distinct_on.is_empty();
         if query.distinct && !has_on {
             operator = Box::new(Distinct::new(operator, self.visible()));
             operator = self.counted(Role::Distinct, operator);
         }
         if is_ordered {
-            if query.sort.iter().any(|key| usize::from(key.target) >= query.targets.len()) {
-                return Err(Error::internal("a sort key is no target"));
-            }
-            let bound = wanted.filter(|_| !has_on).and_then(|wanted| usize::try_from(wanted).ok());
-            let how = (bound, order.map(|order| order.presorted));
-            operator = Box::new(Sort::new(operator, &types, query.sort.clone(), how));
-            operator = self.counted(Role::Sort, operator);
+            let bound = bound.filter(|_| !has_on && !query.with_ties);
+            operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {
             let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
@@ -219,6 +217,25 @@ impl Builder<'_> {
             operator = self.limited(operator, offset, limit);
         }
         Ok(self.counted(Role::Locks, self.locking(operator, query.targets.len() + exported.len())?))
+    }
+
+    /// Adds ORDER BY. With a bound, only so many rows are needed.
+    fn sorted(
+        &self,
+        (input, types): (Box<dyn Operator>, &[TypeId]),
+        bound: Option<u64>,
+        wanted: Option<Wanted<'_>>,
+    ) -> Result<Box<dyn Operator>> {
+        let (keys, bound) =
+            (self.query.sort.clone(), bound.and_then(|it| usize::try_from(it).ok()));
+        if keys.iter().any(|key| usize::from(key.target) >= self.query.targets.len()) {
+            return Err(Error::internal("a sort key is no target"));
+        }
+        let sort: Box<dyn Operator> = match wanted {
+            Some(it) => Box::new(IncrementalSort::new(input, types, keys, (bound, it.presorted))),
+            None => Box::new(Sort::new(input, types, keys, bound)),
+        };
+        Ok(self.counted(Role::Sort, sort))
     }
 
     fn limited(
@@ -252,17 +269,16 @@ impl Builder<'_> {
     }
 
     /// FROM and WHERE, or a part of them.
-    fn rows(&self, plan: &Plan<'_>, needed: &Set<Source>, first: First<'_>) -> Result<Built> {
-        let (operator, shape) = self.rows_of(plan, needed, first)?;
+    fn rows(&self, plan: &Plan<'_>, needed: &Set<Source>) -> Result<Built> {
+        let (operator, shape) = self.rows_of(plan, needed)?;
         Ok((self.counted(plan.role(), operator), shape))
     }
 
-    fn rows_of(&self, plan: &Plan<'_>, needed: &Set<Source>, first: First<'_>) -> Result<Built> {
+    fn rows_of(&self, plan: &Plan<'_>, needed: &Set<Source>) -> Result<Built> {
         match plan {
             Plan::OneRow => Ok((Box::new(OneRow::default()), Shape::default())),
-            Plan::Scan { relation, conditions, feeds } => {
-                self.scan((*relation, conditions), feeds, needed, first)
-            }
+            Plan::Scan(scan) => self.scan(scan, needed),
+            Plan::Extremes(arms) => self.extremes(arms, needed),
             Plan::Derived(derived) => self.derived(derived, needed),
             Plan::Each { keeps_unmatched, input, derived, conditions } => {
                 self.each((input, derived), (conditions, *keeps_unmatched), needed)
@@ -270,11 +286,24 @@ impl Builder<'_> {
             Plan::Filter { input, conditions } => {
                 let mut below = Source::of_all(conditions.iter().copied());
                 below.extend(needed);
-                let built = self.rows(input, &below, first)?;
+                let built = self.rows(input, &below)?;
                 self.filtered(built, conditions)
             }
             Plan::Join(join) => self.join(join, needed),
         }
+    }
+
+    /// The first row of each ordered scan, or all of its rows if it loses its order.
+    fn extremes(&self, arms: &[Plan<'_>], needed: &Set<Source>) -> Result<Built> {
+        let (mut inputs, mut shape) = (Vec::<Box<dyn Operator>>::new(), Shape::default());
+        for arm in arms {
+            let wanted = arm.as_scan().and_then(|scan| scan.wanted.as_ref());
+            let presorted = wanted.map(|it| it.presorted.clone()).unwrap_or_default();
+            let (input, own) = self.rows(arm, needed)?;
+            inputs.push(Box::new(FirstRow { input: Some(input), presorted }));
+            shape = own;
+        }
+        Ok((Box::new(Append::new(inputs, shape.types().to_vec())), shape))
     }
 
     /// Adds filters for conditions. Those with subqueries come last, one at a time.
@@ -303,8 +332,8 @@ impl Builder<'_> {
         let mut below = Source::of_all(keys.iter().flat_map(|(left, right)| [*left, *right]));
         below.extend(&of_pairs);
         below.extend(needed);
-        let (left, left_shape) = self.rows(left, &below, First::ALL)?;
-        let (right, right_shape) = self.rows(right, &below, First::ALL)?;
+        let (left, left_shape) = self.rows(left, &below)?;
+        let (right, right_shape) = self.rows(right, &below)?;
         let sides = Sides { left: &left_shape, right: &right_shape };
         let (residual_shape, residual_columns) = sides.of(&of_pairs);
         let (shape, output) = sides.of(needed);
@@ -313,13 +342,14 @@ impl Builder<'_> {
         let (subqueries, nested_shape) = self.subquery_values(&nested, residual_shape.clone())?;
         let left_keys = keys.iter().map(|(left, _)| *left);
         let right_keys = keys.iter().map(|(_, right)| *right);
-        let join = HashJoin::new(JoinParts {
+        let parts = JoinParts {
             kind: join.kind,
             is_turned: join.is_turned,
             // Keys are evaluated again after a spill.
             can_spill: !keys.is_empty() && !keys.iter().any(|(a, b)| a.draws() || b.draws()),
+            order: join.order.clone(),
             feeds: join.feeds.clone(),
-            left_keys: self.compiler().compile_all(left_keys, &left_shape)?,
+            left_keys: self.compiler().compile_all(left_keys.clone(), &left_shape)?,
             right_keys: self.compiler().compile_all(right_keys, &right_shape)?,
             left,
             right,
@@ -330,8 +360,10 @@ impl Builder<'_> {
             subqueries,
             residual_columns,
             output,
-        });
-        Ok((Box::new(join), shape))
+        };
+        let Some(feed) = &join.lookup else { return Ok((Box::new(HashJoin::new(parts)), shape)) };
+        let keys = self.compiler().compile_all(left_keys, &left_shape)?;
+        Ok((Box::new(LookupJoin::new(parts, keys, Arc::clone(feed))), shape))
     }
 
     fn group(&self, grouping: &Grouping, built: Built) -> Result<Built> {

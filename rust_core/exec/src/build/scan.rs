@@ -3,27 +3,47 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::Table;
 use phantom_query::equality::{is_equality, same_keys};
-use phantom_types::{TypeId, codec};
+use phantom_types::{Column, TypeId, codec};
 
-use super::{Builder, Built, First, Inputs};
+use super::rerun::LateScan;
+use super::{Builder, Built, Inputs};
 use crate::op::{
-    Access, FedScan, Nearest, NearestScan, OneRow, Project, ScanConditions, ScanParts,
-    TransientScan, access, scan_rows,
+    Correlated, FedScan, NearestScan, OneRow, PathScan, Project, ScanConditions, ScanParts,
+    TransientScan,
 };
 use crate::operator::Operator;
-use crate::plan::{KeyFeed, column_of};
-use crate::program::{Shape, Source};
+use crate::path::{Access, Finder, Presorted, Wanted};
+use crate::plan::{KeyFeed, ScanPlan, column_of};
+use crate::program::{Compiler, Shape, Source};
+
+/// For a scan of which only the first rows are wanted: the receiver of their order, and whether any
+/// order will do.
+type FirstRows = Option<(Presorted, bool)>;
+
+pub(super) fn first_rows_of(wanted: Option<&Wanted<'_>>) -> FirstRows {
+    wanted.map(|wanted| (wanted.presorted.clone(), wanted.order.is_empty()))
+}
+
+/// The operator that reads by these paths, or by the keys of joins.
+pub(super) fn open(
+    parts: ScanParts,
+    access: Access,
+    first: FirstRows,
+    feeds: &[Arc<KeyFeed>],
+) -> Box<dyn Operator> {
+    if feeds.is_empty() {
+        Box::new(PathScan::of(parts, access, first))
+    } else {
+        Box::new(FedScan::new(parts, access.paths, feeds.to_vec()))
+    }
+}
 
 impl Builder<'_> {
     /// Builds a scan that applies conditions and returns the needed columns.
-    pub(super) fn scan(
-        &self,
-        (relation, conditions): (u16, &[&Expr]),
-        feeds: &[Arc<KeyFeed>],
-        needed: &Set<Source>,
-        first: First<'_>,
-    ) -> Result<Built> {
+    pub(super) fn scan(&self, plan: &ScanPlan<'_>, needed: &Set<Source>) -> Result<Built> {
+        let relation = plan.relation;
         let table = self.inputs.tables.get(usize::from(relation));
         let table = table.ok_or_else(|| Error::internal("a relation without a table"))?;
         let columns = columns_of(relation, needed);
@@ -33,34 +53,42 @@ impl Builder<'_> {
             shape.push(Source::Key(relation), TypeId::BYTEA);
             shape.push(Source::Version(relation), TypeId::INT8);
         }
-        let programs = self.scan_conditions(relation, conditions)?;
-        let (formulas, compiler) = (&self.inputs.formulas, self.compiler());
-        let parts = ScanParts {
-            table: table.clone(),
-            access: access(table, relation, conditions, (formulas, &compiler), first.order),
-            key_filters: Vec::new(),
-            conditions: programs,
-            output: places(&columns),
-            first_rows: first.rows,
-            with_identity,
-        };
-        let nearest =
-            Nearest::of((table, relation), first.order, &parts.access, self.eval.format.hnsw);
-        if let Some((nearest, order)) = nearest.zip(first.order) {
-            let vector = self.single_value(nearest.vector)?;
-            return Ok((Box::new(NearestScan::new(parts, nearest, order, vector)), shape));
+        let conditions = self.scan_conditions(relation, &plan.conditions)?;
+        let parts =
+            ScanParts { table: table.clone(), conditions, output: places(&columns), with_identity };
+        if !plan.late.is_empty() {
+            let one: Built = (Box::new(OneRow::default()), Shape::default());
+            let values = self.with_subqueries(plan.late.iter().copied(), one)?;
+            shape.append(&values.1);
+            return Ok((Box::new(LateScan::new(plan, parts, values, self.inputs.clone())), shape));
         }
-        let is_whole = parts.access == Access::Range { start: None, end: None };
-        let correlated = is_whole.then(|| self.correlation(relation, conditions)).flatten();
-        let operator: Box<dyn Operator> = if let Some((columns, value)) = correlated {
-            let shared = (&self.inputs.transient, &self.inputs.memory);
-            TransientScan::of_run(parts, (relation, columns), value, shared)
-        } else if feeds.is_empty() {
-            scan_rows(parts, first.order)
-        } else {
-            Box::new(FedScan::new(parts, feeds.to_vec()))
+        let (access, first) = (plan.access.clone(), first_rows_of(plan.wanted.as_ref()));
+        if let (Some(nearest), Some(wanted)) = (plan.nearest, &plan.wanted) {
+            let index = table.indexes.get(nearest.index).expect("it was found there").storage_id;
+            #[expect(clippy::cast_sign_loss, reason = "it is a LIMIT")]
+            let wanted = (wanted.rows as usize, wanted.presorted.clone());
+            let vector = self.single_value(nearest.vector)?;
+            return Ok((Box::new(NearestScan::new((parts, access), index, wanted, vector)), shape));
+        }
+        let compared = self.correlation(plan, self.compiler());
+        let is_unindexed = |(columns, _): &(Vec<u16>, _)| {
+            !access.first().is_by_key()
+                && columns.iter().any(|it| !access.first().columns.contains(it))
         };
-        Ok((operator, shape))
+        let Some((columns, value)) =
+            compared.filter(is_unindexed).filter(|_| plan.feeds.is_empty())
+        else {
+            return Ok((open(parts, access, first, &plan.feeds), shape));
+        };
+        let run = Correlated {
+            name: (relation, places(&columns)),
+            value,
+            all_rows: &|| self.of_all_runs(table, plan),
+            upcoming: &|| self.upcoming_values(plan),
+        };
+        let scan = (PathScan::of(parts, access, first), plan.access.first());
+        let shared = (&self.inputs.transient, &self.inputs.memory);
+        Ok((Box::new(TransientScan::new(scan, table, run, shared)), shape))
     }
 
     /// One row with the value of an expression that reads no column. EXPLAIN does not count its subqueries.
@@ -94,28 +122,56 @@ impl Builder<'_> {
         conditions.chunk_by(|a, b| read(a) == read(b)).map(compile).collect()
     }
 
+    /// Whether an expression reads a value of an outer row.
+    fn reads_outer(&self, expr: &Expr) -> bool {
+        self.inputs.first_outer.is_some_and(|first| {
+            expr.any(&mut |it| matches!(it.kind, ExprKind::Param(at) if usize::from(at) >= first))
+        })
+    }
+
     /// The columns that must equal values of an outer row, and the encoding of those values.
-    fn correlation(&self, relation: u16, conditions: &[&Expr]) -> Option<(Vec<usize>, Vec<u8>)> {
-        let first_outer = self.inputs.first_outer?;
-        let mut is_outer = |expr: &Expr| matches!(expr.kind, ExprKind::Param(at) if usize::from(at) >= first_outer);
+    fn correlation(
+        &self,
+        plan: &ScanPlan<'_>,
+        compiler: Compiler<'_>,
+    ) -> Option<(Vec<u16>, Vec<u8>)> {
+        self.inputs.first_outer?;
         let (mut columns, mut key) = (Vec::new(), Vec::new());
-        for condition in conditions {
+        for condition in &plan.conditions {
             let ExprKind::Call(procedure, sides) = &condition.kind else { continue };
             let [a, b] = sides.as_slice() else { continue };
             for (column, value) in [(a, b), (b, a)] {
-                if let Some(attnum) = column_of(column, relation)
-                    && value.any(&mut is_outer)
+                if let Some(attnum) = column_of(column, plan.relation)
+                    && self.reads_outer(value)
                     && is_equality(*procedure)
                     && same_keys(a.ty, b.ty)
-                    && let Ok(program) = self.compiler().compile(value, &Shape::default())
-                    && let Some(value) = program.constant()
+                    && let Some(value) = compiler.constant(value)
                 {
                     columns.push(attnum);
-                    codec::key::encode_column(value, &mut key);
+                    codec::key::encode_column(&value, &mut key);
                 }
             }
         }
-        (!columns.is_empty()).then(|| (places(&columns), key))
+        (!columns.is_empty()).then_some((columns, key))
+    }
+
+    /// The paths of the conditions that all runs of a correlated scan share.
+    fn of_all_runs(&self, table: &Arc<Table>, plan: &ScanPlan<'_>) -> Access {
+        let shared = plan.conditions.iter().copied().filter(|it| !self.reads_outer(it));
+        let (conditions, with) = (&shared.collect::<Vec<_>>(), &self.estimator());
+        Finder { table, relation: plan.relation, conditions, with }.choose(None, false).0
+    }
+
+    /// The results of `correlation` for all rows of the current batch of outer rows.
+    fn upcoming_values(&self, plan: &ScanPlan<'_>) -> Vec<Vec<u8>> {
+        let outer = self.inputs.upcoming.as_deref().unwrap_or_default();
+        let same = self.inputs.parameters.iter().take(self.inputs.parameters.len() - outer.len());
+        let of_row = |row| {
+            let own = outer.iter().map(|column| column.datum(row));
+            let parameters = &same.clone().cloned().chain(own).collect::<Vec<_>>();
+            Some(self.correlation(plan, Compiler { parameters, ..self.compiler() })?.1)
+        };
+        (0..outer.first().map_or(0, Column::len)).filter_map(of_row).collect()
     }
 }
 

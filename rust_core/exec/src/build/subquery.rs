@@ -1,9 +1,9 @@
 //! Builds the operators that add the values of expression subqueries as columns.
 
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind, Subquery, SubqueryKind};
+use phantom_query::bound::{Expr, ExprKind, Query, Subquery, SubqueryKind};
 use phantom_query::equality::membership;
-use phantom_types::TypeId;
+use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;
 use super::{Builder, Built};
@@ -75,7 +75,7 @@ impl Builder<'_> {
             input,
             kind: subquery.kind,
             ty,
-            query: parameterized(nested, self.inputs.parameters.len())?,
+            query: query_of(subquery, self.inputs.parameters.len())?,
             inputs: self.inputs.clone(),
             outer: self.compiler().compile_all(outer, &shape)?,
         };
@@ -83,6 +83,16 @@ impl Builder<'_> {
         shape.push(Source::Failure(subquery.number), TypeId::INT4);
         Ok((Box::new(SubqueryColumn::new(parts)), shape))
     }
+}
+
+/// The query that runs for a subquery, whose outer references are the parameters from `first` on.
+/// EXISTS needs only its first row.
+pub(crate) fn query_of(subquery: &Subquery, first: usize) -> Result<Query> {
+    let mut query = parameterized(&subquery.nested, first)?;
+    if subquery.kind == SubqueryKind::Exists && query.limit.is_none() {
+        query.limit = Some(Expr::constant(Datum::Int8(1), TypeId::INT8));
+    }
+    Ok(query)
 }
 
 /// Collects the subqueries of an expression, each after those in its outer references.

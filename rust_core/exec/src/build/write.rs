@@ -6,7 +6,7 @@ use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 
-use super::{Builder, Built, First, Inputs};
+use super::{Builder, Built, Inputs};
 use crate::entries::{EarlierWrites, Indexes};
 use crate::foreign::{Concerns, ParentKey};
 use crate::op::{
@@ -92,8 +92,8 @@ impl Builder<'_> {
         }
         let rows = match insert.rows.as_slice() {
             [row] if !query.from.is_empty() => {
-                let plan = plan(query, &self.estimator())?;
-                let built = self.rows(&plan, &Source::of_all(row), First::ALL)?;
+                let plan = plan(query, None, &self.estimator())?;
+                let built = self.rows(&plan, &Source::of_all(row))?;
                 let (input, shape) = self.with_subqueries(row, built)?;
                 NewRows::Found { input, row: self.compiler().compile_all(row, &shape)? }
             }
@@ -164,7 +164,7 @@ impl Builder<'_> {
             _ => (1..).take(table.columns.len()).collect(),
         };
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
-        let built = self.rows(&plan(query, &self.estimator())?, &needed, First::ALL)?;
+        let built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
         let (input, shape): Built = self.with_subqueries(values(), built)?;
         let place = |source| shape.find(source).map(|(at, _)| at);
         let formulas = &self.inputs.formulas;
@@ -215,7 +215,7 @@ impl Builder<'_> {
         read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
         let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
         needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
-        let built = self.rows(&plan(self.query, &self.estimator())?, &needed, First::ALL)?;
+        let built = self.rows(&plan(self.query, None, &self.estimator())?, &needed)?;
         let (input, shape): Built = built;
         let place = |source| shape.find(source).map(|(at, _)| at);
         let column = |at: &u16| Ok((usize::from(*at) - 1, place(Source::Column(0, *at))?));

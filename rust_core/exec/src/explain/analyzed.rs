@@ -111,7 +111,9 @@ impl Analyzed {
             outer: &[],
             names: &analysis.names,
             known: &self.known,
+            are_samples: false,
             shows_rows: analysis.has_costs,
+            shows_keys: analysis.has_summary,
             counts: (analysis.mode != AnalysisMode::PlanOnly).then_some(&self.counts),
             report,
         };

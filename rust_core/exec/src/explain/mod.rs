@@ -1,10 +1,11 @@
 //! EXPLAIN: a query's plan as a tree of steps, under PostgreSQL's names.
 //!
-//! It uses the same plan and access path selection as the builder (`build`), so the output matches
-//! execution. It shows no costs, and row estimates only where statistics exist.
+//! It prints the plan that the builder (`build`) makes operators of, access paths included.
+//! It shows no costs, and row estimates only where statistics exist.
 
 mod analyzed;
 mod gather;
+mod scan;
 mod step;
 
 use phantom_base::Result;
@@ -13,17 +14,19 @@ use phantom_query::bound::{
     Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
     RelationNames, Rows, SetOperation, SortKey, shown,
 };
-use phantom_query::catalog::{Index, Table};
+use phantom_query::catalog::Table;
 use phantom_query::statistics::Known;
-use phantom_types::{BATCH_ROWS, Datum, EvalContext, NO_TYPMOD, TypeId, format};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
-use crate::build::parameterized;
+use crate::build::{parameterized, query_of};
 use crate::estimate::Estimator;
-use crate::op::{Access, Count, Counts, Nearest, Order, Sorted, access};
-use crate::plan::{Join, KeyFeed, Plan, Role, plan};
-use crate::program::{Compiler, Shape, Source};
+use crate::op::{Count, Counts};
+use crate::path::Wanted;
+use crate::plan::{Join, Plan, Role, plan};
+use crate::program::Compiler;
 use crate::report::PlanReport;
 pub(crate) use analyzed::Analyzed;
+use scan::ScanStep;
 pub(crate) use step::{Step, Total};
 
 /// EXPLAIN without ANALYZE, for a statement that has no distributed plan.
@@ -64,6 +67,8 @@ impl PlainExplain<'_> {
             outer: &[],
             names,
             counts: None,
+            are_samples: true,
+            shows_keys: false,
             known,
             shows_rows,
             report: &PlanReport::unplanned(tables, self.is_by_key),
@@ -91,8 +96,11 @@ pub(crate) struct Explainer<'a> {
     pub counts: Option<&'a Counts>,
     /// The size estimates of the tables.
     pub known: &'a [Option<Known>],
-    /// Whether to show row estimates.
+    /// Whether the values of the statement's parameters are only samples.
+    pub are_samples: bool,
+    /// Whether to show row estimates, and the keys that scans have read.
     pub shows_rows: bool,
+    pub shows_keys: bool,
     /// Where the statement and its fragments run.
     pub report: &'a PlanReport,
 }
@@ -166,11 +174,19 @@ impl Explainer<'_> {
     }
 
     fn estimator(&self) -> Estimator<'_> {
-        let Self { parameters, eval, tables, known, .. } = *self;
+        let Self { parameters, eval, tables, known, formulas, .. } = *self;
         let compiler = Compiler { parameters, eval, failures: None };
-        // Parameters are only samples before execution, and outer references always are.
-        let has_values = self.counts.is_some() && self.outer.is_empty();
-        Estimator { tables, known, compiler, has_values }
+        // Outer references are always samples.
+        let are_samples = self.are_samples || !self.outer.is_empty();
+        Estimator {
+            tables,
+            known,
+            compiler,
+            formulas,
+            has_values: !are_samples,
+            are_samples,
+            fixed: &[],
+        }
     }
 
     fn table(&self, relation: u16) -> Option<(String, String)> {
@@ -192,11 +208,15 @@ impl Explainer<'_> {
 
     /// FROM and WHERE.
     fn found(&self, query: &Query) -> Result<Step> {
-        self.rows(query, &plan(query, &self.estimator())?)
+        let with = &self.estimator();
+        self.rows(query, &plan(query, Wanted::of(query, with).as_ref(), with)?)
     }
 
     fn query(&self, query: &Query) -> Result<Step> {
         let mut step = self.found(query)?;
+        let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
+        let first = query.sort.get(..step.presorted).unwrap_or_default();
+        let mut first = self.sorted(query, first, target, &mut Step::default())?;
         if let Some(grouping) = &query.grouping {
             let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
             let node = &match grouping.aggregates.first().map(|it| it.phase) {
@@ -211,6 +231,7 @@ impl Explainer<'_> {
             let keys = self.list(query, &grouping.keys, &mut step)?;
             let having = self.all_of(query, &grouping.having, &mut step)?;
             step = step.detail("Group Key", keys).detail("Filter", having);
+            step = step.detail("Presorted Key", std::mem::take(&mut first));
         }
         for (at, window) in query.windows.iter().enumerate() {
             step = self.over(query, ("WindowAgg", Role::Window(at)), step);
@@ -218,7 +239,6 @@ impl Explainer<'_> {
             let order = self.sorted(query, &window.sort, |at| window.order.get(at), &mut step)?;
             step = step.detail("Partition Key", partition).detail("Sort Key", order);
         }
-        let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
         for target in &query.targets {
             self.text(query, &target.expr, &mut step)?;
         }
@@ -227,12 +247,11 @@ impl Explainer<'_> {
             step.rows = None;
             let keys = query.visible_targets().map(|target| &target.expr);
             let keys = self.list(query, keys, &mut Step::default())?;
-            step = step.detail("Group Key", keys);
+            step =
+                step.detail("Group Key", keys).detail("Presorted Key", std::mem::take(&mut first));
         }
         if !query.sort.is_empty() {
-            let first = query.sort.get(..step.presorted).unwrap_or_default();
             let node = if first.is_empty() { "Sort" } else { "Incremental Sort" };
-            let first = self.sorted(query, first, target, &mut Step::default())?;
             let keys = self.sorted(query, &query.sort, target, &mut Step::default())?;
             step = self.over(query, (node, Role::Sort), step);
             step = step.detail("Sort Key", keys).detail("Presorted Key", first);
@@ -251,14 +270,13 @@ impl Explainer<'_> {
         self.with_queries(query, step)
     }
 
-    /// Explains a subquery. Its outer references are treated as parameters.
-    fn nested(&self, nested: &Nested) -> Result<Step> {
-        let query = parameterized(nested, self.parameters.len())?;
+    /// Explains the query that runs for a subquery, whose outer references are parameters.
+    fn nested(&self, nested: &Nested, query: &Query) -> Result<Step> {
         let values = nested.outer.iter().map(|outer| sample(outer.value.ty, self.eval));
         let parameters: Vec<Datum> = self.parameters.iter().cloned().chain(values).collect();
         let names = nested.outer.iter().map(|of| self.names.column(of.relation, of.attnum));
         let outer: Vec<String> = self.outer.iter().cloned().chain(names).collect();
-        Explainer { parameters: &parameters, outer: &outer, ..*self }.query(&query)
+        Explainer { parameters: &parameters, outer: &outer, ..*self }.query(query)
     }
 
     fn rows(&self, query: &Query, plan: &Plan<'_>) -> Result<Step> {
@@ -274,29 +292,38 @@ impl Explainer<'_> {
     fn rows_of(&self, query: &Query, plan: &Plan<'_>) -> Result<Step> {
         Ok(match plan {
             Plan::OneRow => Step::new("Result"),
-            Plan::Scan { relation, conditions, feeds } => {
-                let step = self.scan(query, *relation, conditions)?;
-                self.fed(step, *relation, feeds, self.count(query, plan.role()))
+            Plan::Scan(scan) => {
+                let table = self.tables.get(usize::from(scan.relation)).expect("it was planned");
+                let count = self.count(query, plan.role());
+                ScanStep { explainer: self, query, plan: scan, table, count }.step()?
+            }
+            Plan::Extremes(arms) => {
+                let inputs = arms.iter().map(|arm| self.rows(query, arm)).collect::<Result<_>>()?;
+                Step { inputs, ..Step::new("First Rows") }
             }
             Plan::Derived(derived) => self.derived(query, derived)?,
             Plan::Filter { input, conditions } => {
                 let mut step = self.rows(query, input)?;
                 step.rows = None;
-                let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
+                // The scan shows those that name its keys.
+                let late = input.as_scan().map_or(&[][..], |scan| &scan.late);
+                let others = conditions.iter().copied().filter(|it| !late.contains(it));
+                let filter = self.all_of(query, others, &mut step)?;
                 step.detail("Filter", filter)
             }
             Plan::Each { keeps_unmatched, input, derived, conditions } => {
                 let node = if *keeps_unmatched { "Nested Loop Left Join" } else { "Nested Loop" };
                 let inputs = vec![self.rows(query, input)?, self.derived(query, derived)?];
-                let mut step = Step { inputs, ..Step::new(node) };
+                let presorted = inputs.first().map_or(0, |input| input.presorted);
+                let mut step = Step { presorted, inputs, ..Step::new(node) };
                 let filter = self.all_of(query, conditions.iter().copied(), &mut step)?;
                 step.detail("Join Filter", filter)
             }
-            Plan::Join(join) => self.join(query, join)?,
+            Plan::Join(join) => self.join(query, join, self.count(query, plan.role()))?,
         })
     }
 
-    fn join(&self, query: &Query, join: &Join<'_>) -> Result<Step> {
+    fn join(&self, query: &Query, join: &Join<'_>, count: Option<Count>) -> Result<Step> {
         let Join { kind, keys, residual, is_turned, rows, .. } = join;
         let (left, mut right) = (self.rows(query, &join.left)?, self.rows(query, &join.right)?);
         let way = match kind {
@@ -309,7 +336,7 @@ impl Explainer<'_> {
             JoinKind::Semi => " Semi",
             JoinKind::Anti => " Anti",
         };
-        let node = match (keys.is_empty(), kind) {
+        let node = match (keys.is_empty() || join.lookup.is_some(), kind) {
             (true, JoinKind::Inner) => "Nested Loop".to_owned(),
             (true, _) => format!("Nested Loop{way} Join"),
             (false, _) => {
@@ -318,7 +345,9 @@ impl Explainer<'_> {
                 format!("Hash{way} Join")
             }
         };
-        let mut step = Step { inputs: vec![left, right], rows: *rows, ..Step::new(node) };
+        let presorted = left.presorted;
+        let mut step =
+            Step { inputs: vec![left, right], rows: *rows, presorted, ..Step::new(node) };
         let mut equal = Vec::with_capacity(keys.len());
         for (left, right) in keys {
             let (left, right) =
@@ -326,82 +355,10 @@ impl Explainer<'_> {
             equal.push(format!("({left} = {right})"));
         }
         let filter = self.all_of(query, residual.iter().copied(), &mut step)?;
-        Ok(step.detail("Hash Cond", joined(&equal)).detail("Join Filter", filter))
-    }
-
-    /// Adds to a scan how it uses the keys of joins: as it did if it has run, else as expected.
-    fn fed(&self, mut step: Step, of: u16, feeds: &[Arc<KeyFeed>], count: Option<Count>) -> Step {
-        let used = count.filter(|count| count.loops > 0).map(|count| count.key_use);
-        let costs = feeds.iter().filter_map(|feed| Some((feed.expected_cost()?, feed)));
-        let feed = match used {
-            Some(used) => used.feed.and_then(|at| feeds.get(at)),
-            None => costs.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, feed)| feed),
-        };
-        if let Some((feed, lookup)) = feed.and_then(|feed| Some((feed, feed.lookup.as_ref()?))) {
-            let key = self.tables.get(usize::from(of)).map(|table| table.primary_key_name.clone());
-            step.index = lookup.index.as_ref().map(|index| index.name.clone()).or(key);
-            (step.node, step.rows) = ("Index Scan".to_owned(), None);
-            let columns = feed.columns.iter().map(|attnum| self.names.column(of, *attnum));
-            step = step.detail("Join Keys", columns.collect::<Vec<_>>().join(", "));
-        }
-        let used = used.unwrap_or_default();
-        let shown = |count: u64| if count > 0 { count.to_string() } else { String::new() };
-        step.detail("Search", used.search.to_owned())
-            .detail("Keys Looked Up", shown(used.keys))
-            .detail("Rows Removed by Join Keys", shown(used.filtered))
-    }
-
-    fn scan(&self, query: &Query, relation: u16, conditions: &[&Expr]) -> Result<Step> {
-        let Some(table) = self.tables.get(usize::from(relation)) else {
-            return Ok(Step::new("Result"));
-        };
-        let compiler = Compiler { parameters: self.parameters, eval: self.eval, failures: None };
-        let order = Order::of(query).filter(|_| wants_few(query, &compiler));
-        let found = access(table, relation, conditions, (self.formulas, &compiler), order.as_ref());
-        let sorted = found.sorted();
-        let key = || (Some(table.primary_key_name.clone()), table.primary_key.clone());
-        let (index, columns) = match &found {
-            Access::Keys(keys) if keys.is_empty() => {
-                return Ok(Step::new("Result").detail("One-Time Filter", "false".to_owned()));
-            }
-            Access::Range { start: None, end: None } => (None, Vec::new()),
-            Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. } | Access::Sorted(..) => {
-                key()
-            }
-            Access::Index(entries) => {
-                let (oid, name) = (entries.relation.oid, entries.relation.name.clone());
-                let index = table.indexes.iter().find(|index| index.oid == oid);
-                (Some(name), index.map(Index::looked_up).unwrap_or_default())
-            }
-        };
-        let nearest = Nearest::of((table, relation), order.as_ref(), &found, self.eval.format.hnsw);
-        let (index, other) = match nearest {
-            Some(nearest) => (Some(nearest.index.name.clone()), index),
-            None => (index, None),
-        };
-        let node = match sorted {
-            Some(Sorted { backward: true, .. }) => "Index Scan Backward",
-            _ if index.is_some() => "Index Scan",
-            _ => "Seq Scan",
-        };
-        let presorted = sorted.map_or(0, |sorted| sorted.keys);
-        let rows = self.estimator().scan(relation, conditions);
-        let relation = self.table(relation);
-        let mut step = Step { index, relation, presorted, rows, ..Step::new(node) };
-        if let Some(nearest) = nearest {
-            let distance = self.text(query, nearest.distance, &mut Step::default())?;
-            step = step.detail("Index Method", "hnsw".to_owned()).detail("Order By", distance);
-            step = step.detail("Narrowed By", other.unwrap_or_default());
-        }
-        let is_of_index = |condition: &&&Expr| {
-            let read = Source::of_all([**condition]);
-            let is_key = |source: &Source| matches!(source, Source::Column(_, attnum) if columns.contains(attnum));
-            !read.is_empty() && read.iter().all(is_key)
-        };
-        let (keys, others): (Vec<&&Expr>, Vec<&&Expr>) = conditions.iter().partition(is_of_index);
-        let keys = self.all_of(query, keys.into_iter().copied(), &mut step)?;
-        let others = self.all_of(query, others.into_iter().copied(), &mut step)?;
-        Ok(step.detail("Index Cond", keys).detail("Filter", others))
+        let name = if join.lookup.is_some() { "Lookup Cond" } else { "Hash Cond" };
+        let switched = if count.is_some_and(|it| it.key_use.has_hashed) { "Hash Join" } else { "" };
+        step = step.detail(name, joined(&equal)).detail("Join Filter", filter);
+        Ok(step.detail("Switched To", switched.to_owned()))
     }
 
     fn derived(&self, query: &Query, derived: &Derived) -> Result<Step> {
@@ -411,7 +368,8 @@ impl Explainer<'_> {
         let on = |node: &str| Step { relation: relation.clone(), ..Step::new(node) };
         Ok(match &derived.rows {
             Rows::Query(nested) => {
-                Step { inputs: vec![self.nested(nested)?], ..on("Subquery Scan") }
+                let query = parameterized(nested, self.parameters.len())?;
+                Step { inputs: vec![self.nested(nested, &query)?], ..on("Subquery Scan") }
             }
             Rows::Values(_) => on("Values Scan"),
             Rows::Common(_) => on("CTE Scan"),
@@ -487,7 +445,9 @@ impl Explainer<'_> {
             if let ExprKind::Subquery(subquery) = &expr.kind {
                 let name = plan_name(subquery.number);
                 if found.is_ok() && step.queries.iter().all(|(known, _)| *known != name) {
-                    found = self.nested(&subquery.nested).map(|it| step.queries.push((name, it)));
+                    let query = query_of(subquery, self.parameters.len());
+                    let plan = query.and_then(|query| self.nested(&subquery.nested, &query));
+                    found = plan.map(|plan| step.queries.push((name, plan)));
                 }
             }
             false
@@ -538,16 +498,6 @@ fn sample(ty: TypeId, eval: &EvalContext) -> Datum {
     let read = |text: &&str| format::read_literal(ty, NO_TYPMOD, text, eval).ok();
     let found = ["1", "2000-01-01", "{}", "00:00"].iter().find_map(read);
     found.map_or(Datum::Null, |(value, _)| value)
-}
-
-/// Whether a query's LIMIT is small enough to favour an ordered scan.
-fn wants_few(query: &Query, compiler: &Compiler<'_>) -> bool {
-    let count = |expr: &Expr| {
-        let program = compiler.compile(expr, &Shape::default()).ok()?;
-        program.constant().and_then(Datum::as_i64).map(i128::from)
-    };
-    let wanted = query.limit.iter().chain(&query.offset).map(count).sum::<Option<i128>>();
-    wanted.is_some_and(|wanted| wanted < BATCH_ROWS as i128)
 }
 
 /// Joins conditions with AND, in parentheses if there are several.

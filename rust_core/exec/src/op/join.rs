@@ -5,8 +5,8 @@
 //! row with a NULL in its key matches nothing. Without keys all rows form one chain, which gives a
 //! nested loop.
 //!
-//! In a left or full join, unmatched left rows follow the pairs of their batch, padded with NULLs.
-//! In a full join, unmatched right rows come at the end. A semi or anti join returns only left
+//! In a left or full join, unmatched left rows follow the pairs of their batch, padded with NULLs,
+//! unless their order matters. In a full join, unmatched right rows come at the end. A semi or anti join returns only left
 //! rows. A *turned* join preserves the right side instead of the left, and returns those rows at
 //! the end, when their matches are known.
 //!
@@ -22,6 +22,7 @@ use super::{Append, SubqueryValues};
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
+use crate::path::Presorted;
 use crate::plan::{FedKeys, KeyFeed};
 use crate::program::{Program, narrow};
 use crate::row_store::RowStore;
@@ -47,6 +48,8 @@ pub(crate) struct JoinParts {
     pub is_turned: bool,
     /// Whether partitions by key are possible.
     pub can_spill: bool,
+    /// Set if the output must keep the order of the left side. A spill withdraws that order.
+    pub order: Option<Presorted>,
     /// The scans that get the keys of the right side.
     pub feeds: Vec<Arc<KeyFeed>>,
     pub left: Box<dyn Operator>,
@@ -74,6 +77,8 @@ struct Probe {
     heads: Vec<u32>,
     matched: Vec<bool>,
     row: usize,
+    /// The rows before this one have been returned if they are unmatched.
+    padded: usize,
     /// The next candidate of `row`.
     candidate: u32,
     /// The approximate size of a row.
@@ -145,6 +150,12 @@ impl HashJoin {
         }
     }
 
+    /// Begins anew with other sides, after its end.
+    pub fn restart(&mut self, sides: (Box<dyn Operator>, Box<dyn Operator>), can_spill: bool) {
+        (self.parts.left, self.parts.right) = sides;
+        (self.level, self.parts.can_spill) = (0, can_spill);
+    }
+
     /// Adds a batch of the right side to the hash table.
     fn build(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<()> {
         let keys = run_all(&mut self.parts.right_keys, batch, cx)?;
@@ -177,6 +188,7 @@ impl HashJoin {
         if !self.parts.can_spill {
             return cx.memory.resize(&mut self.held, bytes);
         }
+        self.parts.order.iter().for_each(Presorted::withdraw);
         let [left, right] = [self.level; 2].map(Partitions::new);
         self.spill = Some(Spill { left, right, moved: 0 });
         Ok(())
@@ -274,6 +286,7 @@ impl HashJoin {
             heads,
             matched: vec![false; rows],
             row: 0,
+            padded: 0,
             waiting: None,
             batch,
         });
@@ -347,8 +360,33 @@ impl HashJoin {
         if !self.keeps_pairs() {
             return Batch::new(Vec::new(), 0);
         }
+        let padded = self.pads_in_order().then(|| {
+            let nulls = u32::try_from(self.built.len() - 1).expect("memory ends before numbers do");
+            probe.with_unmatched((lefts, rights), nulls)
+        });
+        let (lefts, rights) =
+            padded.as_ref().map_or((lefts, rights), |(lefts, rights)| (lefts, rights));
         let columns = pair_columns(&self.parts.output, &probe.batch, &self.built, lefts, rights);
         Batch::new(columns, lefts.len())
+    }
+
+    /// Whether unmatched left rows come among the pairs. The last built row then consists of NULLs.
+    fn pads_in_order(&self) -> bool {
+        self.parts.order.is_some() && self.parts.kind == JoinKind::Left
+    }
+
+    /// Ends the building of the right side.
+    fn finish_build(&mut self) {
+        self.is_built = true;
+        self.fed.drain(..).for_each(|(feed, keys)| _ = feed.publish(keys));
+        if self.marks_right_rows() {
+            self.partnered = vec![false; self.built.len()];
+        }
+        if self.pads_in_order() {
+            let nulls =
+                self.parts.right_types.iter().map(|ty| Column::constant(*ty, &Datum::Null, 1));
+            self.built.push(&Batch::new(nulls.collect(), 1));
+        }
     }
 
     /// Whether the output depends on which right rows have matched.
@@ -369,7 +407,8 @@ impl HashJoin {
             JoinKind::Left | JoinKind::Full | JoinKind::Anti => false,
             JoinKind::Semi => true,
         };
-        let rows = rows_with(&probe.matched, 0, wanted);
+        let rest = probe.matched.get(probe.padded..).unwrap_or_default();
+        let rows = rows_with(rest, probe.padded, wanted);
         if rows.is_empty() {
             return None;
         }
@@ -442,13 +481,7 @@ impl HashJoin {
             match self.parts.right.step(cx)? {
                 Progress::Batch(batch) => self.build(&batch, cx)?,
                 Progress::Yield => return Ok(Progress::Yield),
-                Progress::Done => {
-                    self.is_built = true;
-                    self.fed.drain(..).for_each(|(feed, keys)| feed.publish(keys));
-                    if self.marks_right_rows() {
-                        self.partnered = vec![false; self.built.len()];
-                    }
-                }
+                Progress::Done => self.finish_build(),
             }
         }
         if self.spill.is_some() {
@@ -481,6 +514,17 @@ impl Probe {
             self.row += 1;
             self.candidate = self.heads.get(self.row).copied().unwrap_or(NONE);
         }
+    }
+
+    /// Merges into pairs the rows that are known to have no match, each with the right row `nulls`.
+    fn with_unmatched(&mut self, (lefts, rights): (&[u32], &[u32]), nulls: u32) -> Pairs {
+        let decided = self.matched.get(self.padded..self.row).unwrap_or_default();
+        let unmatched = rows_with(decided, self.padded, false).into_iter().map(|row| (row, nulls));
+        self.padded = self.row;
+        let mut all: Vec<(u32, u32)> = lefts.iter().copied().zip(rights.iter().copied()).collect();
+        all.extend(unmatched);
+        all.sort_by_key(|(left, _)| *left);
+        all.into_iter().unzip()
     }
 
     /// Lists up to `wanted` candidate pairs, as left and right rows. Unless `needs_all` is set,

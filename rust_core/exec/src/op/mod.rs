@@ -8,12 +8,15 @@
 
 mod aggregate;
 mod change;
+mod cursor;
 mod derived;
 mod distinct;
 mod filter;
+mod first_rows;
 mod index;
 mod join;
 mod limit;
+mod lookup_join;
 mod ordered;
 mod probe;
 mod scan;
@@ -26,18 +29,20 @@ pub(crate) use change::{
     ModifyParts, NewRows, Part, References, Returning, RowByRow, RowsOf, SeveralWrites, SkipLocked,
     Taken,
 };
+pub(crate) use cursor::{Cursor, Returned};
 pub(crate) use derived::GatheredRows;
 pub(crate) use derived::{
     Append, Combine, CommonReader, CommonRows, MemberColumn, SubqueryValues, ValueRows,
 };
 pub(crate) use distinct::Distinct;
 pub(crate) use filter::{Filter, Project};
+pub(crate) use first_rows::{FirstGroups, FirstRow, IncrementalSort};
 pub(crate) use index::{
-    Access, FedScan, KeyFilter, Nearest, NearestScan, Order, Presorted, Sorted, TransientIndexes,
-    TransientScan, access, scan_rows,
+    Correlated, FedScan, KeyFilter, NearestScan, PathScan, TransientIndexes, TransientScan,
 };
 pub(crate) use join::{HashJoin, JoinParts, Side};
 pub(crate) use limit::Limit;
+pub(crate) use lookup_join::LookupJoin;
 pub(crate) use probe::{Count, Counts, Probe, Watch};
 pub(crate) use scan::{Scan, ScanConditions, ScanParts};
 pub(crate) use sort::Sort;

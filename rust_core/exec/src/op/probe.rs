@@ -18,7 +18,9 @@ pub(crate) struct Count {
     /// The time until the first row, summed over all runs.
     pub first_ns: Nanos,
     pub total_ns: Nanos,
-    /// The use of key feeds in the last run.
+    /// The keys that a scan has read.
+    pub keys_read: u64,
+    /// The use of keys in the last run.
     pub key_use: KeyUse,
     /// Bytes that it and the operators below it have written to spill files.
     pub spilled_bytes: u64,
@@ -56,6 +58,8 @@ pub(crate) struct Watch {
     has_rows: bool,
     /// The number of removed rows that have already been counted.
     removed: u64,
+    /// The same for the keys that were read.
+    keys_read: u64,
     /// Since when it has waited for the rows of a fragment. That time counts as its own.
     starved_at: Option<Nanos>,
 }
@@ -63,7 +67,8 @@ pub(crate) struct Watch {
 impl Watch {
     /// Starts measuring one run of a step.
     pub fn new(step: (u32, Role), counts: Counts) -> Self {
-        Self { step, counts, has_begun: false, has_rows: false, removed: 0, starved_at: None }
+        let (has_begun, has_rows) = (false, false);
+        Self { step, counts, has_begun, has_rows, removed: 0, keys_read: 0, starved_at: None }
     }
 
     /// Steps the operator, and records its rows and time.
@@ -88,6 +93,8 @@ impl Watch {
         count.loops += u64::from(!self.has_begun);
         count.total_ns += took;
         count.key_use = operator.key_use();
+        count.keys_read += count.key_use.read.saturating_sub(self.keys_read);
+        self.keys_read = count.key_use.read;
         count.spilled_bytes += cx.memory.spilled_bytes() - spilled_before;
         count.removed += removed - self.removed;
         if !self.has_rows {

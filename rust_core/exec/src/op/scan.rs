@@ -9,32 +9,24 @@ use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp};
 use phantom_query::catalog::{Table, layout_of};
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, TypeId, Values, codec};
+use phantom_types::{BATCH_ROWS, Batch, Column, Nulls, TypeId, Values};
 
-use super::{Access, KeyFilter};
+use super::{Cursor, KeyFilter};
 use crate::memory::Reservation;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
+use crate::path::Ranges;
 use crate::program::{Program, narrow};
-use crate::storage::RowSource;
 
 /// The size of raw rows at which a batch is decoded even if it is not full.
 const RAW_BYTES: usize = 1 << 20;
 
-/// The cost of opening a range, in rows of the step's budget.
-const SEEK_ROWS: usize = 8;
-
 /// The configuration of a `Scan`. Columns are 0-based.
 pub(crate) struct ScanParts {
     pub table: Arc<Table>,
-    pub access: Access,
-    /// Filters by the keys of joins above.
-    pub key_filters: Vec<KeyFilter>,
     /// The conditions, in evaluation order.
     pub conditions: Vec<ScanConditions>,
     /// The columns of its batches.
     pub output: Vec<usize>,
-    /// The size of the first batch, which a LIMIT above may keep small.
-    pub first_rows: usize,
     /// Whether to append the key and the version of each row, for a writer.
     pub with_identity: bool,
 }
@@ -65,42 +57,27 @@ struct RawRows {
 pub(crate) struct Scan {
     parts: ScanParts,
     layout: RowLayout,
-    source: Option<Box<dyn RowSource>>,
-    next_key: usize,
-    is_exhausted: bool,
+    cursor: Cursor,
+    key_filters: Vec<KeyFilter>,
     raw: RawRows,
-    /// Whether any column is read, or only the number of rows.
-    reads_columns: bool,
     batch_rows: usize,
     removed: u64,
-    /// Rows that key filters have dropped.
-    filtered: u64,
+    usage: KeyUse,
     held: Reservation,
 }
 
 impl Scan {
-    /// A scan that has not begun.
-    pub fn new(parts: ScanParts) -> Self {
-        let layout = layout_of(&parts.table);
-        let batch_rows = parts.first_rows.clamp(1, BATCH_ROWS);
-        let is_never = |condition: &Program| {
-            condition.constant().is_some_and(|value| value.as_bool() != Some(true))
-        };
-        let is_exhausted = parts.conditions.iter().flat_map(|it| &it.programs).any(is_never);
-        let reads_columns = !(parts.conditions.is_empty()
-            && parts.key_filters.is_empty()
-            && parts.output.is_empty());
+    /// A scan that reads nothing before `read`. `first_rows` is the size of its first batch.
+    pub fn new(parts: ScanParts, first_rows: usize) -> Self {
         Self {
+            layout: layout_of(&parts.table),
+            cursor: Cursor::new(Ranges::of_keys(&parts.table, Vec::new())),
             parts,
-            layout,
-            source: None,
-            next_key: 0,
-            is_exhausted,
+            key_filters: Vec::new(),
             raw: RawRows::default(),
-            reads_columns,
-            batch_rows,
+            batch_rows: first_rows.clamp(1, BATCH_ROWS),
             removed: 0,
-            filtered: 0,
+            usage: KeyUse::default(),
             held: Reservation::new("Scan"),
         }
     }
@@ -109,69 +86,37 @@ impl Scan {
         cx.memory.resize(&mut self.held, self.raw.size_bytes())
     }
 
-    /// Whether no row can pass the conditions.
-    pub fn is_exhausted(&self) -> bool {
-        self.is_exhausted
+    /// Whether a condition is never true.
+    pub fn passes_no_row(&self) -> bool {
+        let is_never = |condition: &Program| {
+            condition.constant().is_some_and(|value| value.as_bool() != Some(true))
+        };
+        self.parts.conditions.iter().flat_map(|it| &it.programs).any(is_never)
     }
 
-    /// Switches to another access path. A range is read from `source`, if that is given.
-    pub fn read(&mut self, access: Access, source: Option<Box<dyn RowSource>>) {
-        (self.parts.access, self.source, self.next_key) = (access, source, 0);
-        self.is_exhausted = false;
+    /// Goes on with other rows of the table.
+    pub fn read(&mut self, cursor: Cursor) {
+        self.usage.read += std::mem::replace(&mut self.cursor, cursor).keys_read();
     }
 
-    /// Fetches the next raw row. From a range, fetches as many as the batch and the budget allow.
+    pub fn cursor(&mut self) -> &mut Cursor {
+        &mut self.cursor
+    }
+
+    /// Drops rows by the keys of joins above from now on.
+    pub fn filter_by(&mut self, filters: Vec<KeyFilter>) {
+        self.key_filters = filters;
+    }
+
+    /// Fetches raw rows, as many of one place as the batch and the budget allow.
     fn fetch(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        let table = &self.parts.table;
-        match &self.parts.access {
-            Access::Keys(keys) => {
-                let Some(key) = keys.get(self.next_key) else {
-                    self.is_exhausted = true;
-                    return Ok(());
-                };
-                self.next_key += 1;
-                if let Some(row) = cx.storage.get(table, key)? {
-                    let keep = self.parts.with_identity;
-                    self.raw.push(&row.bytes, keep.then_some((key.as_slice(), row.version)));
-                }
-            }
-            Access::Prefixes(prefixes) => {
-                if self.source.is_none() {
-                    let Some(prefix) = prefixes.get(self.next_key) else {
-                        self.is_exhausted = true;
-                        return Ok(());
-                    };
-                    self.next_key += 1;
-                    cx.take(SEEK_ROWS);
-                    let end = codec::key::after_prefix(prefix);
-                    self.source = Some(cx.storage.scan(table, Some(prefix), end.as_deref())?);
-                }
-                if self.drain(cx)? {
-                    self.source = None;
-                }
-            }
-            Access::Range { start, end } => {
-                if self.source.is_none() {
-                    let source =
-                        cx.storage.scan_unordered(table, start.as_deref(), end.as_deref())?;
-                    self.source = Some(source);
-                }
-                self.is_exhausted = self.drain(cx)?;
-            }
-            Access::Sorted(..) | Access::Index(_) => unreachable!("`index` finds those rows"),
-        }
-        Ok(())
-    }
-
-    /// Fetches rows of the open range until the batch is full or the budget is spent. Returns
-    /// whether the range has ended.
-    fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let source = self.source.as_mut().expect("it was opened");
-        let keep = self.parts.with_identity;
-        source.visit(&mut |row| {
-            let bytes = if self.reads_columns { row.bytes } else { &[] };
-            self.raw.push(bytes, keep.then_some((row.key, row.version)));
-            self.raw.has_room(self.batch_rows) && cx.take(1) != 0
+        let ScanParts { conditions, output, with_identity, .. } = &self.parts;
+        let only_counts = conditions.is_empty() && output.is_empty() && self.key_filters.is_empty();
+        let (raw, batch_rows, keep) = (&mut self.raw, self.batch_rows, *with_identity);
+        self.cursor.read(cx, |row| {
+            let bytes = if only_counts { &[] } else { row.bytes };
+            raw.push(bytes, keep.then_some((row.key, row.version)));
+            raw.has_room(batch_rows)
         })
     }
 
@@ -181,8 +126,8 @@ impl Scan {
         let mut rows = self.raw.slices();
         let (parts, layout) = (&mut self.parts, &self.layout);
         let read = rows.len();
-        parts.key_filters.retain(|filter| !filter.is_useless());
-        for filter in &mut parts.key_filters {
+        self.key_filters.retain(|filter| !filter.is_useless());
+        for filter in &mut self.key_filters {
             let keys = layout.decode(&rows, &filter.columns, layout.defaults())?;
             let kept = filter.passing(keys.columns(), rows.len());
             retain(&mut rows, &kept);
@@ -201,7 +146,7 @@ impl Scan {
             columns.extend(identity_columns(&identities));
         }
         let count = rows.len();
-        self.filtered += (read - unfiltered) as u64;
+        self.usage.filtered += (read - unfiltered) as u64;
         self.removed += (unfiltered - count) as u64;
         self.raw.clear();
         Ok(Batch::new(columns, count))
@@ -224,12 +169,12 @@ impl Operator for Scan {
     }
 
     fn key_use(&self) -> KeyUse {
-        KeyUse { filtered: self.filtered, ..KeyUse::default() }
+        KeyUse { read: self.usage.read + self.cursor.keys_read(), ..self.usage }
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         loop {
-            while !self.is_exhausted && self.raw.has_room(self.batch_rows) {
+            while !self.cursor.is_done() && self.raw.has_room(self.batch_rows) {
                 if cx.take(1) == 0 {
                     self.reserve(cx)?;
                     return Ok(Progress::Yield);

@@ -2,8 +2,7 @@
 //!
 //! The sort is stable, and can span many steps. A top-n sort holds at most 2 n rows plus two
 //! batches, then sorts and keeps the first n. Afterwards it accepts only rows that sort before the
-//! last of these, which preserves stability. If the input is ordered by the leading keys (`index`),
-//! it stops once no later row can qualify.
+//! last of these, which preserves stability.
 //!
 //! Rows that exceed the memory are sorted and written as a run, and all runs are merged at the end.
 
@@ -13,7 +12,6 @@ use phantom_base::Result;
 use phantom_query::bound::SortKey;
 use phantom_types::{BATCH_ROWS, Batch, Column, TypeId};
 
-use super::Presorted;
 use crate::memory::Reservation;
 use crate::merge_sort::MergeSort;
 use crate::operator::{Operator, Progress, StepContext};
@@ -29,8 +27,6 @@ pub(crate) struct Sort {
     keys: Vec<SortKey>,
     /// The maximum number of rows needed.
     bound: Option<usize>,
-    /// The order of the input, if known.
-    presorted: Option<Presorted>,
     rows: RowStore,
     /// The row at position `bound`, once there are that many. Later rows must sort before it.
     last: Option<usize>,
@@ -52,7 +48,7 @@ impl Sort {
         input: Box<dyn Operator>,
         types: &[TypeId],
         keys: Vec<SortKey>,
-        (bound, presorted): (Option<usize>, Option<Presorted>),
+        bound: Option<usize>,
     ) -> Self {
         assert!(keys.iter().all(|key| usize::from(key.target) < types.len()), "keys are columns");
         let held = Reservation::new(if bound.is_some() { "TopN" } else { "Sort" });
@@ -60,7 +56,6 @@ impl Sort {
             input,
             keys,
             bound,
-            presorted,
             rows: RowStore::new(types),
             last: None,
             is_read: false,
@@ -93,30 +88,6 @@ impl Sort {
         self.bound.is_some_and(|bound| self.rows.len() > most(bound))
     }
 
-    /// Whether no row after this batch can be among the first `bound`.
-    fn ends_with(&self, batch: &Batch) -> bool {
-        let presorted = self.presorted.as_ref().map_or(0, Presorted::keys);
-        let before = self.rows.len();
-        let Some(bound) =
-            self.bound.filter(|bound| presorted > 0 && before + batch.rows() >= *bound)
-        else {
-            return false;
-        };
-        let keys = self.keys.get(..presorted).expect("rows are sorted by keys that there are");
-        let (Some(last_wanted), Some(last)) = (bound.checked_sub(1), batch.rows().checked_sub(1))
-        else {
-            return true;
-        };
-        // If further keys decide the order, all rows that tie on the presorted keys are needed.
-        presorted == self.keys.len() || {
-            let last_wanted = match last_wanted.checked_sub(before) {
-                None => (self.rows.columns(), last_wanted),
-                Some(at) => (batch.columns(), at),
-            };
-            compare_across(keys, last_wanted, (batch.columns(), last)).is_lt()
-        }
-    }
-
     /// Continues sorting, and returns whether the sort is complete.
     fn sort(&mut self, cx: &mut StepContext<'_>) -> bool {
         let Some(sorting) = &mut self.sorting else { return true };
@@ -145,10 +116,6 @@ impl Sort {
             }
             match self.input.step(cx)? {
                 Progress::Batch(batch) => {
-                    if let Some(presorted) = &self.presorted {
-                        presorted.add_rows(batch.rows());
-                    }
-                    self.is_read = self.ends_with(&batch);
                     self.take(batch);
                     let bytes = self.rows.size_bytes() + self.rows.len() * MergeSort::BYTES;
                     self.is_full = !cx.memory.try_resize(&mut self.held, bytes)?;

@@ -1,4 +1,4 @@
-//! The channel through which a hash join passes the keys of its build side to a scan (`op::index::feed`).
+//! The channel through which a join passes the keys of one side to a scan of the other (`op::index::feed`).
 #![expect(clippy::cast_precision_loss, reason = "costs are estimates")]
 
 use phantom_base::sync::JobMutex;
@@ -91,14 +91,16 @@ impl KeyFeed {
         to.hashes.len() <= FILTERED_MAX
     }
 
-    /// Hands all keys to the scan.
-    pub fn publish(&self, mut keys: FedKeys) {
+    /// Hands all keys to the scan. Returns their number, if they are few enough to be looked up.
+    pub fn publish(&self, mut keys: FedKeys) -> Option<usize> {
         if let Some(prefixes) = &mut keys.prefixes {
             prefixes.sort_unstable();
             prefixes.dedup();
         }
         keys.prefixes.take_if(|prefixes| prefixes.len() as f64 > self.keys_max());
+        let count = keys.prefixes.as_ref().map(Vec::len);
         *self.keys.lock() = Some(keys);
+        count
     }
 }
 

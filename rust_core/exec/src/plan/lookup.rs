@@ -1,5 +1,5 @@
-//! Plans the key feeds of hash joins: which scan gets the keys of a built side, and by which index
-//! it can look them up. Costs are those of `search`.
+//! Plans the key feeds of joins: which scan gets the keys of the other side, and by which index it
+//! can look them up. Costs are those of `path`.
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
@@ -8,15 +8,10 @@ use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::codec;
 
-use super::Plan;
+use super::{Join, KeyFeed, Plan, ScanPlan};
 use crate::estimate::{Estimator, plain_column};
-use crate::plan::KeyFeed;
-use crate::program::{Shape, Source};
+use crate::path::{Finder, GET, SEEK};
 
-/// The cost of reading one row by its key.
-pub(crate) const GET: f64 = 16.0;
-/// The cost of opening a range of keys in one shard.
-const SEEK: f64 = 20.0;
 /// The rows per key that are assumed without statistics.
 const ROWS_PER_KEY: f64 = 10.0;
 /// A smaller table is scanned without a feed.
@@ -25,8 +20,9 @@ const FED_ROWS_MIN: f64 = 500.0;
 /// A way to find a table's rows from the keys of a join.
 #[derive(Debug)]
 pub(crate) struct Lookup {
-    /// The index's relation; `None` is the primary key.
-    pub index: Option<Arc<Table>>,
+    /// The table, or the relation of one of its indexes.
+    pub relation: Arc<Table>,
+    pub is_index: bool,
     /// The values of the leading key columns.
     pub parts: Vec<KeyPart>,
     /// Whether they make up a whole unique key.
@@ -46,12 +42,8 @@ pub(crate) enum KeyPart {
 
 impl Lookup {
     /// The cheapest look-up of a table's rows, given values for the columns `fed`.
-    pub fn best(
-        relation: u16,
-        conditions: &[&Expr],
-        fed: &[u16],
-        with: &Estimator<'_>,
-    ) -> Option<Self> {
+    pub fn best(scan: &ScanPlan<'_>, fed: &[u16], with: &Estimator<'_>) -> Option<Self> {
+        let (relation, conditions) = (scan.relation, scan.conditions.as_slice());
         let table = with.tables.get(usize::from(relation))?;
         let by = |(index, key): (Option<&Index>, Vec<u16>)| {
             let part = |attnum: &u16| match fed.iter().position(|column| column == attnum) {
@@ -60,6 +52,8 @@ impl Lookup {
             };
             let parts: Vec<KeyPart> = key.iter().map_while(part).collect();
             parts.iter().find(|part| matches!(part, KeyPart::Fed(_)))?;
+            let finder = Finder { table, relation, conditions, with };
+            index.is_none_or(|index| finder.is_covered_by(index, fed)).then_some(())?;
             let prefix = key.get(..parts.len())?;
             let is_unique = prefix.len() == key.len() && index.is_none_or(|it| it.is_unique);
             let rows = with.rows_per_value(relation, prefix).unwrap_or(ROWS_PER_KEY);
@@ -70,23 +64,14 @@ impl Lookup {
                 (None, false) => seeks + rows,
                 (Some(_), false) => seeks + rows * GET,
             };
-            let index = index.map(|index| Arc::new(index.relation(table)));
-            Some(Self { index, parts, is_unique, key_cost })
+            let relation = index.map_or_else(|| Arc::clone(table), |it| it.relation(table).into());
+            Some(Self { relation, is_index: index.is_some(), parts, is_unique, key_cost })
         };
-        keys_of(table).filter_map(by).min_by(|a, b| a.key_cost.total_cmp(&b.key_cost))
+        let indexes = table.indexes.iter().filter(|index| index.hnsw.is_none());
+        let indexes = indexes.map(|index| (Some(index), index.columns().collect()));
+        let keys = [(None, table.primary_key.clone())].into_iter().chain(indexes);
+        keys.filter_map(by).min_by(|a, b| a.key_cost.total_cmp(&b.key_cost))
     }
-}
-
-/// The columns of the primary key, and of each index that is complete in every shard.
-fn keys_of(table: &Table) -> impl Iterator<Item = (Option<&Index>, Vec<u16>)> {
-    let is_usable = |index: &&Index| {
-        let has = |column| index.columns().any(|own| own == column);
-        let is_global = index.is_unique && table.sharding().is_some_and(|it| !has(it.column));
-        index.is_plain() && index.hnsw.is_none() && !is_global
-    };
-    let indexes = table.indexes.iter().filter(is_usable);
-    let indexes = indexes.map(|index| (Some(index), index.columns().collect()));
-    [(None, table.primary_key.clone())].into_iter().chain(indexes)
 }
 
 /// The number of read shards that may have rows with given values in these columns.
@@ -107,9 +92,8 @@ fn constant_of(
         let is_it = |(column, _): &(&Expr, &Expr)| column_of(column, relation) == Some(attnum);
         let (_, value) = [(a, b), (b, a)].into_iter().find(is_it)?;
         (is_equality(*procedure) && same_keys(a.ty, b.ty)).then_some(())?;
-        let program = with.compiler.compile(value, &Shape::default()).ok()?;
         let mut key = Vec::new();
-        codec::key::encode_column(program.constant()?, &mut key);
+        codec::key::encode_column(&with.compiler.constant(value)?, &mut key);
         Some(key)
     })
 }
@@ -119,29 +103,31 @@ pub(crate) fn column_of(expr: &Expr, relation: u16) -> Option<u16> {
     plain_column(expr).filter(|(of, _)| *of == relation).map(|(_, attnum)| attnum)
 }
 
-/// The cost of a scan by its own conditions.
-pub(super) fn scan_cost(relation: u16, conditions: &[&Expr], with: &Estimator<'_>) -> f64 {
-    let all = with.table_rows(relation).unwrap_or(1.0);
-    let by = |(index, key): (Option<&Index>, Vec<u16>)| {
-        let first = Source::Column(relation, *key.first()?);
-        let is_bound = |it: &&Expr| Source::of_all([*it]).iter().eq([&first]) && with.is_bound(it);
-        let bounds: Vec<&Expr> = conditions.iter().copied().filter(is_bound).collect();
-        let rows = with.scan(relation, &bounds)?.rows;
-        Some(SEEK + if index.is_some() { rows * GET } else { rows })
-    };
-    let tables = with.tables.get(usize::from(relation)).into_iter();
-    tables.flat_map(|table| keys_of(table)).filter_map(by).fold(all, f64::min)
+/// The feed that takes the keys of a lookup join's outer rows to its inner scan, if that has an
+/// index for them.
+pub(super) fn inner_feed(join: &Join<'_>, with: &Estimator<'_>) -> Option<KeyFeed> {
+    let scan = join.right.as_scan()?;
+    // The keys of the outer rows are evaluated twice.
+    join.keys.iter().all(|(key, _)| !key.draws()).then_some(())?;
+    let keys = join.keys.iter().enumerate();
+    let columns = keys.filter_map(|(at, (_, key))| Some((at, column_of(key, scan.relation)?)));
+    let (positions, columns): (Vec<usize>, Vec<u16>) = columns.unzip();
+    let lookup = Lookup::best(scan, &columns, with)?;
+    let cost = scan.access.cost + join.built_rows.unwrap_or(0.0);
+    Some(KeyFeed::new(positions, columns, Some(lookup), cost, Some(1.0)))
 }
 
 /// Connects each join that drops unmatched probing rows to the scans from which its keys come.
 pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
     match plan {
-        Plan::OneRow | Plan::Scan { .. } | Plan::Derived(_) => {}
+        Plan::OneRow | Plan::Scan(_) | Plan::Extremes(_) | Plan::Derived(_) => {}
         Plan::Filter { input, .. } | Plan::Each { input, .. } => add_feeds(input, with),
         Plan::Join(join) => {
             add_feeds(&mut join.left, with);
             add_feeds(&mut join.right, with);
-            if !join.is_turned && !matches!(join.kind, JoinKind::Inner | JoinKind::Semi) {
+            let drops_unmatched =
+                join.is_turned || matches!(join.kind, JoinKind::Inner | JoinKind::Semi);
+            if !drops_unmatched || join.order.is_some() {
                 return;
             }
             let mut by_relation = Map::<u16, (Vec<usize>, Vec<u16>)>::new();
@@ -155,15 +141,11 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
                 if with.table_rows(relation).is_none_or(|rows| rows < FED_ROWS_MIN) {
                     continue;
                 }
-                let Some(Plan::Scan { conditions, feeds, .. }) = scan_in(&mut join.left, relation)
-                else {
-                    continue;
-                };
-                let lookup = Lookup::best(relation, conditions, &columns, with);
-                let cost = scan_cost(relation, conditions, with);
+                let Some(scan) = scan_in(&mut join.left, relation) else { continue };
+                let (lookup, cost) = (Lookup::best(scan, &columns, with), scan.access.cost);
                 let feed =
                     Arc::new(KeyFeed::new(positions, columns, lookup, cost, join.built_rows));
-                feeds.push(Arc::clone(&feed));
+                scan.feeds.push(Arc::clone(&feed));
                 join.feeds.push(feed);
             }
         }
@@ -172,10 +154,10 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
 
 /// The scan of a relation. It may be on the nullable side of an outer join: if a feed drops its row,
 /// that join pads with NULLs instead, and these match no key either.
-fn scan_in<'p, 'q>(plan: &'p mut Plan<'q>, wanted: u16) -> Option<&'p mut Plan<'q>> {
+fn scan_in<'p, 'q>(plan: &'p mut Plan<'q>, wanted: u16) -> Option<&'p mut ScanPlan<'q>> {
     match plan {
-        Plan::Scan { relation, .. } => (*relation == wanted).then_some(plan),
-        Plan::OneRow | Plan::Derived(_) => None,
+        Plan::Scan(scan) => (scan.relation == wanted).then_some(scan),
+        Plan::OneRow | Plan::Extremes(_) | Plan::Derived(_) => None,
         Plan::Filter { input, .. } | Plan::Each { input, .. } => scan_in(input, wanted),
         Plan::Join(join) => {
             scan_in(&mut join.left, wanted).or_else(|| scan_in(&mut join.right, wanted))

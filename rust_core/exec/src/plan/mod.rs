@@ -13,32 +13,45 @@
 //! columns. Ties keep the order of FROM and WHERE.
 //!
 //! The right side of each join is the build side. `lookup` feeds its keys to scans of the left side.
+//! If only the first rows are needed, `chain` may join in an order that can stop early.
 
+mod chain;
 mod feed;
 mod lookup;
+mod scan;
 mod search;
 
 pub(crate) use feed::{FedKeys, KeyFeed};
-pub(crate) use lookup::{GET, KeyPart, Lookup, column_of};
+pub(crate) use lookup::{KeyPart, Lookup, column_of};
+pub(crate) use scan::ScanPlan;
 
+use phantom_agg::Function;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Query, Rows};
+use phantom_query::bound::{
+    Aggregate, DERIVED, Derived, Expr, ExprKind, JoinKind, JoinTree, Phase, Query, Rows, SortKey,
+};
 use phantom_query::equality::{is_equality, same_keys};
 
-use crate::estimate::{Estimate, Estimator, UNKNOWN_PART};
+use crate::estimate::{Estimate, Estimator, UNKNOWN_PART, equated_column, plain_column};
+use crate::path::{Presorted, Wanted};
 use crate::program::Source;
 
 /// The most tables of a query: operators nest as deep as joins do.
 const RELATIONS_MAX: usize = 500;
+/// The most calls of `min` and `max` that get a scan each.
+const EXTREMES_MAX: usize = 8;
 
 /// The plan of a query's FROM and WHERE.
 #[derive(Debug)]
 pub(crate) enum Plan<'q> {
     /// One row without columns.
     OneRow,
-    /// Rows of a relation under conditions on it alone, and the feeds of joins above.
-    Scan { relation: u16, conditions: Vec<&'q Expr>, feeds: Vec<Arc<KeyFeed>> },
+    /// Rows of a table.
+    Scan(Box<ScanPlan<'q>>),
+    /// The first rows of several ordered scans of one table, among which are those that its `min` and
+    /// `max` return.
+    Extremes(Vec<Plan<'q>>),
     /// All rows of a derived relation.
     Derived(&'q Derived),
     /// A join.
@@ -56,7 +69,7 @@ pub(crate) enum Plan<'q> {
     Filter { input: Box<Plan<'q>>, conditions: Vec<&'q Expr> },
 }
 
-/// A hash join, or a nested loop if it has no keys.
+/// A hash join, a lookup join, or a nested loop if it has no keys.
 #[derive(Debug)]
 pub(crate) struct Join<'q> {
     pub kind: JoinKind,
@@ -70,17 +83,29 @@ pub(crate) struct Join<'q> {
     pub is_turned: bool,
     /// The scans of the left side that get the keys of the right side.
     pub feeds: Vec<Arc<KeyFeed>>,
+    /// For a lookup join: the feed that takes the keys of the left side to the scan of the right.
+    pub lookup: Option<Arc<KeyFeed>>,
+    /// Set if it must keep the order of its left side.
+    pub order: Option<Presorted>,
     /// The estimated rows of the join, and of its right side.
     pub rows: Option<Estimate>,
     built_rows: Option<f64>,
 }
 
 impl<'q> Plan<'q> {
-    /// The relation and the conditions, if it is a scan, filtered or not.
-    fn as_scan(&self) -> Option<(u16, &[&'q Expr])> {
+    /// The scan, if it is one, filtered or not.
+    pub fn as_scan(&self) -> Option<&ScanPlan<'q>> {
         match self {
-            Self::Scan { relation, conditions, .. } => Some((*relation, conditions)),
+            Self::Scan(scan) => Some(scan),
             Self::Filter { input, .. } => input.as_scan(),
+            _ => None,
+        }
+    }
+
+    fn as_scan_mut(&mut self) -> Option<&mut ScanPlan<'q>> {
+        match self {
+            Self::Scan(scan) => Some(scan),
+            Self::Filter { input, .. } => input.as_scan_mut(),
             _ => None,
         }
     }
@@ -95,8 +120,8 @@ impl<'q> Plan<'q> {
     /// One relation of each side. No other join has the same pair.
     fn place(&self) -> (u16, u16) {
         match self {
-            Self::OneRow => (u16::MAX, u16::MAX),
-            Self::Scan { relation, .. } => (*relation, *relation),
+            Self::OneRow | Self::Extremes(_) => (u16::MAX, u16::MAX),
+            Self::Scan(scan) => (scan.relation, scan.relation),
             Self::Derived(derived) => (derived.relation, derived.relation),
             Self::Filter { input, .. } => input.place(),
             Self::Join(join) => (join.left.place().0, join.right.place().0),
@@ -131,27 +156,86 @@ struct Side<'q> {
     rows: Option<Estimate>,
 }
 
-/// Plans the FROM and WHERE of a query.
+/// Plans the FROM and WHERE of a query, of which perhaps only the first rows are wanted.
 ///
 /// # Errors
 /// `XX000` if FROM names a relation twice or names an unknown one; `54001` for too many relations.
-pub(crate) fn plan<'q>(query: &'q Query, with: &Estimator<'_>) -> Result<Plan<'q>> {
+pub(crate) fn plan<'q>(
+    query: &'q Query,
+    wanted: Option<&Wanted<'q>>,
+    with: &Estimator<'_>,
+) -> Result<Plan<'q>> {
     check_relations(query, with.tables.len())?;
-    // Without a join there is nothing to choose.
-    let unknown = Estimator { known: &[], ..*with };
-    let with = if query.has_join() { with } else { &unknown };
-    let mut plan = found(query, with).plan;
+    if let [JoinTree::Relation(relation)] = query.from.as_slice() {
+        let mut conditions = Vec::new();
+        split(query.filter.as_ref(), &mut conditions);
+        let scan = |wanted| scanned(*relation, conditions.clone(), wanted, with);
+        return Ok(extremes(query, scan).unwrap_or_else(|| scan(wanted.cloned())));
+    }
+    let mut plan = found(query, wanted, with).plan;
     lookup::add_feeds(&mut plan, with);
     Ok(plan)
 }
 
-fn found<'q>(query: &'q Query, with: &Estimator<'_>) -> Side<'q> {
+fn found<'q>(query: &'q Query, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
     let (mut items, mut conditions) = (Vec::new(), Vec::new());
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
     }
     split(query.filter.as_ref(), &mut conditions);
-    joined(items, conditions, with)
+    joined(items, conditions, wanted, &Estimator { fixed: &fixed_columns(query), ..*with })
+}
+
+/// The columns that WHERE or an ON equates with one value.
+fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
+    let (mut conditions, mut pending) = (Vec::new(), query.from.iter().collect::<Vec<_>>());
+    split(query.filter.as_ref(), &mut conditions);
+    while let Some(tree) = pending.pop() {
+        if let JoinTree::Join { left, right, on, .. } = tree {
+            split(on.as_ref(), &mut conditions);
+            pending.extend([left.as_ref(), right]);
+        }
+    }
+    conditions.iter().filter_map(|it| plain_column(equated_column(it.expr)?)).collect()
+}
+
+/// The scan of a table, below a filter for its conditions with subqueries.
+fn scanned<'q>(
+    relation: u16,
+    conditions: Vec<Condition<'q>>,
+    wanted: Option<Wanted<'q>>,
+    with: &Estimator<'_>,
+) -> Plan<'q> {
+    let (simple, nested) = without_queries(conditions);
+    let conditions = in_order(&nested);
+    let scan = ScanPlan::new(relation, (in_order(&simple), &conditions), wanted, with);
+    let scan = Plan::Scan(Box::new(scan));
+    if conditions.is_empty() { scan } else { Plan::Filter { input: Box::new(scan), conditions } }
+}
+
+/// One ordered scan for each aggregate, if all are `min` or `max` and keys have their orders.
+fn extremes<'q>(
+    query: &'q Query,
+    scan: impl Fn(Option<Wanted<'q>>) -> Plan<'q>,
+) -> Option<Plan<'q>> {
+    let aggregates = &query.grouping.as_ref().filter(|it| it.keys.is_empty())?.aggregates;
+    // Each scan evaluates WHERE again.
+    let is_repeatable = |it: &Expr| !it.draws() && (aggregates.len() == 1 || !it.has_subquery());
+    let fits =
+        (1..=EXTREMES_MAX).contains(&aggregates.len()) && query.filter.iter().all(is_repeatable);
+    let order = |of: &'q Aggregate| {
+        let function = phantom_agg::aggregate(of.procedure)?.function;
+        let ([argument], None) = (of.arguments.as_slice(), &of.filter) else { return None };
+        let is_extreme =
+            matches!(function, Function::Min | Function::Max) && of.phase != Phase::Final;
+        let descending = matches!(function, Function::Max);
+        is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
+    };
+    let orders: Vec<_> = aggregates.iter().map(order).collect::<Option<_>>().filter(|_| fits)?;
+    let arms = orders.into_iter().map(|key| scan(Some(Wanted::new(vec![key], 1.0))));
+    let is_sorted =
+        |arm: &Plan<'_>| arm.as_scan().is_some_and(|it| it.access.first().presorted > 0);
+    arms.map(|arm| is_sorted(&arm).then_some(arm)).collect::<Option<_>>().map(Plan::Extremes)
 }
 
 /// A guess at the rows of a derived relation, if the statement has estimates at all.
@@ -162,7 +246,7 @@ fn derived_rows(derived: &Derived, with: &Estimator<'_>) -> Option<Estimate> {
     with.known.iter().find(|known| known.is_some())?;
     let of_query = |query: &Query| {
         check_relations(query, with.tables.len()).ok()?;
-        Some(with.returned(query, found(query, with).rows?))
+        Some(with.returned(query, found(query, None, with).rows?))
     };
     let rows = match &derived.rows {
         Rows::Query(nested) => of_query(&nested.query),
@@ -237,10 +321,11 @@ fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut V
 fn joined<'q>(
     mut items: Vec<Item<'q>>,
     conditions: Vec<Condition<'q>>,
+    wanted: Option<&Wanted<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     if search::applies(&items, with) {
-        return search::best(&items, conditions, with);
+        return search::best(&items, conditions, wanted, with);
     }
     let mut open = Vec::new();
     for condition in conditions {
@@ -255,7 +340,11 @@ fn joined<'q>(
         let rows = Some(Estimate { rows: 1.0, is_guess: false });
         return filtered(Side { plan: Plan::OneRow, relations: Set::new(), rows }, &open);
     }
-    let mut side = planned(items.remove(0), with);
+    // Lateral joins keep the order of their input.
+    let is_lateral =
+        |it: &Item<'_>| matches!(it.tree, JoinTree::Derived(_)) && !it.needs.is_empty();
+    let wanted = wanted.filter(|_| items.iter().skip(1).all(is_lateral));
+    let mut side = planned(items.remove(0), wanted, with);
     let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
     let home: Map<u16, usize> =
         items.iter().flat_map(|(at, item)| item.relations.iter().map(|of| (*of, *at))).collect();
@@ -271,7 +360,7 @@ fn joined<'q>(
                 let conditions = [item.conditions, here].concat();
                 each(false, side, derived, conditions)
             }
-            _ => join(JoinKind::Inner, (side, planned(item, with)), here, None, with),
+            _ => join(JoinKind::Inner, (side, planned(item, None, with)), here, None, with),
         };
         side.relations = both;
     }
@@ -306,14 +395,15 @@ fn next_item<'q>(
     items.remove(&at).expect("it is one of them")
 }
 
-fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
+fn planned<'q>(item: Item<'q>, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
     match item.tree {
         JoinTree::Relation(relation) => {
-            let (simple, nested) = without_queries(item.conditions);
-            let conditions = in_order(&simple);
-            let rows = with.scan(*relation, &conditions);
-            let plan = Plan::Scan { relation: *relation, conditions, feeds: Vec::new() };
-            filtered(Side { plan, relations: item.relations, rows }, &nested)
+            let plan = scanned(*relation, item.conditions, wanted.cloned(), with);
+            let rows = plan.as_scan().and_then(|scan| scan.rows(with));
+            let is_filtered = matches!(plan, Plan::Filter { .. });
+            let rows =
+                rows.map(|rows| if is_filtered { rows.times_guess(UNKNOWN_PART) } else { rows });
+            Side { plan, relations: item.relations, rows }
         }
         JoinTree::Derived(derived) => {
             let rows = derived_rows(derived, with);
@@ -342,7 +432,7 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
             if let [Item { tree: JoinTree::Derived(derived), needs, .. }] = right_items.as_slice()
                 && !needs.is_empty()
             {
-                let left = joined(left_items, for_left, with);
+                let left = joined(left_items, for_left, wanted, with);
                 return filtered(each(*kind == JoinKind::Left, left, derived, conditions), &above);
             }
             let (of_right, of_pairs): (Vec<_>, Vec<_>) =
@@ -350,8 +440,8 @@ fn planned<'q>(item: Item<'q>, with: &Estimator<'_>) -> Side<'q> {
                     is_preserved && condition.relations.is_subset(&right_relations)
                 });
             for_right.extend(of_right);
-            let left = joined(left_items, for_left, with);
-            let right = joined(right_items, for_right, with);
+            let left = joined(left_items, for_left, None, with);
+            let right = joined(right_items, for_right, None, with);
             filtered(join(*kind, (left, right), of_pairs, None, with), &above)
         }
     }
@@ -410,8 +500,20 @@ fn join<'q>(
     }
     let is_turned = turns && kind != JoinKind::Inner;
     let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
-    let (left, right) = (left.plan, right.plan);
-    let join = Join { kind, left, right, keys, residual, is_turned, feeds, rows, built_rows };
+    let (left, right, lookup, order) = (left.plan, right.plan, None, None);
+    let join = Join {
+        kind,
+        left,
+        right,
+        keys,
+        residual,
+        is_turned,
+        feeds,
+        lookup,
+        order,
+        rows,
+        built_rows,
+    };
     let plan = Plan::Join(Box::new(join));
     filtered(Side { plan, relations, rows }, &nested)
 }
@@ -427,7 +529,7 @@ fn filtered<'q>(side: Side<'q>, conditions: &[Condition<'q>]) -> Side<'q> {
     if conditions.is_empty() {
         return side;
     }
-    let rows = side.rows.map(|of| Estimate { rows: of.rows * UNKNOWN_PART, is_guess: true });
+    let rows = side.rows.map(|of| of.times_guess(UNKNOWN_PART));
     let (input, mut all) = match side.plan {
         Plan::Filter { input, conditions } => (input, conditions),
         plan => (Box::new(plan), Vec::new()),

@@ -10,19 +10,21 @@
 use phantom_base::{Map, Set};
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree};
 
+use super::chain::Chain;
 use super::lookup::{self, Lookup};
-use super::{Condition, Item, Side, filtered, flatten, join, joined, planned, split};
+use super::{Condition, Item, ScanPlan, Side, filtered, flatten, join, joined, planned, split};
 use crate::estimate::{Estimator, UNKNOWN_PART};
 use crate::implied::rejects_nulls_of;
+use crate::path::Wanted;
 
 /// The most leaves for which all connected trees are compared.
 const EXHAUSTIVE_MAX: usize = 10;
 /// The most relations whose order is searched; a set of leaves is a bit mask.
 const RELATIONS_MAX: usize = 32;
 /// The cost of adding a row to a hash table.
-const BUILD: f64 = 1.5;
+pub(super) const BUILD: f64 = 1.5;
 /// The cost of probing a hash table, of checking a pair, or of returning one.
-const PROBE: f64 = 0.4;
+pub(super) const PROBE: f64 = 0.4;
 
 /// Whether all items have estimates, and none reads another.
 pub(super) fn applies(items: &[Item<'_>], with: &Estimator<'_>) -> bool {
@@ -48,6 +50,7 @@ fn is_estimated(tree: &JoinTree, with: &Estimator<'_>) -> bool {
 pub(super) fn best<'q>(
     items: &[Item<'q>],
     mut conditions: Vec<Condition<'q>>,
+    wanted: Option<&Wanted<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     let mut loose = Vec::new();
@@ -56,8 +59,12 @@ pub(super) fn best<'q>(
     }
     let mut graph = Graph::new(loose, conditions, with);
     let tree = graph.exhaustive().unwrap_or_else(|| graph.greedy());
-    let side = graph.build(tree, f64::INFINITY, with);
-    // A condition on a relation that is not in FROM will fail to compile.
+    let chain = wanted.and_then(|it| Some((Chain::cheapest(&mut graph, tree, it, with)?, it)));
+    let side = match chain {
+        Some((chain, wanted)) => chain.build(&mut graph, wanted, with),
+        None => graph.build(tree, f64::INFINITY, with),
+    };
+    // A chain leaves the costly conditions. One on a relation that is not in FROM will fail to compile.
     filtered(side, &graph.open.into_iter().map(|(_, it)| it).collect::<Vec<_>>())
 }
 
@@ -116,15 +123,15 @@ struct Edge {
 
 /// A leaf, or a join of two trees.
 #[derive(Clone, Copy)]
-struct Tree {
-    leaves: u32,
-    rows: f64,
-    cost: f64,
+pub(super) struct Tree {
+    pub leaves: u32,
+    pub rows: f64,
+    pub cost: f64,
     /// The positions in `Graph::trees` of the left and right sides, and whether the left is built.
     sides: Option<(usize, usize, bool)>,
 }
 
-struct Graph<'q> {
+pub(super) struct Graph<'q> {
     leaves: Vec<Leaf<'q>>,
     /// The conditions that no leaf checks, each with the leaves that it reads.
     open: Vec<(u32, Condition<'q>)>,
@@ -157,7 +164,7 @@ impl<'q> Graph<'q> {
                 let is_own = |(of, it): &mut (u32, Condition<'_>)| *of == bit && !is_costly(it);
                 let conditions = graph.open.extract_if(.., is_own).map(|(_, it)| it).collect();
                 let item = Item { tree, relations, needs: Set::new(), conditions };
-                graph.add_leaf(planned(item, with), None, with);
+                graph.add_leaf(planned(item, None, with), None);
                 continue;
             };
             let (mut items, mut own, mut pairs) = (Vec::new(), Vec::new(), Vec::new());
@@ -166,7 +173,7 @@ impl<'q> Graph<'q> {
             own.extend(pairs.extract_if(.., |it| it.relations.is_subset(&relations)));
             let reads = pairs.iter().fold(0, |reads, it| reads | mask(&it.relations)) & !bit;
             let attachment = Attachment { kind, on: pairs, reads, partnered: 1.0 };
-            graph.add_leaf(joined(items, own, with), Some(attachment), with);
+            graph.add_leaf(joined(items, own, None, with), Some(attachment));
         }
         let open = graph.open.iter().map(|(_, it)| it).filter(|it| !is_costly(it));
         graph.edges = graph.edges_of(open, 0, &mask, with);
@@ -176,10 +183,9 @@ impl<'q> Graph<'q> {
         graph
     }
 
-    fn add_leaf(&mut self, side: Side<'q>, of: Option<Attachment<'q>>, with: &Estimator<'_>) {
+    fn add_leaf(&mut self, side: Side<'q>, of: Option<Attachment<'q>>) {
         let rows = side.rows.map_or(1.0, |estimate| estimate.rows.max(1.0));
-        let scan = side.plan.as_scan();
-        let cost = scan.map_or(rows, |(relation, of)| lookup::scan_cost(relation, of, with));
+        let cost = side.plan.as_scan().map_or(rows, |scan| scan.access.cost);
         self.trees.push(Tree { leaves: 1 << self.leaves.len(), rows, cost, sides: None });
         self.leaves.push(Leaf { side: Some(side), attachment: of });
     }
@@ -248,13 +254,38 @@ impl<'q> Graph<'q> {
     /// The cost of looking up a leaf's rows for one value of `keys`, if it has a suitable index.
     fn key_cost(&self, bit: u32, keys: &[&Expr], with: &Estimator<'_>) -> Option<(u32, f64)> {
         let leaf = self.leaves.get(bit.trailing_zeros() as usize)?;
-        let (relation, conditions) = leaf.side.as_ref()?.plan.as_scan()?;
-        let columns = keys.iter().filter_map(|key| lookup::column_of(key, relation));
-        let found = Lookup::best(relation, conditions, &columns.collect::<Vec<_>>(), with)?;
+        let scan = leaf.side.as_ref()?.plan.as_scan()?;
+        let columns = keys.iter().filter_map(|key| lookup::column_of(key, scan.relation));
+        let found = Lookup::best(scan, &columns.collect::<Vec<_>>(), with)?;
         Some((bit, found.key_cost))
     }
 
-    fn tree(&self, at: usize) -> Tree {
+    /// The cost of looking up a leaf's rows for one row of other leaves, if it has a suitable index.
+    pub fn lookup_cost(&self, others: u32, leaf: usize) -> Option<f64> {
+        let bit = 1 << leaf;
+        let owner = if self.attachment(leaf).is_some() { bit } else { 0 };
+        let edges = self.edges.iter().filter(|it| it.owner == owner && it.leaves & !others == bit);
+        let lookups = edges.flat_map(|edge| &edge.lookups).filter(|(of, _)| *of == bit);
+        lookups.map(|(_, cost)| *cost).reduce(f64::min)
+    }
+
+    pub fn leaf_count(&self) -> usize {
+        self.leaves.len()
+    }
+
+    /// The scan of a leaf that can be the first of a chain.
+    pub fn driving_scan(&self, at: usize) -> Option<&ScanPlan<'q>> {
+        let leaf = self.leaves.get(at).filter(|leaf| leaf.attachment.is_none())?;
+        leaf.side.as_ref()?.plan.as_scan()
+    }
+
+    /// Adds a join, and returns its position.
+    pub fn add_tree(&mut self, tree: Tree) -> usize {
+        self.trees.push(tree);
+        self.trees.len() - 1
+    }
+
+    pub fn tree(&self, at: usize) -> Tree {
         *self.trees.get(at).expect("trees are named by their positions")
     }
 
@@ -263,7 +294,7 @@ impl<'q> Graph<'q> {
     }
 
     /// The join of two trees, and whether a condition connects them; `None` if it is not allowed.
-    fn combine(&self, a: usize, b: usize) -> Option<(Tree, bool)> {
+    pub fn combine(&self, a: usize, b: usize) -> Option<(Tree, bool)> {
         let (a, b) = if self.attachment(a).is_some() { (b, a) } else { (a, b) };
         let (left, right, attachment) = (self.tree(a), self.tree(b), self.attachment(b));
         if self.attachment(a).is_some() || attachment.is_some_and(|it| it.reads & !left.leaves != 0)
@@ -347,8 +378,7 @@ impl<'q> Graph<'q> {
                 return roots.pop().expect("there is one");
             };
             roots.retain(|at| self.tree(*at).leaves & tree.leaves == 0);
-            roots.push(self.trees.len());
-            self.trees.push(tree);
+            roots.push(self.add_tree(tree));
         }
     }
 
@@ -360,8 +390,7 @@ impl<'q> Graph<'q> {
             Some((a, b, turns)) => {
                 let fewest = fewest_above.min(tree.rows);
                 let left = self.build(a, fewest, with);
-                let attachment = self.leaves.get_mut(b).and_then(|leaf| leaf.attachment.take());
-                if let Some(Attachment { kind, on, .. }) = attachment {
+                if let Some((kind, on)) = self.take_attachment(b) {
                     join(kind, (left, self.take_leaf(b)), on, Some(turns), with)
                 } else {
                     let right = self.build(b, fewest, with);
@@ -373,12 +402,17 @@ impl<'q> Graph<'q> {
         filtered(side, &self.take_open(tree.leaves, tree.rows <= fewest_above))
     }
 
-    fn take_leaf(&mut self, at: usize) -> Side<'q> {
+    /// Takes the kind and the conditions of an attached leaf's join.
+    pub fn take_attachment(&mut self, at: usize) -> Option<(JoinKind, Vec<Condition<'q>>)> {
+        self.leaves.get_mut(at)?.attachment.take().map(|it| (it.kind, it.on))
+    }
+
+    pub fn take_leaf(&mut self, at: usize) -> Side<'q> {
         self.leaves.get_mut(at).and_then(|leaf| leaf.side.take()).expect("a leaf is joined once")
     }
 
     /// Takes the open conditions that read only these leaves.
-    fn take_open(&mut self, leaves: u32, costly_too: bool) -> Vec<Condition<'q>> {
+    pub fn take_open(&mut self, leaves: u32, costly_too: bool) -> Vec<Condition<'q>> {
         let is_due = |(reads, it): &mut (u32, Condition<'_>)| {
             *reads & !leaves == 0 && (costly_too || !is_costly(it))
         };

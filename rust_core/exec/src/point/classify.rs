@@ -3,8 +3,9 @@
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WhenTaken};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
+use phantom_query::equality::is_equality;
+use phantom_types::TypeId;
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{TypeId, catalog};
 
 use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};
 use crate::entries::Indexes;
@@ -37,6 +38,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         query: query.clone(),
         table: table.cloned(),
         keys,
+        is_key_list: false,
         indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
@@ -65,12 +67,18 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             if written(query, table).iter().any(|kept| kept.index.is_unique) {
                 return None;
             }
-            let keys = keys(table, query.filter.as_ref()?)?;
-            // With several keys, only the rows that pass the filter may be locked. SKIP LOCKED
-            // depends on the locks at run time.
+            let filter = query.filter.as_ref()?;
+            let (keys, is_composite) = keys(table, filter)?;
+            // With several keys, only the rows that pass the filter may be locked, so the keys must
+            // decide that. SKIP LOCKED depends on the locks at run time.
             let is_plain = query.sort.is_empty() && query.locks.is_empty() || keys.len() == 1;
+            let mut is_other = |it: &Expr| matches!(it.kind, ExprKind::Column { attnum, .. } if !table.primary_key.contains(&attnum));
+            let is_listed = is_in_key_order(query, table, &keys)
+                && (query.locks.is_empty() || !filter.any(&mut is_other));
             let skips = query.locks.iter().any(|lock| lock.taken == WhenTaken::Skip);
-            (is_plain && !skips).then(|| made(Some(table), keys))
+            let is_key_list = is_composite || !is_plain;
+            ((is_plain || is_listed) && !skips)
+                .then(|| PointPlan { is_key_list, ..made(Some(table), keys) })
         }
     }
 }
@@ -103,25 +111,55 @@ fn written(query: &Query, table: &Table) -> Indexes {
     }
 }
 
-/// The keys that a filter confines a table to.
-fn keys(table: &Table, filter: &Expr) -> Option<Vec<Vec<Expr>>> {
-    if table.primary_key.is_empty() {
-        return None;
+/// Whether ascending keys have the order that a query asks for.
+fn is_in_key_order(query: &Query, table: &Table, keys: &[Vec<Expr>]) -> bool {
+    let varies =
+        |at: &usize| keys.iter().any(|key| key.get(*at) != keys.first().and_then(|it| it.get(*at)));
+    let mut columns =
+        (0..table.primary_key.len()).filter(varies).filter_map(|at| table.primary_key.get(at));
+    query.sort.iter().all(|key| {
+        let sorted = query.targets.get(usize::from(key.target)).zip(columns.next());
+        !key.descending && sorted.is_some_and(|(target, attnum)| is_column(&target.expr, *attnum))
+    })
+}
+
+fn conjuncts(condition: &Expr) -> &[Expr] {
+    match &condition.kind {
+        ExprKind::And(of) => of,
+        _ => std::slice::from_ref(condition),
     }
-    let conjuncts = match &filter.kind {
-        ExprKind::And(of) => of.iter().collect(),
-        _ => vec![filter],
-    };
-    if let [attnum] = table.primary_key.as_slice()
-        && let Some(values) = conjuncts.iter().find_map(|conjunct| one_of(table, *attnum, conjunct))
+}
+
+/// The keys that a filter confines a table to, and whether they come from more than equalities or
+/// IN on a key of one column.
+fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
+    let (columns, all) = (table.primary_key.as_slice(), conjuncts(filter));
+    if let [attnum] = columns
+        && let Some(values) = all.iter().find_map(|conjunct| one_of(table, *attnum, conjunct))
     {
-        return Some(values.into_iter().map(|value| vec![value]).collect());
+        return Some((values.into_iter().map(|value| vec![value]).collect(), false));
     }
-    let mut key = Vec::with_capacity(table.primary_key.len());
-    for attnum in &table.primary_key {
-        key.push(conjuncts.iter().find_map(|conjunct| equal_to(table, *attnum, conjunct))?);
+    let value_in = |of: &[Expr], attnum: u16| of.iter().find_map(|it| equal_to(table, attnum, it));
+    let fixed: Vec<Option<Expr>> = columns.iter().map(|attnum| value_in(all, *attnum)).collect();
+    let key = |missing: &dyn Fn(u16) -> Option<Expr>| {
+        let values = columns.iter().zip(&fixed);
+        values
+            .map(|(attnum, value)| value.clone().or_else(|| missing(*attnum)))
+            .collect::<Option<Vec<_>>>()
+    };
+    if let Some(key) = key(&|_| None) {
+        return (!key.is_empty()).then(|| (vec![key], false));
     }
-    Some(vec![key])
+    let listed = all.iter().find_map(|conjunct| match &conjunct.kind {
+        ExprKind::Or(arms) if arms.len() <= KEYS_MAX => {
+            arms.iter().map(|arm| key(&|attnum| value_in(conjuncts(arm), attnum))).collect()
+        }
+        _ => columns.iter().find_map(|listed| {
+            let key = |value: Expr| key(&|attnum| (attnum == *listed).then(|| value.clone()));
+            one_of(table, *listed, conjunct)?.into_iter().map(key).collect()
+        }),
+    });
+    Some((listed?, true))
 }
 
 /// The value that `column = value` gives a column.
@@ -144,10 +182,6 @@ fn one_of(table: &Table, attnum: u16, conjunct: &Expr) -> Option<Vec<Expr>> {
         return None;
     }
     list.iter().map(|value| key_value(table, attnum, value)).collect()
-}
-
-fn is_equality(procedure: u32) -> bool {
-    catalog::operators_named("=").any(|operator| operator.procedure == procedure)
 }
 
 /// Whether an expression is this column of relation 0, ignoring casts that only relabel it.

@@ -2,7 +2,7 @@
 //!
 //! `classify` decides at bind time. For each set of parameters, `PointPlan` computes the keys
 //! before any read, and then the effect on each row found. The supported forms are SELECT, UPDATE
-//! and DELETE by a whole key (`=`, or `IN` on a one-column key), INSERT of up to `ROWS_MAX` rows,
+//! and DELETE by a whole key or a list of them, INSERT of up to `ROWS_MAX` rows,
 //! and SELECT without FROM. An INSERT's keys include its unique index entries and its parent rows.
 //! A statement that changes contended index entries of an existing row does not qualify: those keys
 //! are unknown until the row is read.
@@ -47,6 +47,9 @@ pub struct PointPlan {
     /// Of SELECT, UPDATE and DELETE: for each key its columns' values, in key order, over
     /// parameters only.
     pub(crate) keys: Vec<Vec<Expr>>,
+    /// Whether it has a list of composite keys, or a list that is locked or sorted. Leaders need the
+    /// feature `KEY_LISTS` for these.
+    pub is_key_list: bool,
     /// The indexes whose entries it may write.
     pub(crate) indexes: Indexes,
     /// Of INSERT: where the parents of its rows must be, one for each foreign key.

@@ -96,6 +96,9 @@ pub struct Effect {
     pub writes: Vec<RowWrite>,
     /// Whether it depends on rows that it does not write.
     pub refers: bool,
+    /// The positions among its keys of the rows that SELECT, UPDATE or DELETE has found, if it has
+    /// several.
+    pub found: Vec<usize>,
 }
 
 impl PointPlan {
@@ -204,6 +207,7 @@ impl PointRun<'_> {
             count: 0,
             writes: Vec::new(),
             refers: !touched.parents.is_empty(),
+            found: Vec::new(),
         };
         match &self.plan.query.command {
             Command::Insert(insert) if self.plan.indexes.is_empty() => {
@@ -224,10 +228,12 @@ impl PointRun<'_> {
                 }
             }
             _ => {
-                for (key, stored) in touched.keys.iter().zip(found) {
+                for (at, (key, stored)) in touched.keys.iter().zip(found).enumerate() {
+                    let before = effect.count;
                     if let Some(stored) = stored {
                         self.found_row(key, stored, &mut effect)?;
                     }
+                    effect.found.extend((effect.count > before && found.len() > 1).then_some(at));
                 }
             }
         }

@@ -6,7 +6,7 @@ use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::equality::{is_equality, same_form, same_keys};
 use phantom_types::catalog::{self, Meaning, Procedure, Volatility};
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, codec, format};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, Selection, TypeId, codec, format};
 
 use super::{InSet, Instruction, Keep, Op, Operand, Program, Shape, Source};
 use crate::program::Failures;
@@ -52,6 +52,30 @@ impl Compiler<'_> {
             selections: vec![Vec::new(); builder.selections.made - 1],
             truths: vec![Vec::new(); builder.truths.made],
         })
+    }
+
+    /// The value of an expression, if that is known before any row is read.
+    pub fn constant(&self, expr: &Expr) -> Option<Datum> {
+        let plain = match &expr.kind {
+            ExprKind::Const(value) => value,
+            ExprKind::Param(index) => self.parameters.get(usize::from(*index))?,
+            _ if expr.reads_columns() => return None,
+            _ => return self.computed(expr),
+        };
+        plain.fits(expr.ty).then(|| plain.clone())
+    }
+
+    /// Evaluates an expression without columns, unless it is volatile or fails.
+    fn computed(&self, expr: &Expr) -> Option<Datum> {
+        let mut program = self.compile(expr, &Shape::default()).ok()?;
+        if program.constant().is_some() || expr.draws() {
+            return program.constant().cloned();
+        }
+        // Compiling folds calls, but not forms such as CASE and COALESCE.
+        let held = self.eval.meter.held();
+        let value = program.run(&[], Selection::All(1), self.eval).map(|column| column.datum(0));
+        self.eval.meter.settle(held);
+        value.ok()
     }
 
     /// The program of a condition.
@@ -206,6 +230,15 @@ impl Builder<'_> {
         for candidate in of {
             expect_type(candidate, ty, "a candidate of GREATEST or LEAST")?;
             operands.push(self.expr(candidate, at)?);
+        }
+        if let Some(values) = self.values_of(&operands).filter(|_| ty.is_integer()) {
+            let numbers = values.into_iter().filter(|value| !value.is_null());
+            let value = if greatest {
+                numbers.max_by_key(Datum::as_i64)
+            } else {
+                numbers.min_by_key(Datum::as_i64)
+            };
+            return Ok(self.constant(value.unwrap_or(Datum::Null)));
         }
         let used = operands.clone();
         Ok(self.emit(Op::Extreme { greatest, of: operands, ty }, at, &used))

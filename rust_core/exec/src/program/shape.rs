@@ -70,6 +70,15 @@ impl Shape {
         self.types.push(ty);
     }
 
+    /// Appends the columns of another shape.
+    pub fn append(&mut self, other: &Self) {
+        let mut columns: Vec<_> = other.places.iter().map(|(source, at)| (*at, *source)).collect();
+        columns.sort_unstable();
+        for ((_, source), ty) in columns.into_iter().zip(&other.types) {
+            self.push(source, *ty);
+        }
+    }
+
     /// The columns' types.
     pub fn types(&self) -> &[TypeId] {
         &self.types

@@ -5,8 +5,8 @@
 //! ```
 //!
 //! The lock order is `manifest` (held during I/O), `commit` (orders writes), `view_change`, `tree`,
-//! and last the log's own lock. Readers take none: they load the view, which each change replaces
-//! atomically.
+//! and last the log's own lock or that of the empty spans. Readers load the view, which each change
+//! replaces atomically.
 //!
 //! - `open.rs`: opening and recovery
 //! - `write.rs`: batches, applied entries, write stalls and free space checks
@@ -34,6 +34,7 @@ use phantom_vfs::{Lock, Vfs};
 
 use crate::compact::filter::{Garbage, GcRule};
 use crate::compact::unwanted::{KeySpan, Unwanted};
+use crate::iter::EmptySpans;
 use crate::manifest::{Manifest, State};
 use crate::stats::{Counters, Stats};
 use crate::table::BlockCache;
@@ -73,6 +74,8 @@ pub(crate) struct Inner {
     next_file: AtomicU64,
     space: Mutex<SpaceCheck>,
     counters: Counters,
+    /// The runs of deleted keys that scans have found, by keyspace index.
+    empty: Vec<EmptySpans>,
     /// The directory lock, held for as long as the engine lives.
     _lock: Box<dyn Lock>,
 }
@@ -342,6 +345,7 @@ impl Inner {
             replayed_bytes: count(&self.counters.replayed_bytes),
             cut_bytes: self.log.recovered().cut_bytes,
             stalls: count(&self.counters.stalls),
+            keys_read: count(&self.counters.keys_read),
             read_only,
             poisoned,
         }

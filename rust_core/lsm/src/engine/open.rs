@@ -16,6 +16,7 @@ use phantom_vfs::{Lock, Vfs};
 
 use super::{Commit, Inner, SpaceCheck, Tree};
 use crate::batch::Ops;
+use crate::iter::EmptySpans;
 use crate::manifest::{self, Manifest, State};
 use crate::memtable::Memtable;
 use crate::stats::Counters;
@@ -78,6 +79,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         progress: Condvar::new(),
         space: Mutex::new(SpaceCheck { since: u64::MAX / 2, read_only: false }),
         counters: Counters::default(),
+        empty: options.keyspaces.iter().map(|_| EmptySpans::default()).collect(),
         view: ArcSwap::from_pointee(replay.view),
         fs,
         options,

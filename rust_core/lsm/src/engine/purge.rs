@@ -66,6 +66,7 @@ impl Purge {
         }
         let mut tree = self.inner.tree.lock();
         for (keyspace, span) in &self.spans {
+            self.inner.empty[*keyspace].forget(&span.0, &span.1);
             let garbage = tree.garbage.entry(*keyspace).or_default();
             garbage.epoch += 1;
             garbage.purged.push(Purged { seq: self.seq, span: span.clone(), epoch: garbage.epoch });

@@ -1,4 +1,4 @@
-//! Point look-ups and scans, without locks.
+//! Point look-ups and scans. Only a scan over deleted keys takes a lock (`iter::empty`).
 //!
 //! A look-up loads the view first and the visible sequence number second. So the view either has
 //! every write up to that number or is a consistent older state. Sources are searched from newest
@@ -12,7 +12,9 @@ use std::sync::Arc;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Snapshot};
-use crate::iter::{At, History, Iter, LevelCursor, Merge, Source, VersionIter, Writes};
+use crate::iter::{
+    EmptySpans, History, Iter, LevelCursor, Merge, Scope, Source, Tree, VersionIter, Writes,
+};
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
@@ -188,8 +190,7 @@ impl Engine {
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
         }
-        let view = self.inner.view.load_full();
-        let merge = self.inner.merge(&view, keyspace, span, d);
+        let (merge, view) = self.inner.open(keyspace, span, d);
         Iter::new(merge, at.seq().0, span, d, view)
     }
 
@@ -205,10 +206,9 @@ impl Engine {
         direction: Direction,
     ) -> Result<VersionIter> {
         let keyspace = self.inner.versioned(k)?;
-        let view = self.inner.view.load_full();
-        let merge = self.inner.merge(&view, keyspace, span, direction);
-        let at = At { seq: at.seq().0, sight, since };
-        VersionIter::new(merge, at, span, direction, view)
+        let (tree, seq) = (self.inner.clone(), at.seq().0);
+        let (start, end) = (span.start.map(<[u8]>::to_vec), span.end.map(<[u8]>::to_vec));
+        VersionIter::new(Scope { tree, keyspace, seq, sight, direction, start, end }, since)
     }
 
     /// Scans all versions and tombstones in `start..end`, past the block cache. The snapshot may be
@@ -340,6 +340,7 @@ impl Inner {
         sight: &Sight,
         access: Access,
     ) -> Result<Cached<Newest>> {
+        self.count_keys(1);
         let mut below = sight.newest();
         loop {
             let found = self.version(at, k, logical, below, access)?;
@@ -424,9 +425,19 @@ impl Inner {
         }
         Ok(None)
     }
+}
 
-    fn merge(&self, view: &View, keyspace: usize, span: Span<'_>, direction: Direction) -> Merge {
-        let mut sources = Vec::new();
+impl Tree for Inner {
+    fn empty_spans(&self, keyspace: usize) -> &EmptySpans {
+        &self.empty[keyspace]
+    }
+
+    fn count_keys(&self, keys: u64) {
+        self.counters.keys_read.fetch_add(keys, Ordering::Relaxed);
+    }
+
+    fn open(&self, keyspace: usize, span: Span<'_>, direction: Direction) -> (Merge, Arc<View>) {
+        let (view, mut sources) = (self.view.load_full(), Vec::new());
         for memtable in view.memtables() {
             if !memtable.lists[keyspace].is_empty() {
                 sources.push(Source::Mem(MemCursor::new(memtable.clone(), keyspace)));
@@ -448,7 +459,7 @@ impl Inner {
                 sources.push(Source::Level(cursor));
             }
         }
-        Merge::new(sources, direction)
+        (Merge::new(sources, direction), view)
     }
 }
 

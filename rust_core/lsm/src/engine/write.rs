@@ -24,7 +24,7 @@ use crate::batch::{BATCH_BYTES_MAX, KEY_BYTES_MAX, Ops, VALUE_BYTES_MAX};
 use crate::memtable::Memtable;
 use crate::options::disk_reserve;
 use crate::version::View;
-use crate::{Error, Result, Source, key};
+use crate::{Error, OpKind, Result, Source, key};
 
 /// How often a stalled writer checks again.
 const STALL_STEP: Duration = Duration::from_millis(20);
@@ -179,6 +179,7 @@ impl Inner {
             list.insert(op.key, key::tag(seq, op.kind), op.value);
             seq += 1;
         }
+        self.cut_empty_spans(batches);
         assert!(seq <= key::SEQ_MAX, "56 bits of sequence numbers are used up");
         commit.next_seq = seq;
         let last = seq - 1;
@@ -187,6 +188,16 @@ impl Inner {
         note(&mut saved);
         self.visible.store(last, Ordering::Release);
         Seq(last)
+    }
+
+    /// Takes the keys of a checked batch's puts out of the empty spans.
+    fn cut_empty_spans(&self, batches: &[&[u8]]) {
+        let keyspaces = self.options.keyspaces.iter().zip(&self.empty);
+        for (options, spans) in keyspaces.filter(|(options, _)| options.versioned) {
+            let ops = batches.iter().flat_map(|batch| Ops::new(batch)).flatten();
+            let puts = ops.filter(|op| op.keyspace == options.id && op.kind == OpKind::Put);
+            spans.cut(puts.map(|op| key::split(op.key).0));
+        }
     }
 
     pub(super) fn rotate_if_full(&self, commit: &mut Commit, log_end: Lsn) {

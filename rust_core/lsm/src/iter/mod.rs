@@ -9,6 +9,8 @@
     reason = "called, they find an entry's value for who wants its key"
 )]
 
+mod deleted;
+mod empty;
 mod history;
 mod level;
 mod plain;
@@ -21,10 +23,11 @@ use crate::memtable::MemCursor;
 use crate::table::TableCursor;
 use crate::{Direction, Result, key};
 
+pub(crate) use deleted::{Scope, Tree};
+pub(crate) use empty::EmptySpans;
 pub use history::History;
 pub(crate) use level::LevelCursor;
 pub use plain::Iter;
-pub(crate) use versions::At;
 pub use versions::{Version, VersionIter};
 pub use writes::Writes;
 

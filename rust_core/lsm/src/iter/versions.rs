@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 
+use phantom_base::mutant;
+
 use super::Merge;
+use super::deleted::{DeletedRun, Scope};
 use crate::version::View;
-use crate::{Direction, Result, Sight, Span, key};
+use crate::{Direction, Result, key};
 
 /// How many old versions of a key the scan steps over before it seeks past the rest.
 const STEPS_BEFORE_SEEK: u32 = 8;
@@ -26,62 +29,64 @@ pub struct Version<'a> {
 /// A scan of a versioned keyspace that returns one version per key.
 pub struct VersionIter {
     merge: Merge,
-    seq: u64,
-    sight: Sight,
+    scope: Scope,
     since: Option<u64>,
-    direction: Direction,
-    start: Option<Vec<u8>>,
-    end: Option<Vec<u8>>,
+    /// Forward: whether entries before the start may still come.
+    is_before_start: bool,
     key: Vec<u8>,
     value: Vec<u8>,
     /// Whether a version of `key` has been returned or skipped.
     inside: bool,
     /// Forward: whether the merge is still on the entry that was returned last.
     is_given: bool,
+    deleted: DeletedRun,
+    /// The entries that were visited, and those of them that were returned.
+    visited: u64,
+    returned: u64,
     _pin: Arc<View>,
 }
 
-/// The read point of a scan: a sequence number, the visible versions and an optional lower bound.
-pub(crate) struct At {
-    pub seq: u64,
-    pub sight: Sight,
-    pub since: Option<u64>,
-}
-
 impl VersionIter {
-    pub(crate) fn new(
-        mut merge: Merge,
-        at: At,
-        span: Span<'_>,
-        direction: Direction,
-        pin: Arc<View>,
-    ) -> Result<Self> {
-        let from = match direction {
-            Direction::Forward => span.start,
-            Direction::Backward => span.end,
+    pub(crate) fn new(scope: Scope, since: Option<u64>) -> Result<Self> {
+        let (mut merge, pin) = scope.open();
+        let from = match scope.direction {
+            Direction::Forward => scope.start.as_deref(),
+            Direction::Backward => scope.end.as_deref(),
         };
         merge.seek(from.map(|key| (key, u64::MAX)))?;
         Ok(Self {
             merge,
-            seq: at.seq,
-            sight: at.sight,
-            since: at.since,
-            direction,
-            start: span.start.map(<[u8]>::to_vec),
-            end: span.end.map(<[u8]>::to_vec),
+            is_before_start: scope.start.is_some(),
+            scope,
+            since,
             key: Vec::new(),
             value: Vec::new(),
             inside: false,
             is_given: false,
+            deleted: DeletedRun::default(),
+            visited: 0,
+            returned: 0,
             _pin: pin,
         })
+    }
+
+    /// Lets the scan record long runs of deleted keys, which later scans then seek past. Its sight
+    /// must hide all undecided writes of others, and its snapshot must outlive it.
+    pub fn record_deleted_runs(&mut self) {
+        self.deleted.may_record =
+            self.scope.sight.own.is_empty() || mutant!("own_tombstone_recorded");
+    }
+
+    /// The entries that were visited but not returned: tombstones and other versions.
+    pub fn skipped(&self) -> u64 {
+        self.visited + self.deleted.visited - self.returned
     }
 
     /// The next key, in its newest visible version.
     #[inline]
     #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
     pub fn next(&mut self) -> Result<Option<Version<'_>>> {
-        match self.direction {
+        match self.scope.direction {
             Direction::Forward => self.forward(),
             Direction::Backward => self.backward(),
         }
@@ -95,9 +100,10 @@ impl VersionIter {
         loop {
             let Some((whole, tag, _)) = self.merge.entry() else { return Ok(None) };
             let (logical, timestamp) = key::split(whole);
-            if self.end.as_deref().is_some_and(|end| key::order(logical, end).is_ge()) {
+            if self.scope.is_past(logical) {
                 return Ok(None);
             }
+            self.visited += 1;
             if self.inside && key::is_same(logical, &self.key) {
                 steps += 1;
                 if steps > STEPS_BEFORE_SEEK {
@@ -111,24 +117,23 @@ impl VersionIter {
                 }
                 continue;
             }
-            if self.start.as_deref().is_some_and(|start| logical < start) {
-                self.merge.step()?;
-                continue;
-            }
-            // All later keys are past `start` too.
-            self.start = None;
-            if !self.sight.sees(timestamp) || key::seq_of(tag) > self.seq {
+            self.is_before_start = self.is_before_start
+                && self.scope.start.as_deref().is_some_and(|start| logical < start);
+            if self.is_before_start || !self.scope.sees(timestamp, tag) {
                 self.merge.step()?;
                 continue;
             }
             self.key.clear();
             self.key.extend_from_slice(logical);
-            self.inside = true;
+            (self.inside, steps) = (true, 0);
             if self.since.map_or(key::is_delete(tag), |since| timestamp <= since) {
                 self.merge.step()?;
+                self.pass_deleted()?;
                 continue;
             }
             self.is_given = true;
+            self.returned += 1;
+            self.deleted.end();
             let entry = self.merge.entry().map(|(_, _, value)| value);
             let value = entry.filter(|_| !key::is_delete(tag));
             return Ok(Some(Version { key: &self.key, timestamp, value }));
@@ -140,10 +145,10 @@ impl VersionIter {
         loop {
             let Some((whole, _, _)) = self.merge.entry() else { return Ok(None) };
             let logical = key::split(whole).0;
-            if self.start.as_deref().is_some_and(|start| logical < start) {
+            if self.scope.is_past(logical) {
                 return Ok(None);
             }
-            let outside = self.end.as_deref().is_some_and(|end| logical >= end);
+            let outside = self.scope.end.as_deref().is_some_and(|end| logical >= end);
             self.key.clear();
             self.key.extend_from_slice(logical);
             let mut newest = None;
@@ -152,20 +157,41 @@ impl VersionIter {
                 if logical != self.key {
                     break;
                 }
-                if self.sight.sees(timestamp) && key::seq_of(tag) <= self.seq {
+                if self.scope.sees(timestamp, tag) {
                     newest = Some((timestamp, key::is_delete(tag)));
                     self.value.clear();
                     self.value.extend_from_slice(value);
                 }
+                self.visited += 1;
                 self.merge.step()?;
             }
-            let shown = newest.filter(|(timestamp, is_delete)| {
-                !outside && self.since.map_or(!is_delete, |since| *timestamp > since)
-            });
-            if let Some((timestamp, is_delete)) = shown {
-                let value = (!is_delete).then_some(self.value.as_slice());
-                return Ok(Some(Version { key: &self.key, timestamp, value }));
+            let Some((timestamp, is_delete)) = newest.filter(|_| !outside) else { continue };
+            if self.since.map_or(is_delete, |since| timestamp <= since) {
+                self.pass_deleted()?;
+                continue;
             }
+            self.returned += 1;
+            self.deleted.end();
+            let value = (!is_delete).then_some(self.value.as_slice());
+            return Ok(Some(Version { key: &self.key, timestamp, value }));
         }
+    }
+
+    /// Seeks past the deleted keys after the current one, if they are known. A scan with `since`
+    /// must show their tombstones.
+    #[cold]
+    fn pass_deleted(&mut self) -> Result<()> {
+        if self.since.is_none()
+            && let Some(bound) = self.deleted.add(&self.key, &self.scope)?
+        {
+            self.merge.seek(Some((&bound, u64::MAX)))?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for VersionIter {
+    fn drop(&mut self) {
+        self.scope.tree.count_keys(self.visited + self.deleted.visited);
     }
 }

@@ -4,6 +4,7 @@
 
 mod commands;
 mod crash;
+mod deleted;
 mod faults;
 mod oracle;
 mod purge;

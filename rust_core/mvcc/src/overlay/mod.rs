@@ -345,6 +345,11 @@ enum Next {
 }
 
 impl ViewIter {
+    /// See `RowIter::skipped`.
+    pub fn skipped(&self) -> u64 {
+        self.stored.skipped()
+    }
+
     /// The next row.
     ///
     /// # Errors

@@ -105,6 +105,11 @@ impl NodeCore {
         self.catalog.encode_distributed()
     }
 
+    /// The writes to tables since their last ANALYZE, as CBOR.
+    pub fn churn(&self, all: bool) -> Vec<u8> {
+        self.catalog.encode_churn(all)
+    }
+
     /// The estimated size of each shard of each distributed table, as CBOR.
     pub fn shard_sizes(&self) -> Vec<u8> {
         self.catalog.encode_shard_sizes()

@@ -15,8 +15,7 @@ impl NodeCore {
         let engine = self.replication.engine().stats();
         let (requests, repeats) = self.leaders.counts();
         let (sessions, statements, slow) = self.sessions.counts();
-        let disk = self.replication.disk();
-        let elections = self.replication.elections();
+        let (disk, elections) = (self.replication.disk(), self.replication.elections());
         let tally = self.sessions.tally();
         let (prepared, outcomes) = self.commits.records().counts();
         let open_intents =
@@ -28,6 +27,7 @@ impl NodeCore {
             ("cache_bytes", engine.cache_bytes),
             ("cache_hits", engine.cache_hits),
             ("cache_misses", engine.cache_misses),
+            ("keys_read", engine.keys_read),
             ("flushes", engine.flushes),
             ("compactions", engine.compactions),
             ("table_bytes_written", engine.table_bytes_written),

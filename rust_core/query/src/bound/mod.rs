@@ -256,6 +256,12 @@ pub fn listing_aggregates() -> impl Iterator<Item = u32> {
     phantom_agg::AGGREGATES.iter().filter(|it| it.function.shows_order()).map(|it| it.oid)
 }
 
+/// The OIDs of `min` and `max`, which an index can answer with one row.
+pub fn extreme_aggregates() -> impl Iterator<Item = u32> {
+    use phantom_agg::Function::{Max, Min};
+    phantom_agg::AGGREGATES.iter().filter(|it| matches!(it.function, Min | Max)).map(|it| it.oid)
+}
+
 /// One output column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Target {

@@ -6,8 +6,9 @@ use phantom_base::{Random, SeededRandom};
 /// The sample size, as in PostgreSQL. It gives a histogram of 100 buckets a small error for any
 /// table size (Chaudhuri, Motwani, Narasayya, "Random Sampling for Histogram Construction", 1998).
 const ROWS_MAX: usize = 30_000;
-/// The maximum size of a sample. Fewer rows are kept if they are wide.
+/// The bounds of a sample's size limit. Fewer rows are kept if they are wide.
 const BYTES_MAX: usize = 32 << 20;
+const BYTES_MIN: usize = 256 << 10;
 
 /// A uniform random sample of a stream of rows.
 pub struct Sample {
@@ -16,6 +17,7 @@ pub struct Sample {
     /// The maximum number of rows.
     most: usize,
     bytes: usize,
+    bytes_max: usize,
     seen: u64,
     random: SeededRandom,
 }
@@ -24,7 +26,12 @@ impl Sample {
     /// An empty sample. The same seed selects the same rows.
     pub fn new(seed: u64) -> Self {
         let random = SeededRandom::new(seed);
-        Self { rows: Vec::new(), most: ROWS_MAX, bytes: 0, seen: 0, random }
+        Self { rows: Vec::new(), most: ROWS_MAX, bytes: 0, bytes_max: BYTES_MAX, seen: 0, random }
+    }
+
+    /// Lowers the limit on the size of its rows.
+    pub fn limit(&mut self, bytes: usize) {
+        self.bytes_max = bytes.clamp(BYTES_MIN, BYTES_MAX);
     }
 
     /// How many rows were seen.
@@ -50,7 +57,7 @@ impl Sample {
             *place = (number, row.to_vec());
         }
         self.bytes += row.len();
-        if self.bytes > BYTES_MAX && self.rows.len() > 1 {
+        if self.bytes > self.bytes_max && self.rows.len() > 1 {
             self.halve();
         }
     }

@@ -123,6 +123,9 @@ impl Connections {
                 let counters = control::encode_bytes(&core.statement_statistics(resets));
                 self.events.push_back(Event::Ended(token, counters));
             }
+            Command::Churn(token, all) => {
+                self.events.push_back(Event::Ended(token, control::encode_bytes(&core.churn(all))));
+            }
             Command::ShardSizes(token) => {
                 let sizes = control::encode_bytes(&core.shard_sizes());
                 self.events.push_back(Event::Ended(token, sizes));

@@ -151,6 +151,8 @@ pub enum Command {
     TemporarySchemas(u64),
     /// Asks for the distributed and reference tables of all databases: a token.
     DistributedTables(u64),
+    /// Lists the writes to tables since their last ANALYZE: a token, and whether to list all tables.
+    Churn(u64, bool),
     /// Lists the estimated size of each shard.
     ShardSizes(u64),
     /// Asks for this node's statement statistics: a token, and whether to reset them first.

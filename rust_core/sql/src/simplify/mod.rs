@@ -7,22 +7,31 @@
 //!   anti join.
 //! - `push_down`: conditions move into subqueries of FROM that lock rows, and into LATERAL items of outer joins.
 //! - A WITH query that is referenced once, in FROM, is inlined, unless it locks or writes rows.
+//! - Last, `spread` repeats constants along equalities, and `narrow` moves conditions and limits into
+//!   the remaining subqueries of FROM.
 //!
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
 mod factor;
+mod narrow;
 mod pull_up;
 mod push_down;
 mod semi_join;
+mod spread;
 
 use phantom_base::Map;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
 /// Simplifies a query and its subqueries.
 pub fn simplify(query: &mut Query) {
+    flatten(query);
+    narrow::narrow(query);
+}
+
+fn flatten(query: &mut Query) {
     place_common(query);
     push_down::into_locking_subqueries(query);
-    query.for_each_query_mut(&mut simplify);
+    query.for_each_query_mut(&mut flatten);
     pull_up::pull_up(query);
     factor::factor(query);
     push_down::into_lateral_items(query);

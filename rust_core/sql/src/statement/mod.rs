@@ -208,6 +208,22 @@ impl Planned {
         Self::from_parts(query, encoded, tables)
     }
 
+    /// The OID of the first table that it reads with SKIP LOCKED.
+    pub fn queue(&self) -> Option<u32> {
+        let lock = self.locks.iter().find(|lock| lock.taken == bound::WhenTaken::Skip)?;
+        self.tables.get(usize::from(lock.relation)).map(|table| table.oid)
+    }
+
+    /// Whether its plan depends on statistics: it joins, can choose among indexes, or is explained.
+    pub fn needs_statistics(&self) -> bool {
+        let is_insert = matches!(self.query.command, bound::Command::Insert(_));
+        let scans = !is_insert || !self.query.from.is_empty();
+        self.query.has_join()
+            || self.query.analysis.is_some()
+            || self.tables.len() > 1
+            || scans && self.tables.iter().any(|table| !table.indexes.is_empty())
+    }
+
     /// Like `new`, for a query that arrived in its CBOR form.
     pub fn from_parts(query: Query, encoded: Arc<[u8]>, tables: Vec<Arc<Table>>) -> Self {
         assert_eq!(query.relations.len(), tables.len(), "a table for each relation");

@@ -9,6 +9,7 @@
 //! while its table's schema key has the same version, that is, until the table is altered or
 //! dropped.
 
+mod churn;
 mod former;
 mod holds;
 mod own;
@@ -33,6 +34,7 @@ use phantom_types::{
     SequenceBounds, Sizes,
 };
 
+use churn::Churn;
 use former::FormerTables;
 use holds::Holds;
 
@@ -56,6 +58,7 @@ pub struct Catalog {
     shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
     former: Arc<Mutex<FormerTables>>,
     holds: Holds,
+    churn: Arc<Mutex<Churn>>,
     placement: Arc<RwLock<Placement>>,
     /// The sizes of relations by set, as the leaders of shards have announced them.
     remote_sizes: Arc<Mutex<ShardSizes>>,
@@ -426,6 +429,7 @@ impl Observer for CatalogWatcher {
         let (mut changes, mut known) = (OwnObjects::new(), KnownTables::new());
         // The OIDs whose schema key or former descriptor this batch writes.
         let mut touched = Vec::new();
+        let mut churn = self.catalog.churn.lock();
         for op in Ops::new(applied.batch.ops) {
             let op = op.expect("a batch was checked before it was proposed");
             // The last eight bytes of a versioned key are its timestamp.
@@ -436,6 +440,7 @@ impl Observer for CatalogWatcher {
                 continue;
             }
             let Some((relation, columns)) = RelationId::parse(key) else { continue };
+            churn.count(relation);
             let row = match op.kind {
                 OpKind::Put => row_of(op.value),
                 OpKind::Delete => None,
@@ -476,6 +481,10 @@ impl Observer for CatalogWatcher {
                 self.schema_changed(row, columns);
                 touched.extend(key_number(columns));
             }
+        }
+        drop(churn);
+        if !known.is_empty() {
+            self.catalog.reset_churn(&known);
         }
         if !touched.is_empty() {
             let schema = self.catalog.schema.lock();

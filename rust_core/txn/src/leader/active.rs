@@ -144,6 +144,12 @@ pub enum Blocker {
 }
 
 impl Job {
+    /// The OID of the table that it reads with SKIP LOCKED, if any.
+    pub fn queue(&self) -> Option<u32> {
+        let Self::Steps(job) = self else { return None };
+        job.planned().queue()
+    }
+
     /// The values that a query has drawn from sequences.
     pub fn drawn(&self) -> Option<SideEffects> {
         match self {
@@ -284,6 +290,8 @@ pub enum Stage {
     Ready,
     /// Waiting for the barrier whose timestamp becomes the transaction's snapshot.
     Snapshot,
+    /// Waiting for its turn among statements with SKIP LOCKED (`claims`).
+    Turn,
     /// Waiting for the request's own read barrier.
     Barrier,
     /// Waiting for proposals in flight at or below the read timestamp.

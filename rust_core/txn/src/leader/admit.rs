@@ -71,7 +71,17 @@ impl GroupLeader {
             }
             Job::Point(job) if job.wants_keys() => self.find_keys(context, request),
             job if job.takes_latches_first() => self.latch(context, request),
-            _ => self.ask_barrier(context, request, Stage::Barrier),
+            _ => self.read_in_turn(context, request),
+        }
+    }
+
+    /// Asks for a read barrier, unless the request has to wait for its turn first (`claims`).
+    pub(super) fn read_in_turn(&mut self, context: &mut Context<'_>, request: RequestId) {
+        let queue = self.get(request).job.queue();
+        if queue.is_some_and(|table| self.claims.join(table, request)) {
+            self.get(request).stage = Stage::Turn;
+        } else {
+            self.ask_barrier(context, request, Stage::Barrier);
         }
     }
 

@@ -35,10 +35,12 @@
 //! sequences  values for `nextval`             transactions  locks, snapshots, read sets
 //! inputs     inputs and effects               shards        statements and commits that span groups
 //! rows       row lookups and system rows      storage       the executor's view of the rows
+//! claims     turns for SKIP LOCKED
 //! ```
 
 mod active;
 mod admit;
+mod claims;
 mod commit;
 mod free_space;
 mod inputs;
@@ -124,6 +126,7 @@ pub struct GroupLeader {
     deadlines: Set<(Nanos, RequestId)>,
     /// Requests that wait for values, by sequence.
     awaiting_values: Map<u32, Vec<RequestId>>,
+    claims: claims::Claims,
     given_up: GivenUp,
     shards: Shards,
 }
@@ -145,6 +148,7 @@ impl GroupLeader {
             unstamped: Vec::new(),
             deadlines: Set::new(),
             awaiting_values: Map::new(),
+            claims: claims::Claims::default(),
             given_up: GivenUp::default(),
             shards: Shards::default(),
         }
@@ -431,7 +435,9 @@ impl GroupLeader {
     fn go_on(&mut self, context: &mut Context<'_>) {
         loop {
             self.abort_intents(context);
-            let Some(next) = self.freed.pop_front() else { return };
+            let stage = |request| self.active.get(&request).map(|active| &active.stage);
+            let next = self.freed.pop_front().or_else(|| self.claims.next(stage));
+            let Some(next) = next else { return };
             let Some(active) = self.active.get(&next) else { continue };
             match active.stage {
                 Stage::Latches => self.latched(context, next),
@@ -439,6 +445,7 @@ impl GroupLeader {
                 Stage::InFlight(stamp, term) => {
                     self.has_awaited_commits(context, next, stamp, term);
                 }
+                Stage::Turn => self.ask_barrier(context, next, Stage::Barrier),
                 Stage::Prepared => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),
                 Stage::Values => self.draw_values(context, next),

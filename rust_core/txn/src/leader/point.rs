@@ -6,7 +6,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, NodeId, Result, Timestamp, sqlstate};
+use phantom_base::{Error, Map, NodeId, Result, Set, Timestamp, sqlstate};
 use phantom_exec::point::{PointPlan, Touched};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_mvcc::{Mode, Overlay, Reads};
@@ -68,6 +68,8 @@ enum Effort {
 pub struct Evaluated {
     answer: Answer,
     writes: Vec<RowWrite>,
+    /// See `Effect::found`.
+    found: Vec<usize>,
 }
 
 impl PointJob {
@@ -185,7 +187,7 @@ impl PointJob {
                 self.touched.side_effects().clone().then(self.eval.draws.side_effects());
             let answer =
                 Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, side_effects };
-            Ok(Evaluated { answer, writes: effect.writes })
+            Ok(Evaluated { answer, writes: effect.writes, found: effect.found })
         })
     }
 
@@ -371,6 +373,21 @@ impl GroupLeader {
         self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
     }
 
+    /// A statement with a list of keys locks them all before it reads. This releases those under which it
+    /// has found no row, so that others may insert them.
+    fn leave_unfound(&mut self, request: RequestId, found: &[usize]) {
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let Job::Point(job) = &active.job else { return };
+        if !active.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
+            return;
+        }
+        let keys = job.full_keys().into_iter().enumerate();
+        let unfound: Set<Vec<u8>> =
+            keys.filter(|(at, _)| found.binary_search(at).is_err()).map(|(_, key)| key).collect();
+        let needed = |key: &[u8]| (!unfound.contains(key)).then_some(Mode::Update);
+        self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
+    }
+
     /// Whether a request has found no row where it expected one.
     fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
@@ -521,8 +538,9 @@ impl GroupLeader {
             active.held.resize(made + bytes).map(|()| evaluated)
         });
         let result = match evaluated {
-            Ok(Evaluated { answer, writes }) if !writes.is_empty() || answer.locks_rows => {
+            Ok(Evaluated { answer, writes, found }) if !writes.is_empty() || answer.locks_rows => {
                 self.leave_unneeded(request, &writes);
+                self.leave_unfound(request, &found);
                 return self.write(context, request, &planned.tables, &writes, answer);
             }
             // The statement may have waited for a schema change, which makes its rows and constraints stale.

@@ -259,6 +259,10 @@ struct Scan {
 }
 
 impl RowSource for Scan {
+    fn skipped(&self) -> u64 {
+        self.rows.skipped()
+    }
+
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         let Some(entry) = self.rows.next()? else { return Ok(None) };
         let key = entry.key.get(self.prefix..).unwrap_or_default();

@@ -55,6 +55,7 @@ impl GroupLeader {
             matches!(
                 stage,
                 Stage::Ready
+                    | Stage::Turn
                     | Stage::Prepared
                     | Stage::Latches
                     | Stage::Intents(_)

@@ -15,7 +15,7 @@ use phantom_mvcc::{Mode, Reader, View};
 use phantom_query::bound::{Command, WhenTaken};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::entry::BoundTable;
-use phantom_replication::features::MEMBERS;
+use phantom_replication::features::{KEY_LISTS, MEMBERS};
 use phantom_sql::statement::Planned;
 
 use super::remote::{Fetcher, Pages, RemoteStorage};
@@ -194,7 +194,8 @@ impl Fences {
             if fetcher.is_none() {
                 // Peers keep their versions for the reads that this node has registered.
                 let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
-                fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?));
+                let has_lists = context.replication.common_features() & KEY_LISTS != 0;
+                fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
             let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
             let mut remote = RemoteStorage::new(set, pages, overlay, taken, snapshot.is_some());

@@ -225,9 +225,7 @@ impl Statement {
         draws.add(self.values.clone());
         let memory = node.memory.for_fragments();
         let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));
-        let has_choice = planned.tables.len() > 1
-            || planned.query.has_join()
-            || planned.query.analysis.is_some();
+        let has_choice = planned.needs_statistics();
         let (overlay, _) = self.query.written_in(GroupId::ROWS);
         let input = FragmentInput {
             query: Arc::clone(&planned.query),
@@ -509,7 +507,8 @@ impl Statement {
             (Verdict::Changed | Verdict::Busy, ..) => {
                 mark!("a_row_changed_under_a_spanning_statement");
                 self.held_keys = None;
-                self.repeats += 1;
+                // A queue's worker may lose any number of races, since another one wins each.
+                self.repeats += u32::from(self.query.planned.queue().is_none());
                 if self.repeats > REPEATS_MAX {
                     let detail = format!("The statement was repeated {REPEATS_MAX} times.");
                     return Err(concurrent_update().with_detail(detail));

@@ -9,13 +9,13 @@ use std::collections::binary_heap::PeekMut;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_exec::{
-    Fetch, KeySpan, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
+    Fetch, KeySpan, Neighbours, Place, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
 };
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 use phantom_runtime::{Runtime, Steps};
 
-use super::remote::{Fetcher, RemoteStorage};
+use super::remote::{Fetcher, RemoteStorage, RequestedSpans};
 use crate::leader::GroupStorage;
 
 /// The rows of one set.
@@ -116,7 +116,7 @@ impl ShardedStorage {
         if sets.len() == 1 {
             return open(sets.start);
         }
-        let mut heads = BinaryHeap::with_capacity(sets.len());
+        let (mut heads, mut skipped) = (BinaryHeap::with_capacity(sets.len()), 0);
         // All are opened before the first is read, so that remote shards answer side by side.
         let sets = sets.filter(|set| table.reads_set(*set));
         for source in sets.map(open).collect::<Result<Vec<_>>>()? {
@@ -124,9 +124,11 @@ impl ShardedStorage {
             let mut head = Box::new(Head { source, is_backward, key, bytes, version });
             if head.advance()? {
                 heads.push(head);
+            } else {
+                skipped += head.source.skipped();
             }
         }
-        Ok(Box::new(Merge { heads, has_begun: false }))
+        Ok(Box::new(Merge { heads, has_begun: false, skipped }))
     }
 }
 
@@ -141,6 +143,29 @@ impl Storage for ShardedStorage {
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
         self.of_key(table, key)?.get_cached(table, key)
+    }
+
+    fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
+        if !self.fetcher.as_ref().is_some_and(|fetcher| fetcher.reads_many_spans) {
+            return Ok(());
+        }
+        let mut by_set: Map<u32, Vec<&Place>> = Map::new();
+        for place in places {
+            let sets = match place {
+                Place::Key(key) => table.set_of(key)..table.set_of(key) + 1,
+                Place::Span(span) => table.sets_of_span(span.bounds().0, span.bounds().1),
+            };
+            for set in sets.filter(|set| table.reads_set(*set)) {
+                by_set.entry(set).or_default().push(place);
+            }
+        }
+        // All are requested before the first is awaited, so that the shards answer side by side.
+        let request = |(set, places): (u32, Vec<&Place>)| match self.sets.get(&set)? {
+            SetStorage::Remote(remote) => remote.request(table, &places),
+            SetStorage::Local(_) => None,
+        };
+        let requested: Vec<_> = by_set.into_iter().filter_map(request).collect();
+        requested.into_iter().try_for_each(RequestedSpans::wait)
     }
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
@@ -267,15 +292,21 @@ struct Merge {
     heads: BinaryHeap<Box<Head>>,
     /// Whether the first head's row has been returned.
     has_begun: bool,
+    /// The keys that finished scans have stepped over.
+    skipped: u64,
 }
 
 impl RowSource for Merge {
+    fn skipped(&self) -> u64 {
+        self.skipped + self.heads.iter().map(|head| head.source.skipped()).sum::<u64>()
+    }
+
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         if std::mem::replace(&mut self.has_begun, true)
             && let Some(mut first) = self.heads.peek_mut()
             && !first.advance()?
         {
-            PeekMut::pop(first);
+            self.skipped += PeekMut::pop(first).source.skipped();
         }
         let first = self.heads.peek();
         Ok(first.map(|it| ScannedRow { key: &it.key, bytes: &it.bytes, version: it.version }))

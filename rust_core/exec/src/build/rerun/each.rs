@@ -2,6 +2,7 @@
 //! it.
 
 use phantom_base::Result;
+use phantom_base::sync::Arc;
 use phantom_query::bound::Query;
 use phantom_types::catalog::SetProcedure;
 use phantom_types::functions::sets;
@@ -61,7 +62,7 @@ pub(crate) struct Each {
 struct Left {
     batch: Batch,
     /// The values that the maker reads, for each row.
-    arguments: Vec<Column>,
+    arguments: Arc<[Column]>,
     row: usize,
 }
 
@@ -105,7 +106,7 @@ impl Each {
         for program in programs {
             arguments.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
-        self.left = Some(Left { batch, arguments, row: 0 });
+        self.left = Some(Left { batch, arguments: arguments.into(), row: 0 });
         Ok(())
     }
 
@@ -136,7 +137,7 @@ impl Each {
                 Ok(Box::new(CallRows { calls, counted: counted.then_some(0), held }))
             }
             Maker::Query { query, inputs, exported, .. } => {
-                let inputs = inputs.with_values(values.collect());
+                let inputs = inputs.with_row(&left.arguments, left.row);
                 Builder { query, inputs: &inputs, eval: cx.eval }.subquery_rows(exported)
             }
         }
@@ -190,16 +191,14 @@ impl Operator for Each {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         loop {
-            if self.pairs.len() >= BATCH_ROWS {
+            // A LIMIT above may need no further input.
+            if self.pairs.len() >= BATCH_ROWS || self.left.is_none() && self.pairs.len() > 0 {
                 return Ok(Progress::Batch(self.take()));
             }
             let Some(left) = &self.left else {
                 cx.eval.meter.settle(held);
                 match self.parts.input.step(cx)? {
                     Progress::Batch(batch) => self.begin(batch, cx)?,
-                    Progress::Done if self.pairs.len() > 0 => {
-                        return Ok(Progress::Batch(self.take()));
-                    }
                     other => return Ok(other),
                 }
                 self.reserve(cx)?;

@@ -2,9 +2,11 @@
 //! subqueries in expressions. They call the builder, so they cannot be part of `op`.
 
 mod each;
+mod late;
 mod recursive;
 mod subquery;
 
 pub(super) use each::{Each, EachCall, EachParts, Maker};
+pub(super) use late::LateScan;
 pub(super) use recursive::{Recursive, RecursiveParts};
 pub(super) use subquery::{SubqueryColumn, SubqueryParts};

@@ -7,6 +7,7 @@
 //! An error is stored with the row in a separate column, and raised only if an expression reads the
 //! value. A CASE branch that is not taken never raises it.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Query, SubqueryKind};
 use phantom_types::{Batch, Column, Datum, TypeId};
@@ -56,7 +57,7 @@ type Answer = std::result::Result<Datum, i32>;
 /// The input batch whose values are being computed, one row at a time.
 struct Asking {
     batch: Batch,
-    outer: Vec<Column>,
+    outer: Arc<[Column]>,
     values: Column,
     errors: Column,
 }
@@ -93,7 +94,7 @@ impl SubqueryColumn {
         }
         let values = Column::with_capacity(self.parts.ty, batch.rows());
         let errors = Column::with_capacity(TypeId::INT4, batch.rows());
-        self.asking = Some(Asking { batch, outer, values, errors });
+        self.asking = Some(Asking { batch, outer: outer.into(), values, errors });
         self.reserve(cx)
     }
 
@@ -113,7 +114,7 @@ impl SubqueryColumn {
             if row == asking.batch.rows() {
                 return Ok(true);
             }
-            row_key(&asking.outer, row, &mut key);
+            row_key(asking.outer.iter(), row, &mut key);
             let known = if self.run.is_some() { None } else { self.known.find(&key) };
             let answer = match known.and_then(|at| self.answers.get(at as usize)) {
                 Some(answer) => answer.clone(),
@@ -177,8 +178,7 @@ impl SubqueryColumn {
                 return Ok(None);
             }
             let asking = self.asking.as_ref().expect("it is asked for");
-            let values = asking.outer.iter().map(|column| column.datum(row)).collect();
-            let inputs = self.parts.inputs.with_values(values);
+            let inputs = self.parts.inputs.with_row(&asking.outer, row);
             let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
             self.run = Some(Run { operator: builder.select()?, found: None });
         }

@@ -132,6 +132,8 @@ impl Analyze {
         } else {
             let places = self.choose(cx)?;
             self.chosen = places.len();
+            // Analysing a column takes up to four times the sample. Others keep half of the memory.
+            self.sample.limit(cx.memory.spare_bytes() / 8);
             places
         };
         let is_read = loop {

@@ -15,33 +15,30 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_types::Column;
 
-use super::access::{Entries, Place};
-use super::span::Span;
-use super::{Access, scan_rows};
+use super::PathScan;
 use crate::key_table::hash_rows;
 use crate::memory::Reservation;
 use crate::op::ScanParts;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::plan::{FedKeys, GET, KeyFeed, Lookup};
+use crate::path::{Direction, GET, Path, Place, Ranges, Span};
+use crate::plan::{FedKeys, KeyFeed, Lookup};
 
 /// A key costs the filter 16 to 32 bits, for about 0.5 % false positives.
 const KEYS_PER_WORD: usize = 4;
 
-/// The access path that reads the rows of these keys; `own` is the path of the scan's conditions.
-fn access(feed: &KeyFeed, lookup: &Lookup, keys: Vec<Vec<u8>>, own: Access) -> Access {
-    let Some(index) = &lookup.index else {
-        return if lookup.is_unique { Access::Keys(keys) } else { Access::Prefixes(keys) };
-    };
+/// The path that reads the rows of these keys.
+fn path_of(feed: &KeyFeed, lookup: &Lookup, keys: Vec<Vec<u8>>) -> Path {
     let place =
         |key| if lookup.is_unique { Place::Key(key) } else { Place::Span(Span::under(&key)) };
-    Access::Index(Entries {
-        relation: Arc::clone(index),
+    let path = Path::of(Ranges {
+        relation: Arc::clone(&lookup.relation),
+        is_index: lookup.is_index,
         places: keys.into_iter().map(place).collect(),
-        sorted: None,
-        // The entries have been paid for by then, so the limit is generous.
-        rows_max: (2.0 * feed.scan_cost / GET) as usize,
-        instead: Box::new(own),
-    })
+        direction: Direction::Any,
+    });
+    // The entries have been paid for by then, so the limit is generous.
+    let rows_max = (2.0 * feed.scan_cost / GET) as usize;
+    if lookup.is_index { Path { rows_max, ..path } } else { path }
 }
 
 /// A Bloom filter over the hashes of keys. A key's three bits lie in one word.
@@ -90,11 +87,14 @@ impl KeyFilter {
     }
 }
 
-/// A scan that chooses its access path when it starts, from the keys that it has been fed.
+/// A scan that chooses its access path when it starts, from the keys that it has been fed. After its
+/// end it may be stepped again, and then starts anew with the next keys.
 pub(crate) struct FedScan {
-    parts: Option<ScanParts>,
+    scan: PathScan,
+    is_open: bool,
+    /// The paths of the scan's conditions.
+    own: Vec<Path>,
     feeds: Vec<Arc<KeyFeed>>,
-    scan: Option<Box<dyn Operator>>,
     /// The position of the feed whose keys are looked up, and their number.
     looked_up: Option<(usize, u64)>,
     held: Reservation,
@@ -102,55 +102,55 @@ pub(crate) struct FedScan {
 
 impl FedScan {
     /// Creates the operator.
-    pub fn new(parts: ScanParts, feeds: Vec<Arc<KeyFeed>>) -> Self {
-        let held = Reservation::new("Join keys");
-        Self { parts: Some(parts), feeds, scan: None, looked_up: None, held }
+    pub fn new(parts: ScanParts, own: Vec<Path>, feeds: Vec<Arc<KeyFeed>>) -> Self {
+        let (scan, held) = (PathScan::new(parts), Reservation::new("Join keys"));
+        Self { scan, is_open: false, own, feeds, looked_up: None, held }
     }
 
-    fn open(&mut self, mut parts: ScanParts, cx: &mut StepContext<'_>) -> Result<()> {
+    fn open(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         let take = |(at, feed): (usize, &Arc<KeyFeed>)| Some((at, feed.keys.lock().take()?));
         let mut received: Vec<(usize, FedKeys)> =
             self.feeds.iter().enumerate().filter_map(take).collect();
         let feed = |at: usize| self.feeds.get(at).expect("it was enumerated");
-        let mut bytes = 0;
         // The filter of the fewest keys probably drops the most rows.
         received.sort_by_key(|(_, keys)| keys.hashes.len());
-        for (at, keys) in &received {
-            let filter = KeyFilter::new(&feed(*at).columns, &keys.hashes);
-            bytes += filter.words.len() * size_of::<u64>();
-            parts.key_filters.push(filter);
-        }
+        let filter =
+            |(at, keys): &(usize, FedKeys)| KeyFilter::new(&feed(*at).columns, &keys.hashes);
+        let filters: Vec<KeyFilter> = received.iter().map(filter).collect();
+        let mut bytes = filters.iter().map(|it| it.words.len() * size_of::<u64>()).sum();
         let lookups = received.into_iter().filter_map(|(at, keys)| {
             let (lookup, prefixes) = (feed(at).lookup.as_ref()?, keys.prefixes?);
             Some((prefixes.len() as f64 * lookup.key_cost, at, lookup, prefixes, keys.prefix_bytes))
         });
-        if !matches!(parts.access, Access::Keys(_))
-            && let Some((_, at, lookup, keys, size)) = lookups.min_by(|a, b| a.0.total_cmp(&b.0))
-        {
+        let mut paths = self.own.clone();
+        if let Some((_, at, lookup, keys, size)) = lookups.min_by(|a, b| a.0.total_cmp(&b.0)) {
             bytes += size;
-            self.looked_up = Some((at, keys.len() as u64));
-            parts.access = access(feed(at), lookup, keys, parts.access);
+            let before = self.looked_up.map_or(0, |(_, keys)| keys);
+            self.looked_up = Some((at, before + keys.len() as u64));
+            paths.insert(0, path_of(feed(at), lookup, keys));
         }
-        self.scan = Some(scan_rows(parts, None));
+        self.scan.start(paths, filters);
         cx.memory.resize(&mut self.held, bytes)
     }
 }
 
 impl Operator for FedScan {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        if let Some(parts) = self.parts.take() {
-            self.open(parts, cx)?;
+        if !self.is_open {
+            self.open(cx)?;
         }
-        self.scan.as_mut().expect("it was opened").step(cx)
+        let progress = self.scan.step(cx)?;
+        self.is_open = !matches!(progress, Progress::Done);
+        Ok(progress)
     }
 
     fn removed(&self) -> u64 {
-        self.scan.as_ref().map_or(0, |scan| scan.removed())
+        self.scan.removed()
     }
 
     fn key_use(&self) -> KeyUse {
-        let of_scan = self.scan.as_ref().map(|scan| scan.key_use()).unwrap_or_default();
-        let (feed, keys) = self.looked_up.filter(|_| !of_scan.has_left_index).unzip();
+        let of_scan = self.scan.key_use();
+        let (feed, keys) = self.looked_up.filter(|_| of_scan.switched_to.is_none()).unzip();
         KeyUse { feed, keys: keys.unwrap_or(0), ..of_scan }
     }
 }

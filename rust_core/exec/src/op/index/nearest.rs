@@ -9,20 +9,16 @@
 //! 2. The graphs are searched, for more candidates each time too few have passed.
 //! 3. The table is read, without the rows that were returned.
 
+use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Set};
-use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::{Index, Table};
-use phantom_types::vector::SearchSettings;
+use phantom_query::catalog::Table;
 use phantom_types::{BATCH_ROWS, Datum};
 
-use super::access::LOOKED_UP_MAX;
-use super::read::{KEY_BYTES, Named, without};
-use super::{Access, Order, Part, Presorted};
+use super::entries::Entries;
 use crate::memory::Reservation;
-use crate::op::{Scan, ScanParts};
+use crate::op::{Cursor, Returned, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::program::Source;
+use crate::path::{Access, LOOKED_UP_MAX, Path, Place, Presorted, Ranges};
 use crate::storage::{Neighbours, VectorSearch};
 
 /// A range of the primary key up to this size is read whole.
@@ -31,54 +27,6 @@ const RANGE_BYTES_MAX: u64 = 4 << 20;
 const CANDIDATE_COST: usize = 16;
 /// Distances of the index that differ by less than this fraction may be in either order in SQL.
 const TIE: f32 = 1e-5;
-
-/// An order by distance that an index serves.
-#[derive(Clone, Copy)]
-pub(crate) struct Nearest<'a> {
-    pub index: &'a Index,
-    /// The sort key, and its operand that is the same for all rows.
-    pub distance: &'a Expr,
-    pub vector: &'a Expr,
-}
-
-impl<'a> Nearest<'a> {
-    /// The search that replaces `access`, if there is one.
-    pub fn of(
-        (table, relation): (&'a Table, u16),
-        order: Option<&Order<'a>>,
-        access: &Access,
-        settings: SearchSettings,
-    ) -> Option<Self> {
-        let (distance, key) = *order?.keys().first()?;
-        let ExprKind::Call(procedure, sides) = &distance.kind else { return None };
-        let [left, right] = sides.as_slice() else { return None };
-        let has_better = matches!(access, Access::Keys(_)) || access.sorted().is_some();
-        if has_better || key.descending || key.nulls_first || !settings.uses_index {
-            return None;
-        }
-        table.indexes.iter().find_map(|index| {
-            index.hnsw.filter(|hnsw| hnsw.metric.procedure() == *procedure)?;
-            let column = Part::Column(index.columns().next()?);
-            let mut sides = [(left, right), (right, left)].into_iter();
-            let (_, vector) = sides.find(|(side, _)| column.is(side, relation))?;
-            is_fixed(vector).then_some(Self { index, distance, vector })
-        })
-    }
-}
-
-/// Whether an expression has one value for all rows, which a second evaluation also yields.
-fn is_fixed(expr: &Expr) -> bool {
-    let is_of_query = |source: &Source| matches!(source, Source::Subquery(_) | Source::Failure(_));
-    !expr.draws()
-        && Source::of_all([expr]).iter().all(is_of_query)
-        && !expr.any(&mut |it| matches!(&it.kind, ExprKind::Subquery(it) if !is_repeatable(&it.nested.query)))
-}
-
-fn is_repeatable(query: &Query) -> bool {
-    let mut is_plain = query.locks.is_empty() && !query.draws() && query.derived().next().is_none();
-    query.for_each_query(&mut |inside| is_plain &= is_repeatable(inside));
-    is_plain
-}
 
 enum Phase {
     /// Computes the vector, with this operator of one row.
@@ -104,47 +52,47 @@ pub(crate) struct NearestScan {
     /// LIMIT plus OFFSET, and the sort that counts the rows.
     wanted: usize,
     sort: Presorted,
-    /// The access paths of the conditions.
-    access: Access,
-    named: Named,
-    /// Whether `named` has the keys of all rows that can pass.
-    is_bounded: bool,
+    /// The access paths of the conditions that are left, and the entries of the current one.
+    paths: Vec<Path>,
+    entries: Option<Entries>,
+    /// The keys of all rows that can pass, if an index has named them.
+    among: Option<Vec<Vec<u8>>>,
     /// The last search: its count, and its result with the nearest row last.
     count: usize,
     found: Neighbours,
     /// The keys that were read, and the greatest distance among them.
-    returned: Set<Vec<u8>>,
+    returned: Returned,
     reach: f32,
     method: &'static str,
     held: Reservation,
 }
 
 impl NearestScan {
-    /// `vector` yields one row, with the value of `Nearest::vector`.
+    /// Searches the index with this storage id for `wanted` rows. `vector` yields one row, with the
+    /// value of `Nearest::vector`.
     pub fn new(
-        mut parts: ScanParts,
-        nearest: Nearest<'_>,
-        order: &Order<'_>,
+        (parts, access): (ScanParts, Access),
+        index: u32,
+        (wanted, sort): (usize, Presorted),
         vector: Box<dyn Operator>,
     ) -> Self {
-        let access = std::mem::replace(&mut parts.access, Access::Keys(Vec::new()));
-        let (table, wanted) = (Arc::clone(&parts.table), parts.first_rows);
-        let scan = Scan::new(ScanParts { first_rows: BATCH_ROWS, ..parts });
+        let table = Arc::clone(&parts.table);
+        let scan = Scan::new(parts, BATCH_ROWS);
         Self {
-            phase: if scan.is_exhausted() { Phase::End } else { Phase::Vector(vector) },
+            phase: if scan.passes_no_row() { Phase::End } else { Phase::Vector(vector) },
             scan,
             is_reading: false,
             table,
-            index: nearest.index.storage_id,
+            index,
             vector: Arc::default(),
             wanted,
-            sort: order.presorted.clone(),
-            access,
-            named: Named::default(),
-            is_bounded: false,
+            sort,
+            paths: access.paths,
+            entries: None,
+            among: None,
             count: 0,
             found: Neighbours::default(),
-            returned: Set::new(),
+            returned: Returned::default(),
             reach: f32::NEG_INFINITY,
             method: "",
             held: Reservation::new("Index Scan"),
@@ -166,7 +114,7 @@ impl NearestScan {
                 Progress::Done => self.phase = Phase::Bounds,
             },
             Phase::Bounds => return self.collect(cx),
-            Phase::Candidates => return self.read_candidates(cx),
+            Phase::Candidates => self.read_candidates(cx),
             Phase::End => unreachable!("the caller has checked"),
         }
         Ok(())
@@ -174,52 +122,61 @@ impl NearestScan {
 
     /// Collects keys through the access paths of the conditions, and then starts the search.
     fn collect(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        while let Access::Index(entries) = &mut self.access {
-            let named = &mut self.named;
-            let is_first = named.at == 0 && named.keys.is_empty();
-            if named.keys.len() > LOOKED_UP_MAX
-                || named.bytes > (LOOKED_UP_MAX * KEY_BYTES).min(cx.memory.spare_bytes())
-                || is_first && !cx.storage.is_as_new_as(&self.table)?
-            {
-                self.access = std::mem::replace(&mut *entries.instead, Access::Keys(Vec::new()));
-                self.named = Named::default();
-            } else if named.at == entries.places.len() {
-                named.keys.sort_unstable();
-                self.is_bounded = true;
-                break;
+        while self.among.is_none() && (self.entries.is_some() || self.paths.len() > 1) {
+            let Some(entries) = &mut self.entries else {
+                let path = Path { rows_max: LOOKED_UP_MAX, ..self.paths.remove(0) };
+                self.entries = cx.storage.is_as_new_as(&self.table)?.then(|| Entries::new(path));
+                continue;
+            };
+            if entries.are_too_many(0, cx) {
+                self.entries = None;
+            } else if entries.are_read() {
+                self.among = Some(entries.take_keys());
             } else if cx.take(1) == 0 {
                 return Ok(());
             } else {
-                named.read(entries, cx)?;
+                entries.read(usize::MAX, &self.returned, cx)?;
             }
         }
-        if let Access::Range { start, end } = &self.access
-            && (start.is_some() || end.is_some())
-            && cx.storage.size_bytes(&self.table, (start.as_deref(), end.as_deref()))?
-                <= RANGE_BYTES_MAX
-        {
-            return self.read_rest(cx);
+        if self.among.is_none() && self.is_range_small(cx)? {
+            self.read_rest();
+        } else {
+            self.search(self.wanted.max(cx.eval.format.hnsw.ef_search as usize), cx);
         }
-        self.search(self.wanted.max(cx.eval.format.hnsw.ef_search as usize), cx)
-    }
-
-    fn search(&mut self, count: usize, cx: &mut StepContext<'_>) -> Result<()> {
-        let among = self.is_bounded.then_some(self.named.keys.as_slice());
-        let search = VectorSearch { index: self.index, vector: &self.vector, count, among };
-        let Some(mut found) = cx.storage.nearest(&self.table, search) else {
-            return self.read_rest(cx);
-        };
-        cx.take(count);
-        self.method =
-            if self.is_bounded { "exact, among the rows of another index" } else { "hnsw" };
-        found.ranked.retain(|(_, key)| !self.returned.contains(key));
-        found.ranked.reverse();
-        (self.count, self.found, self.phase) = (count, found, Phase::Candidates);
         Ok(())
     }
 
+    /// The parts of the table that the conditions allow.
+    fn ranges(&self) -> &Ranges {
+        self.paths.last().and_then(Path::of_table).expect("the last path reads the table")
+    }
+
+    fn is_range_small(&self, cx: &StepContext<'_>) -> Result<bool> {
+        let size = |place: &Place| match place {
+            Place::Key(_) => Ok(0),
+            Place::Span(span) => cx.storage.size_bytes(&self.table, span.bounds()),
+        };
+        let ranges = self.ranges();
+        Ok(!ranges.is_whole()
+            && ranges.places.iter().map(size).sum::<Result<u64>>()? <= RANGE_BYTES_MAX)
+    }
+
+    fn search(&mut self, count: usize, cx: &mut StepContext<'_>) {
+        let among = self.among.as_deref();
+        let search = VectorSearch { index: self.index, vector: &self.vector, count, among };
+        let Some(mut found) = cx.storage.nearest(&self.table, search) else {
+            return self.read_rest();
+        };
+        cx.take(count);
+        self.method =
+            if self.among.is_some() { "exact, among the rows of another index" } else { "hnsw" };
+        found.ranked.retain(|(_, key)| !self.returned.contains(key));
+        found.ranked.reverse();
+        (self.count, self.found, self.phase) = (count, found, Phase::Candidates);
+    }
+
     /// Starts reading the next candidates, or decides what follows them.
-    fn read_candidates(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
+    fn read_candidates(&mut self, cx: &mut StepContext<'_>) {
         let (passed, read) = (self.sort.rows(), self.returned.len());
         let missing = self.wanted.saturating_sub(passed);
         // The rows that passed so far predict how many candidates the missing ones take.
@@ -237,8 +194,8 @@ impl NearestScan {
             let count = (self.count * 4).max((read + expected) * 3 / 2);
             let count_max = (self.found.rows / CANDIDATE_COST)
                 .min(cx.eval.format.hnsw.max_scan_tuples as usize);
-            let is_worthwhile = self.found.has_more && (self.is_bounded || count <= count_max);
-            return if is_worthwhile { self.search(count, cx) } else { self.read_rest(cx) };
+            let is_worthwhile = self.found.has_more && (self.among.is_some() || count <= count_max);
+            return if is_worthwhile { self.search(count, cx) } else { self.read_rest() };
         }
         if keys.is_empty() {
             // Changed rows come last, because their distances are unknown and they must not count as found.
@@ -246,49 +203,39 @@ impl NearestScan {
             keys.retain(|key| !self.returned.contains(key));
             self.phase = Phase::End;
         } else {
-            self.returned.extend(keys.iter().cloned());
+            self.returned.add(&keys);
         }
         self.read_keys(keys);
-        Ok(())
     }
 
     fn read_keys(&mut self, mut keys: Vec<Vec<u8>>) {
         keys.sort_unstable();
         keys.dedup();
-        self.scan.read(Access::Keys(keys), None);
+        self.scan.read(Cursor::new(Ranges::of_keys(&self.table, keys)));
         self.is_reading = true;
     }
 
     /// Starts reading all remaining rows that can pass.
-    fn read_rest(&mut self, cx: &StepContext<'_>) -> Result<()> {
+    fn read_rest(&mut self) {
         self.method = if self.count == 0 {
             "exact, without the index"
         } else {
             "exact, after too few candidates"
         };
         self.phase = Phase::End;
-        if self.is_bounded {
-            let mut keys = std::mem::take(&mut self.named.keys);
+        if let Some(mut keys) = self.among.take() {
             keys.retain(|key| !self.returned.contains(key));
-            self.read_keys(keys);
-            return Ok(());
+            return self.read_keys(keys);
         }
-        let Access::Range { start, end } = &self.access else {
-            unreachable!("the last way is a range of the table");
-        };
-        let mut source =
-            cx.storage.scan_unordered(&self.table, start.as_deref(), end.as_deref())?;
-        if !self.returned.is_empty() {
-            source = without(source, self.returned.clone());
-        }
-        self.scan.read(self.access.clone(), Some(source));
+        self.scan.read(Cursor::new(self.ranges().clone()).without(self.returned.clone()));
         self.is_reading = true;
-        Ok(())
     }
 
     fn size_bytes(&self) -> usize {
-        let keys = self.returned.len() + self.found.ranked.len() + self.found.changed.len();
-        self.named.bytes + keys * (size_of::<Vec<u8>>() + self.returned.first().map_or(0, Vec::len))
+        let found = self.found.ranked.iter().map(|(_, key)| key).chain(&self.found.changed);
+        let found = found.take(1).map(|key| size_of::<Vec<u8>>() + key.len()).sum::<usize>();
+        let found = found * (self.found.ranked.len() + self.found.changed.len());
+        self.entries.as_ref().map_or(0, Entries::size_bytes) + self.returned.size_bytes() + found
     }
 }
 

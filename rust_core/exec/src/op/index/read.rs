@@ -1,72 +1,33 @@
-//! Index scan: reads entries, then fetches their rows.
+//! A scan that tries several access paths in turn.
 //!
-//! If all rows are needed, all row keys are collected first and fetched in key order. If only the
-//! first rows are needed, they are fetched in small batches, in index order if required.
+//! If all rows are needed, an index's row keys are collected first and fetched in key order. If only
+//! the first rows are needed, they are fetched in small batches, in index order if required.
 //!
 //! Clustered rows, such as those of the last hour, are read as one table range. Stepping through
 //! the table alongside the keys detects this.
 //!
-//! If the index yields unexpectedly many rows, the scan switches to the next access path, because
-//! sequential reads cost less than look-ups. Rows already returned are skipped.
+//! A path that yields unexpectedly many rows is left for the next, which skips the rows that were
+//! already returned.
 
+use std::collections::VecDeque;
+
+use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Set, Timestamp};
 use phantom_query::catalog::Table;
 use phantom_types::BATCH_ROWS;
 
-use super::Access;
-use super::access::{Entries, Place};
-use super::order::{Order, Presorted, Sorted};
+use super::entries::Entries;
 use crate::memory::Reservation;
-use crate::op::{Scan, ScanParts};
+use crate::op::{Cursor, KeyFilter, Returned, Scan, ScanParts};
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::storage::{RowSource, ScannedRow};
+use crate::path::{Access, Path, Place, Presorted, Ranges, Span};
+use crate::storage::RowSource;
 
-/// The most bytes of row keys that are collected, for each row that may be looked up.
-pub(super) const KEY_BYTES: usize = 128;
 /// Looking up one row takes as long as scanning this many consecutive rows.
 const CLOSE: usize = 4;
 /// The number of rows read before judging whether rows are clustered. Fewer keys are always looked
 /// up.
 const CLOSE_FROM: usize = 64;
-
-/// Creates the operator for a scan, given the order in which its rows are wanted.
-pub(crate) fn scan_rows(mut parts: ScanParts, order: Option<&Order<'_>>) -> Box<dyn Operator> {
-    if matches!(parts.access, Access::Keys(_) | Access::Prefixes(_) | Access::Range { .. }) {
-        return Box::new(Scan::new(parts));
-    }
-    let ahead = std::mem::replace(&mut parts.access, Access::Keys(Vec::new()));
-    let (table, first_rows) = (parts.table.clone(), parts.first_rows.clamp(1, BATCH_ROWS));
-    let scan = Scan::new(parts);
-    if scan.is_exhausted() {
-        return Box::new(scan);
-    }
-    Box::new(IndexScan {
-        scan,
-        table,
-        ahead: Some(ahead),
-        presorted: order.map(|order| order.presorted.clone()),
-        takes_few: order.is_none() && first_rows < BATCH_ROWS,
-        rows: first_rows,
-        named: Named::default(),
-        walk: None,
-        returned: Set::new(),
-        is_reading: false,
-        has_left_index: false,
-        held: Reservation::new("Index Scan"),
-    })
-}
-
-/// The row keys collected from index entries.
-#[derive(Default)]
-pub(super) struct Named {
-    pub keys: Vec<Vec<u8>>,
-    /// The size of these keys, and of those already looked up.
-    pub bytes: usize,
-    /// The position of the place being read, and its open scan.
-    pub at: usize,
-    source: Option<Box<dyn RowSource>>,
-}
 
 /// A scan of the table from the first collected key to the last, which tests for clustering.
 struct Walk {
@@ -76,250 +37,228 @@ struct Walk {
     named: usize,
 }
 
-/// The operator that reads a table through an index.
-struct IndexScan {
+/// The operator that reads a table by the paths of an `Access`.
+pub(crate) struct PathScan {
     /// The scan that reads the current rows.
     scan: Scan,
-    table: Arc<Table>,
-    /// The access path for the rows after those.
-    ahead: Option<Access>,
-    /// Set if an order is wanted.
-    presorted: Option<Presorted>,
-    /// Whether only the first rows are needed, in any order.
-    takes_few: bool,
-    /// The size of the next batch of lookups, if rows are fetched in small batches.
-    rows: usize,
-    named: Named,
-    walk: Option<Walk>,
-    /// The keys of rows that were looked up before.
-    returned: Set<Vec<u8>>,
     is_reading: bool,
-    has_left_index: bool,
+    table: Arc<Table>,
+    /// The paths after the current one.
+    paths: VecDeque<Path>,
+    /// The entries of the current path, if that is not the table's.
+    entries: Option<Entries>,
+    walk: Option<Walk>,
+    returned: Returned,
+    /// Receives the order of the rows, if only the first ones are wanted.
+    presorted: Option<Presorted>,
+    /// The sort keys by which all paths so far have ordered their rows.
+    sorted_keys: usize,
+    /// The size of the next batch of lookups; `None` if unordered keys are all collected first.
+    few: Option<usize>,
+    takes_any_rows: bool,
+    usage: KeyUse,
     held: Reservation,
 }
 
-impl IndexScan {
-    /// Reports to the sort the order that holds for all rows, past and future.
-    fn come_sorted(&self, sorted: Option<Sorted>) {
-        if let Some(presorted) = &self.presorted {
-            presorted.set(sorted.map_or(0, |sorted| sorted.keys));
+impl PathScan {
+    /// A scan of all rows, which reads nothing before `start`.
+    pub fn new(parts: ScanParts) -> Self {
+        Self::with_batches(parts, BATCH_ROWS)
+    }
+
+    fn with_batches(parts: ScanParts, first_rows: usize) -> Self {
+        Self {
+            table: Arc::clone(&parts.table),
+            scan: Scan::new(parts, first_rows),
+            is_reading: false,
+            paths: VecDeque::new(),
+            entries: None,
+            walk: None,
+            returned: Returned::default(),
+            presorted: None,
+            sorted_keys: usize::MAX,
+            few: None,
+            takes_any_rows: false,
+            usage: KeyUse::default(),
+            held: Reservation::new("Index Scan"),
         }
+    }
+
+    /// A scan by these paths. `first` is given if only the first rows are wanted, and says whether
+    /// any will do.
+    pub fn of(parts: ScanParts, access: Access, first: Option<(Presorted, bool)>) -> Self {
+        let mut scan = Self::with_batches(parts, access.first_rows);
+        if let Some((presorted, takes_any_rows)) = first {
+            (scan.presorted, scan.takes_any_rows) = (Some(presorted), takes_any_rows);
+            scan.few = Some(access.first_rows);
+        }
+        scan.start(access.paths, Vec::new());
+        scan
+    }
+
+    /// Begins to read by these paths. An earlier reading must have ended.
+    pub fn start(&mut self, paths: Vec<Path>, filters: Vec<KeyFilter>) {
+        self.paths = if self.scan.passes_no_row() { VecDeque::new() } else { paths.into() };
+        self.returned = Returned::default();
+        self.scan.filter_by(filters);
+    }
+
+    /// Reports to the sort the order that holds with the rows of one more path.
+    fn come_sorted(&mut self, keys: usize) {
+        self.sorted_keys = self.sorted_keys.min(keys);
+        if let Some(presorted) = &self.presorted {
+            presorted.set(self.sorted_keys);
+        }
+    }
+
+    fn close_entries(&mut self) {
+        self.usage.read += self.entries.take().map_or(0, |entries| entries.keys_read());
+    }
+
+    /// Notes that the current path is left for the next.
+    fn switch(&mut self) {
+        self.close_entries();
+        let next = self.paths.front().and_then(|path| path.ranges.first());
+        self.usage.switched_to = next.map(|ranges| ranges.relation.oid);
     }
 
     /// Selects the next rows to read. Returns false if the step's budget is spent first.
     fn find(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        while let Some(Access::Index(index)) = &mut self.ahead {
-            let named = &mut self.named;
-            let is_first = named.at == 0 && named.source.is_none();
-            let is_many = named.keys.len() + self.returned.len() > index.rows_max;
-            if is_many
-                || named.bytes > (index.rows_max * KEY_BYTES).min(cx.memory.spare_bytes())
-                || is_first && !cx.storage.is_as_new_as(&self.table)?
-            {
-                let next = std::mem::replace(index.instead.as_mut(), Access::Keys(Vec::new()));
-                let is_table = !matches!(next, Access::Index(_));
-                assert!(is_table || self.returned.is_empty(), "rows come by one index alone");
-                let bytes = if self.returned.is_empty() { 0 } else { named.bytes };
-                self.named = Named { bytes, ..Named::default() };
-                (self.ahead, self.has_left_index) = (Some(next), true);
+        loop {
+            let Some(entries) = &mut self.entries else {
+                let path = self.paths.pop_front().expect("the last path is never left");
+                if path.of_table().is_some() {
+                    self.read_table(path);
+                    return Ok(true);
+                }
+                // An older snapshot lacks the entries of a later index.
+                if cx.storage.is_as_new_as(&self.table)? {
+                    self.entries = Some(Entries::new(path));
+                } else {
+                    self.switch();
+                }
+                continue;
+            };
+            if self.walk.is_none() && entries.are_too_many(self.returned.size_bytes(), cx) {
+                self.switch();
                 continue;
             }
-            let sorted = index.sorted;
-            let is_through = named.at == index.places.len();
-            let is_enough = named.keys.len() >= self.rows;
-            let are_few = sorted.is_some() || self.takes_few;
-            if is_through && !are_few && named.keys.len() >= CLOSE_FROM {
+            let few = self.few.filter(|_| entries.presorted > 0 || self.takes_any_rows);
+            if entries.are_read() && few.is_none() && entries.keys.len() >= CLOSE_FROM {
                 return self.read_close(cx);
             }
-            if is_through || is_enough && are_few {
-                self.look_up(sorted, is_through);
+            if entries.are_read() || few.is_some_and(|few| entries.keys.len() >= few) {
+                self.look_up();
                 return Ok(true);
             }
             if cx.take(1) == 0 {
                 return Ok(false);
             }
-            self.named.read(index, cx)?;
+            entries.read(few.unwrap_or(usize::MAX), &self.returned, cx)?;
         }
-        self.read_table(cx)?;
-        Ok(true)
     }
 
-    /// Starts looking up the collected keys. `are_last` means that no more follow.
-    fn look_up(&mut self, sorted: Option<Sorted>, are_last: bool) {
-        self.come_sorted(sorted);
-        let mut keys = std::mem::take(&mut self.named.keys);
-        if sorted.is_none() {
-            keys.sort_unstable();
+    /// Starts looking up the collected keys.
+    fn look_up(&mut self) {
+        let entries = self.entries.as_mut().expect("they were collected");
+        let (keys, presorted) = (entries.take_keys(), entries.presorted);
+        if !entries.are_read() {
+            self.returned.add(&keys);
+            self.few = self.few.map(|few| (few * 2).min(BATCH_ROWS));
         }
-        if are_last {
-            self.ahead = None;
-        } else {
-            self.returned.extend(keys.iter().cloned());
-            self.rows = (self.rows * 2).min(BATCH_ROWS);
-        }
-        self.scan.read(Access::Keys(keys), None);
+        self.come_sorted(presorted);
+        self.scan.read(Cursor::new(Ranges::of_keys(&self.table, keys)));
     }
 
     /// Starts reading the collected keys, as a range if they are clustered. Returns false if the
     /// step's budget is spent before that is decided.
     fn read_close(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let keys = &mut self.named.keys;
+        let entries = self.entries.as_mut().expect("they were collected");
         if self.walk.is_none() {
-            keys.sort_unstable();
+            entries.sort();
         }
+        let keys = &entries.keys;
         let (Some(first), Some(last)) = (keys.first(), keys.last()) else {
             unreachable!("they are enough to be judged");
         };
         // The end is the smallest key after `last`.
-        let (start, end) = (Some(first.clone()), Some([last.as_slice(), &[0]].concat()));
+        let span = Span { start: first.clone(), end: Some([last.as_slice(), &[0]].concat()) };
         if self.walk.is_none() {
-            let source = cx.storage.scan(&self.table, start.as_deref(), end.as_deref())?;
+            let (start, end) = span.bounds();
+            let source = cx.storage.scan(&self.table, start, end)?;
             self.walk = Some(Walk { source, rows: 0, named: 0 });
         }
         let walk = self.walk.as_mut().expect("it has begun");
-        while walk.rows <= CLOSE * walk.named + CLOSE_FROM {
+        let mut is_close = false;
+        while !is_close && walk.rows <= CLOSE * walk.named + CLOSE_FROM {
             if cx.take(1) == 0 {
                 return Ok(false);
             }
-            let Some(row) = walk.source.next()? else {
-                (self.walk, self.ahead) = (None, None);
-                self.come_sorted(None);
-                self.scan.read(Access::Range { start, end }, None);
-                return Ok(true);
-            };
-            walk.rows += 1;
-            walk.named += usize::from(keys.get(walk.named).is_some_and(|key| key == row.key));
+            let row = walk.source.next()?;
+            is_close = row.is_none();
+            walk.rows += usize::from(!is_close);
+            walk.named +=
+                usize::from(keys.get(walk.named).map(Vec::as_slice) == row.map(|it| it.key));
         }
+        self.usage.read += walk.rows as u64 + walk.source.skipped();
         self.walk = None;
-        self.look_up(None, true);
+        if is_close {
+            self.read_table(Path::of(Ranges::of_table(&self.table, vec![Place::Span(span)])));
+        } else {
+            self.look_up();
+        }
         Ok(true)
     }
 
     /// Starts reading the table itself, skipping the rows already returned.
-    fn read_table(&mut self, cx: &StepContext<'_>) -> Result<()> {
-        let (range, sorted) = match self.ahead.take().expect("there is more to be read") {
-            Access::Sorted(span, sorted) => {
-                let start = Some(span.start);
-                (Access::Range { start, end: span.end }, Some(sorted))
-            }
-            range => (range, None),
-        };
-        self.come_sorted(sorted.filter(|_| self.returned.is_empty()));
-        let Access::Range { start, end } = &range else {
-            unreachable!("what keys are known is looked up by them");
-        };
-        let (start, end) = (start.as_deref(), end.as_deref());
-        let mut source = match sorted {
-            Some(Sorted { backward: true, .. }) => cx.storage.scan_back(&self.table, start, end)?,
-            _ => cx.storage.scan(&self.table, start, end)?,
-        };
-        if !self.returned.is_empty() {
-            let returned = std::mem::take(&mut self.returned);
-            source = without(source, returned);
+    fn read_table(&mut self, mut path: Path) {
+        self.come_sorted(path.presorted);
+        let cursor = Cursor::new(path.ranges.swap_remove(0)).at_most(path.rows_max);
+        self.scan.read(cursor.without(self.returned.clone()));
+    }
+
+    /// Decides what follows the current rows.
+    fn end_reading(&mut self) {
+        self.is_reading = false;
+        if let Some(returned) = self.scan.cursor().take_returned() {
+            self.returned = returned;
+            self.switch();
+        } else if self.entries.as_ref().is_none_or(Entries::are_read) {
+            self.close_entries();
+            self.paths.clear();
         }
-        self.scan.read(range, Some(source));
-        Ok(())
-    }
-
-    fn reserve(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        cx.memory.resize(&mut self.held, self.named.bytes)
     }
 }
 
-impl Named {
-    /// Reads the next entry.
-    pub fn read(&mut self, index: &Entries, cx: &StepContext<'_>) -> Result<()> {
-        let row = match index.places.get(self.at).expect("there is a place left") {
-            Place::Key(key) => {
-                self.at += 1;
-                cx.storage.get(&index.relation, key)?.map(|row| row.bytes)
-            }
-            Place::Span(span) => {
-                if self.source.is_none() {
-                    let (start, end) = (Some(span.start.as_slice()), span.end.as_deref());
-                    self.source = Some(match index.sorted {
-                        Some(Sorted { backward: true, .. }) => {
-                            cx.storage.scan_back(&index.relation, start, end)?
-                        }
-                        _ => cx.storage.scan(&index.relation, start, end)?,
-                    });
-                }
-                let source = self.source.as_mut().expect("it was opened");
-                let row = source.next()?.map(|row| row.bytes.to_vec());
-                if row.is_none() {
-                    (self.at, self.source) = (self.at + 1, None);
-                }
-                row
-            }
-        };
-        self.bytes += row.as_ref().map_or(0, |key| key.len() + size_of::<Vec<u8>>());
-        self.keys.extend(row);
-        Ok(())
-    }
-}
-
-impl Operator for IndexScan {
+impl Operator for PathScan {
     fn removed(&self) -> u64 {
         self.scan.removed()
     }
 
     fn key_use(&self) -> KeyUse {
-        KeyUse { has_left_index: self.has_left_index, ..self.scan.key_use() }
+        let of_scan = self.scan.key_use();
+        let read =
+            of_scan.read + self.usage.read + self.entries.as_ref().map_or(0, Entries::keys_read);
+        KeyUse { read, switched_to: self.usage.switched_to, ..of_scan }
     }
 
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         loop {
             if !self.is_reading {
+                if self.paths.is_empty() {
+                    return Ok(Progress::Done);
+                }
                 self.is_reading = self.find(cx)?;
-                self.reserve(cx)?;
-            }
-            if !self.is_reading {
-                return Ok(Progress::Yield);
+                let entries = self.entries.as_ref().map_or(0, Entries::size_bytes);
+                cx.memory.resize(&mut self.held, entries + self.returned.size_bytes())?;
+                if !self.is_reading {
+                    return Ok(Progress::Yield);
+                }
             }
             match self.scan.step(cx)? {
-                Progress::Done if self.ahead.is_some() => self.is_reading = false,
+                Progress::Done => self.end_reading(),
                 progress => return Ok(progress),
             }
         }
-    }
-}
-
-/// Wraps a source so that it skips the rows with some keys.
-pub(super) fn without(source: Box<dyn RowSource>, returned: Set<Vec<u8>>) -> Box<dyn RowSource> {
-    Box::new(Others { source, returned, row: Row::default() })
-}
-
-/// A source that skips the rows already returned.
-struct Others {
-    source: Box<dyn RowSource>,
-    returned: Set<Vec<u8>>,
-    row: Row,
-}
-
-/// A copy of the current row, because a source lends a row only until its next call.
-#[derive(Default)]
-struct Row {
-    key: Vec<u8>,
-    bytes: Vec<u8>,
-    version: Timestamp,
-}
-
-impl RowSource for Others {
-    fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
-        loop {
-            let Some(row) = self.source.next()? else { return Ok(None) };
-            if self.returned.contains(row.key) {
-                continue;
-            }
-            let own = &mut self.row;
-            own.key.clear();
-            own.key.extend_from_slice(row.key);
-            own.bytes.clear();
-            own.bytes.extend_from_slice(row.bytes);
-            own.version = row.version;
-            break;
-        }
-        let Row { key, bytes, version } = &self.row;
-        Ok(Some(ScannedRow { key, bytes, version: *version }))
     }
 }

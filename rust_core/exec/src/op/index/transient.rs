@@ -1,34 +1,56 @@
-//! A transient hash index, for a subquery that compares a column without an index to outer values.
+//! A transient hash index, for a subquery that compares columns without an index to outer values.
 //!
-//! Such a subquery would scan its table once for each outer row. After a few runs, one more scan
-//! maps the compared values to row keys, and later runs of the statement read only those rows. If
-//! the map does not fit in memory, they keep scanning.
+//! Such a subquery would scan its table, or a large part of it, once for each outer row. Once its runs
+//! have discarded more rows than that would cost, one more scan maps the compared values to row keys,
+//! and later runs of the statement read only those rows. If the map does not fit in memory, one is
+//! built for the values of each batch of outer rows.
+#![expect(clippy::cast_precision_loss, reason = "costs are estimates")]
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Map, Result};
-use phantom_types::{BATCH_ROWS, Batch, QueryMemory, ValueRef};
+use phantom_query::catalog::Table;
+use phantom_types::{Batch, QueryMemory, ValueRef};
 
-use super::{Access, scan_rows};
+use super::PathScan;
 use crate::key_table::{KeyTable, row_key};
 use crate::memory::{Memory, Reservation};
-use crate::op::{Scan, ScanParts};
-use crate::operator::{Operator, Progress, StepContext};
+use crate::op::ScanParts;
+use crate::operator::{KeyUse, Operator, Progress, StepContext};
+use crate::path::{Access, GET, Path, Ranges};
 
-/// The runs that scan before the index is built, which costs about as much as they do.
-const SCANS_BEFORE: u32 = 3;
+/// The index is built once runs have wasted so many times the cost of its scan.
+const WASTE_BEFORE: f64 = 2.0;
 /// A value in more than this fraction (one in N) of the rows is found sooner by a scan.
 const COMMON_PART: usize = 8;
 
 /// The transient indexes of a statement, by relation and compared columns.
 pub(crate) type TransientIndexes = Arc<JobMutex<Map<(u16, Vec<usize>), TransientIndex>>>;
 
+/// One run's comparison of columns with outer values.
+pub(crate) struct Correlated<'a> {
+    /// The relation and the compared columns.
+    pub name: (u16, Vec<usize>),
+    /// The encoded values of those columns.
+    pub value: Vec<u8>,
+    /// Gives the paths that have the rows of all runs.
+    pub all_rows: &'a dyn Fn() -> Access,
+    /// Gives the values of the runs for the current batch of outer rows.
+    pub upcoming: &'a dyn Fn() -> Vec<Vec<u8>>,
+}
+
 /// A hash index from compared values to row keys, for one statement.
 pub(crate) struct TransientIndex {
-    runs: u32,
+    table: Arc<Table>,
+    all_rows: Access,
+    /// The cost of the rows that runs without the index have discarded, less that of a lookup each.
+    wasted: f64,
     /// The scan that fills it, until that has ended.
-    filling: Option<Scan>,
-    /// `None` if the entries did not fit in memory.
+    filling: Option<PathScan>,
+    /// `None` before it is built, and if the entries did not fit in memory.
     entries: Option<Entries>,
+    is_too_large: bool,
+    /// The only values that it has, if it is too large for all.
+    only: Option<KeyTable>,
     /// It outlives the runs, and so has its own account.
     memory: Memory,
     held: Reservation,
@@ -37,20 +59,25 @@ pub(crate) struct TransientIndex {
 #[derive(Default)]
 struct Entries {
     values: KeyTable,
-    /// The keys of all rows with values, numbered in key order.
+    /// The keys of all rows with values.
     rows: KeyTable,
     /// The numbers of the rows with each value.
     rows_of: Vec<Vec<u32>>,
+    /// The rows that were read to fill it.
+    scanned: usize,
 }
 
 impl Entries {
-    /// Adds a batch of the compared columns, followed by keys and versions.
-    fn add(&mut self, batch: &Batch) {
+    /// Adds a batch of the compared columns, followed by keys and versions. `only` lists the
+    /// values to keep.
+    fn add(&mut self, batch: &Batch, only: Option<&KeyTable>) {
         let [compared @ .., keys, _] = batch.columns() else { unreachable!("it has identities") };
         let mut value = Vec::new();
         for row in 0..batch.rows() {
             let ValueRef::Bytes(key) = keys.value(row) else { unreachable!("keys are bytea") };
-            if !row_key(compared, row, &mut value) {
+            self.scanned += 1;
+            let has_null = row_key(compared, row, &mut value);
+            if !has_null && only.is_none_or(|only| only.find(&value).is_some()) {
                 let (at, _) = self.values.insert(&value);
                 self.rows_of.resize_with(self.values.len(), Vec::new);
                 let rows = self.rows_of.get_mut(at as usize).expect("it was resized");
@@ -69,96 +96,138 @@ impl Entries {
         let rows = self.values.find(value).and_then(|at| self.rows_of.get(at as usize));
         let rows = rows.map_or(&[][..], Vec::as_slice);
         let keys = rows.iter().map(|row| self.rows.key(*row as usize).to_vec());
-        (rows.len() <= self.rows.len() / COMMON_PART).then(|| keys.collect())
+        (rows.len() <= self.scanned / COMMON_PART).then(|| keys.collect())
     }
 }
 
 impl TransientIndex {
-    fn new(of: &ScanParts, columns: Vec<usize>, memory: &QueryMemory) -> Self {
-        let filling = Scan::new(ScanParts {
-            table: Arc::clone(&of.table),
-            access: Access::Range { start: None, end: None },
-            key_filters: Vec::new(),
-            conditions: Vec::new(),
-            output: columns,
-            first_rows: BATCH_ROWS,
-            with_identity: true,
-        });
+    fn new(table: &Arc<Table>, all_rows: Access, memory: &QueryMemory) -> Self {
         Self {
-            runs: 0,
-            filling: Some(filling),
-            entries: Some(Entries::default()),
+            table: Arc::clone(table),
+            all_rows,
+            wasted: 0.0,
+            filling: None,
+            entries: None,
+            is_too_large: false,
+            only: None,
             memory: Memory::new(memory),
             held: Reservation::new("Transient index"),
         }
+    }
+
+    /// Begins to build the index for a run, if that pays and it lacks the run's value.
+    fn prepare(&mut self, run: &Correlated<'_>) {
+        let has_value = match &self.only {
+            Some(only) => only.find(&run.value).is_some(),
+            None => self.entries.is_some(),
+        };
+        if has_value || self.wasted < WASTE_BEFORE * self.all_rows.cost {
+            return;
+        }
+        if self.is_too_large {
+            let mut only = KeyTable::default();
+            for value in (run.upcoming)().iter().chain([&run.value]) {
+                only.insert(value);
+            }
+            self.only = Some(only);
+        }
+        let (table, output) = (Arc::clone(&self.table), run.name.1.clone());
+        let parts = ScanParts { table, conditions: Vec::new(), output, with_identity: true };
+        self.release();
+        self.filling = Some(PathScan::of(parts, self.all_rows.clone(), None));
+        self.entries = Some(Entries::default());
+    }
+
+    fn release(&mut self) {
+        (self.filling, self.entries) = (None, None);
+        self.held = Reservation::new("Transient index");
+        self.memory.forget();
     }
 
     /// Continues filling the index, and returns whether that has ended.
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let (Some(scan), Some(entries)) = (&mut self.filling, &mut self.entries) {
             match cx.within(&mut self.memory, |cx| scan.step(cx))? {
-                Progress::Batch(batch) => entries.add(&batch),
+                Progress::Batch(batch) => entries.add(&batch, self.only.as_ref()),
                 Progress::Yield => return Ok(false),
                 Progress::Done => break,
             }
             if !self.memory.try_resize(&mut self.held, entries.size_bytes())? {
-                self.entries = None;
-                self.memory.forget();
+                self.is_too_large = true;
+                self.release();
             }
         }
         self.filling = None;
         Ok(true)
     }
+
+    /// The keys of the rows with a value, if it knows them and they are few.
+    fn keys_of(&self, value: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let has_value = self.only.as_ref().is_none_or(|only| only.find(value).is_some());
+        let mut keys = self.entries.as_ref().filter(|_| has_value)?.keys_of(value)?;
+        keys.sort_unstable();
+        Some(keys)
+    }
 }
 
-/// One run's scan of a table whose `columns` must equal `value`.
+/// One run's scan of a table whose compared columns must equal a value.
 pub(crate) struct TransientScan {
-    parts: Option<ScanParts>,
+    scan: PathScan,
     indexes: TransientIndexes,
-    /// The relation and the compared columns.
     name: (u16, Vec<usize>),
-    /// The encoded values of those columns.
-    value: Vec<u8>,
-    scan: Option<Box<dyn Operator>>,
+    /// The run's value, until the scan starts.
+    value: Option<Vec<u8>>,
+    /// The cost of each row that the scan's own path reads; 0 if the index has replaced that path.
+    row_cost: f64,
+    removed: u64,
 }
 
 impl TransientScan {
-    /// Counts a run, and returns its scan.
-    pub fn of_run(
-        parts: ScanParts,
-        name: (u16, Vec<usize>),
-        value: Vec<u8>,
+    /// Wraps a scan that has not begun, and whose first path is `first`.
+    pub fn new(
+        (scan, first): (PathScan, &Path),
+        table: &Arc<Table>,
+        run: Correlated<'_>,
         (indexes, memory): (&TransientIndexes, &QueryMemory),
-    ) -> Box<dyn Operator> {
-        let mut all = indexes.lock();
-        let new = || TransientIndex::new(&parts, name.1.clone(), memory);
-        let index = all.entry(name.clone()).or_insert_with(new);
-        if index.runs < SCANS_BEFORE {
-            index.runs += 1;
-            return scan_rows(parts, None);
-        }
-        Box::new(Self { parts: Some(parts), indexes: Arc::clone(indexes), name, value, scan: None })
+    ) -> Self {
+        let new = || TransientIndex::new(table, (run.all_rows)(), memory);
+        indexes.lock().entry(run.name.clone()).or_insert_with(new).prepare(&run);
+        let row_cost = if first.of_table().is_some() { 1.0 } else { GET };
+        let (indexes, Correlated { name, value, .. }) = (Arc::clone(indexes), run);
+        Self { scan, indexes, name, value: Some(value), row_cost, removed: 0 }
     }
 }
 
 impl Operator for TransientScan {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        if self.scan.is_none() {
+        if let Some(value) = &self.value {
             let mut all = self.indexes.lock();
-            let index = all.get_mut(&self.name).expect("the run was counted");
+            let index = all.get_mut(&self.name).expect("the run has made it");
             if !index.fill(cx)? {
                 return Ok(Progress::Yield);
             }
-            let mut parts = self.parts.take().expect("it is opened once");
-            if let Some(keys) = index.entries.as_ref().and_then(|it| it.keys_of(&self.value)) {
-                parts.access = Access::Keys(keys);
+            if let Some(keys) = index.keys_of(value) {
+                self.scan.start(vec![Path::of(Ranges::of_keys(&index.table, keys))], Vec::new());
+                self.row_cost = 0.0;
+            } else if index.entries.is_none() && !index.is_too_large {
+                index.wasted = (index.wasted - GET).max(0.0);
             }
-            self.scan = Some(scan_rows(parts, None));
+            self.value = None;
         }
-        self.scan.as_mut().expect("it was opened").step(cx)
+        let progress = self.scan.step(cx)?;
+        let removed =
+            self.scan.removed() - std::mem::replace(&mut self.removed, self.scan.removed());
+        if let Some(index) = self.indexes.lock().get_mut(&self.name) {
+            index.wasted += removed as f64 * self.row_cost;
+        }
+        Ok(progress)
     }
 
     fn removed(&self) -> u64 {
-        self.scan.as_ref().map_or(0, |scan| scan.removed())
+        self.scan.removed()
+    }
+
+    fn key_use(&self) -> KeyUse {
+        self.scan.key_use()
     }
 }

@@ -18,7 +18,7 @@ use phantom_base::{Error, GroupId};
 use phantom_exec::point::{PointPlan, Touched};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::{ANALYSES, APPLICATION_SQL};
+use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_LISTS};
 use phantom_replication::require_features;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
@@ -173,7 +173,8 @@ impl Sessions {
     ) {
         let is_analysis = matches!(planned.query.command, Command::Analyze(_));
         let reads_nothing = planned.tables.is_empty() && planned.sequences.is_empty();
-        match &planned.point {
+        let has_key_lists = || services.leaders.common_features() & KEY_LISTS != 0;
+        match planned.point.as_ref().filter(|point| !point.is_key_list || has_key_lists()) {
             // Even a query without tables must take the snapshot that it exports.
             _ if reads_nothing && self.lacks_exported_snapshot(id) => {
                 self.start_at_table(services, id, planned, false);

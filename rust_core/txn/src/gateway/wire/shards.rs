@@ -11,6 +11,7 @@
 //!          [7, at, [range..], [range..], [table..]]                                 fence that checks tables
 //!          [8, at, snapshot, [intent..], range, 0 rows | 1 back | 2 size | 3 split, amount]  read
 //!          [9, [range, from | null, to, resume, with before, bytes, is compressed]]  changes
+//!          [11, at, snapshot, [intent..], range, [range..], bytes]                   read of many spans
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
 //!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
@@ -55,16 +56,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             write_list(&fence.skips, out, write_range)?;
             if fence.tables.is_empty() { Ok(()) } else { write_tables(&fence.tables, out) }
         }
-        ShardWork::Read(read) => {
-            out.array(7)?.u8(8)?.u64(read.at.0)?.u64(read.snapshot.0)?.encode(&*read.intents)?;
-            write_range(&read.range, out)?;
-            let (kind, amount) = match read.kind {
-                ReadKind::Rows { is_backward, bytes } => (u8::from(is_backward), bytes),
-                ReadKind::Size => (2, 0),
-                ReadKind::Split(pieces) => (3, pieces),
-            };
-            out.u8(kind)?.u32(amount).map(drop)
-        }
+        ShardWork::Read(read) => write_read(read, out),
         ShardWork::Changes(read, is_compressed) => {
             write_range(&read.range, out.array(2)?.u8(9)?.array(7)?)?;
             out.encode(read.from.map(|from| from.0))?.u64(read.to.0)?.u64(read.resume.0)?;
@@ -104,18 +96,8 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             skips: list(input, read_range)?,
             tables: if fields == 5 { read_tables(input)? } else { Vec::new() },
         })),
-        (8, 7) => ShardWork::Read(Box::new(ShardRead {
-            at: Timestamp(input.u64()?),
-            snapshot: Timestamp(input.u64()?),
-            intents: input.decode::<Vec<u64>>()?.into(),
-            range: read_range(input)?,
-            kind: match (input.u8()?, input.u32()?) {
-                (kind @ (0 | 1), bytes) => ReadKind::Rows { is_backward: kind == 1, bytes },
-                (2, _) => ReadKind::Size,
-                (3, pieces) => ReadKind::Split(pieces),
-                (kind, _) => return Err(Wrong::message(format!("read of kind {kind}"))),
-            },
-        })),
+        (8, 7) => read_read(input, false)?,
+        (11, 7) => read_read(input, true)?,
         (9, 2) => read_changes(input)?,
         (1, 8) => {
             let waits = input.bool()?;
@@ -155,6 +137,38 @@ pub fn read_changes(input: &mut Decoder<'_>) -> Read<ShardWork> {
         bytes: input.u32()?,
     };
     Ok(ShardWork::Changes(Box::new(read), input.bool()?))
+}
+
+fn write_read(read: &ShardRead, out: &mut Out<'_>) -> Written {
+    let tag = if matches!(read.kind, ReadKind::Spans { .. }) { 11 } else { 8 };
+    out.array(7)?.u8(tag)?.u64(read.at.0)?.u64(read.snapshot.0)?.encode(&*read.intents)?;
+    write_range(&read.range, out)?;
+    let (kind, amount) = match &read.kind {
+        ReadKind::Rows { is_backward, bytes } => (u8::from(*is_backward), *bytes),
+        ReadKind::Size => (2, 0),
+        ReadKind::Split(pieces) => (3, *pieces),
+        ReadKind::Spans { ranges, bytes } => {
+            write_list(ranges, out, write_range)?;
+            return out.u32(*bytes).map(drop);
+        }
+    };
+    out.u8(kind)?.u32(amount).map(drop)
+}
+
+fn read_read(input: &mut Decoder<'_>, has_spans: bool) -> Read<ShardWork> {
+    let (at, snapshot) = (Timestamp(input.u64()?), Timestamp(input.u64()?));
+    let (intents, range) = (input.decode::<Vec<u64>>()?.into(), read_range(input)?);
+    let kind = if has_spans {
+        ReadKind::Spans { ranges: list(input, read_range)?.into(), bytes: input.u32()? }
+    } else {
+        match (input.u8()?, input.u32()?) {
+            (kind @ (0 | 1), bytes) => ReadKind::Rows { is_backward: kind == 1, bytes },
+            (2, _) => ReadKind::Size,
+            (3, pieces) => ReadKind::Split(pieces),
+            (kind, _) => return Err(Wrong::message(format!("read of kind {kind}"))),
+        }
+    };
+    Ok(ShardWork::Read(Box::new(ShardRead { at, snapshot, intents, range, kind })))
 }
 
 /// Writes where the page after this one begins; the control plane reads the same form.

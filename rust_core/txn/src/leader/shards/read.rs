@@ -68,23 +68,32 @@ impl OpenRead {
     /// Reads, blocking on the disk if necessary.
     pub fn run(self) -> Result<ShardReply> {
         let (start, end) = &self.read.range;
-        let (is_backward, bytes_max) = match self.read.kind {
-            ReadKind::Rows { is_backward, bytes } => (is_backward, bytes.clamp(1, PAGE_BYTES_MAX)),
+        let whole = std::slice::from_ref(&self.read.range);
+        let (ranges, is_backward, bytes_max) = match &self.read.kind {
+            ReadKind::Rows { is_backward, bytes } => (whole, *is_backward, *bytes),
+            ReadKind::Spans { ranges, bytes } => (&**ranges, false, *bytes),
             ReadKind::Size => return self.reader.bytes_between(start, end).map(ShardReply::Size),
             ReadKind::Split(pieces) => {
-                let pieces = pieces.min(PIECES_MAX) as usize;
+                let pieces = PIECES_MAX.min(*pieces) as usize;
                 return self.reader.keys_between((start, end), pieces).map(ShardReply::Split);
             }
         };
         let direction = if is_backward { Direction::Backward } else { Direction::Forward };
-        let mut scan = self.reader.scan_towards(direction, start, end)?;
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        while bytes < bytes_max as usize
-            && let Some(it) = scan.next()?
-        {
-            let row = PageRow { key: it.key.to_vec(), bytes: it.row.to_vec(), version: it.version };
-            bytes += row.size_bytes();
-            rows.push(row);
+        let (mut rows, mut bytes, bytes_max) = (Vec::new(), 0, bytes_max.clamp(1, PAGE_BYTES_MAX));
+        for (from, to) in ranges {
+            if bytes >= bytes_max as usize {
+                break;
+            }
+            // Only the whole range was admitted.
+            let mut scan = self.reader.scan_towards(direction, from.max(start), to.min(end))?;
+            while bytes < bytes_max as usize
+                && let Some(it) = scan.next()?
+            {
+                let row =
+                    PageRow { key: it.key.to_vec(), bytes: it.row.to_vec(), version: it.version };
+                bytes += row.size_bytes();
+                rows.push(row);
+            }
         }
         let has_more = bytes >= bytes_max as usize;
         Ok(ShardReply::Page(Box::new(RowPage { rows, has_more, hidden: self.hidden })))

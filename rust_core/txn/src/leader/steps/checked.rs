@@ -170,6 +170,9 @@ impl GroupLeader {
         if !active.scope.keeps() && !has_tables {
             self.release(request);
         }
-        self.ask_barrier(context, request, Stage::Barrier);
+        if let Some(table) = self.get(request).job.queue() {
+            self.claims.contest(table, request);
+        }
+        self.read_in_turn(context, request);
     }
 }

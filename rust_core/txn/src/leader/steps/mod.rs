@@ -202,11 +202,7 @@ impl GroupLeader {
         let (memory, clock) = (context.shared.memory.clone(), context.shared.clock.clone());
         let active = self.get(request);
         let known = match &active.job {
-            Job::Steps(job)
-                if job.tables().len() > 1
-                    || job.planned.query.has_join()
-                    || job.planned.query.analysis.is_some() =>
-            {
+            Job::Steps(job) if job.planned.needs_statistics() => {
                 context.shared.catalog.known(job.tables(), &active.overlay)
             }
             _ => Vec::new(),

@@ -66,12 +66,19 @@ pub struct ShardRead {
 }
 
 /// The kind of result that a `ShardRead` returns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadKind {
     /// The first or last rows.
     Rows {
         /// Whether the last row comes first.
         is_backward: bool,
+        /// The page ends with the row that reaches this size.
+        bytes: u32,
+    },
+    /// The first rows of several parts of the range.
+    Spans {
+        /// Sorted and disjoint.
+        ranges: Arc<[KeyRange]>,
         /// The page ends with the row that reaches this size.
         bytes: u32,
     },

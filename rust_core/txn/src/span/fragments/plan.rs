@@ -1,7 +1,8 @@
 //! The planner's input and output, as CBOR, and the pruning of shards by a statement's parameters.
 //!
 //! ```text
-//! facts     [query, [table..], [equality..], [comparison..], [volatile function..], [listing aggregate..]]
+//! facts     [query, [table..], [equality..], [comparison..], [volatile function..],
+//!            [listing aggregate..], [min or max..]]
 //! table     [name, rows, [first set, count] | null, key column, its name, its type,
 //!            [indexed column..], [globally indexed column..]]
 //! plan      [gateway's query | null, reason, [pin..], [fragment..]]
@@ -19,7 +20,7 @@ use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{
-    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, listing_aggregates,
+    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, extreme_aggregates, listing_aggregates,
 };
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::same_keys;
@@ -203,16 +204,16 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
         volatility.is_none_or(|it| it == Volatility::Volatile)
     };
     let volatile = called.iter().copied().filter(is_volatile).collect();
-    let listing = listing_aggregates().collect();
+    let (listing, extremes) = (listing_aggregates().collect(), extreme_aggregates().collect());
+    let (equalities, comparisons) = (of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]));
     let mut bytes = Vec::new();
     let out = &mut Encoder::new(&mut bytes);
     let write = || -> Written {
-        out.array(6)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
+        out.array(7)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
         for (table, rows) in planned.tables.iter().zip(rows) {
             write_table(table, *rows, out)?;
         }
-        for oids in [of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]), volatile, listing]
-        {
+        for oids in [equalities, comparisons, volatile, listing, extremes] {
             write_list(&oids, out, |oid, out| out.u32(*oid).map(drop))?;
         }
         Ok(())

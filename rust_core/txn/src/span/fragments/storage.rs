@@ -7,8 +7,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_exec::{
-    Exchange, Fetch, Gathered, KeySpan, Neighbours, PlanReport, RowSource, ScannedRow, Storage,
-    StoredRow, VectorSearch,
+    Exchange, Fetch, Gathered, KeySpan, Neighbours, Place, PlanReport, RowSource, ScannedRow,
+    Storage, StoredRow, VectorSearch,
 };
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
@@ -95,6 +95,10 @@ impl Storage for TaskStorage {
         }
     }
 
+    fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
+        self.shards.prefetch(table, places)
+    }
+
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         let set = table.read_sets().next();
         let set = set.ok_or_else(|| Error::internal("a table is read in no shard"))?;
@@ -177,6 +181,10 @@ struct Concatenated {
 }
 
 impl RowSource for Concatenated {
+    fn skipped(&self) -> u64 {
+        self.sources.iter().map(|source| source.skipped()).sum()
+    }
+
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         for source in self.sources.iter_mut().skip(self.at) {
             if let Some(row) = source.next()? {

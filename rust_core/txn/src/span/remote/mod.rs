@@ -19,7 +19,7 @@ use phantom_mvcc::Reading;
 use phantom_runtime::{Coroutine, Mailbox, Pauser, Runtime, Steps};
 use phantom_types::QueryMemory;
 
-pub use self::pages::Pages;
+pub use self::pages::{Pages, RequestedSpans};
 pub use self::storage::RemoteStorage;
 use crate::gateway::{self, FlowEvent, Gateway, Input, Owner, Start};
 use crate::leader::cancelled;
@@ -44,9 +44,10 @@ pub struct Fetchers {
 
 impl Fetchers {
     /// A fetcher for one run of a statement, which keeps its snapshot registered.
-    pub fn create(&self, reading: Reading) -> Arc<Fetcher> {
+    pub fn create(&self, reading: Reading, reads_many_spans: bool) -> Arc<Fetcher> {
         let (queued, pauser) = Default::default();
-        Arc::new(Fetcher { node: self.clone(), queued, pauser, reading: Arc::new(reading) })
+        let (node, reading) = (self.clone(), Arc::new(reading));
+        Arc::new(Fetcher { node, queued, pauser, reading, reads_many_spans })
     }
 }
 
@@ -57,6 +58,8 @@ pub struct Fetcher {
     /// The pauser of the coroutine that is running the statement.
     pauser: Mutex<Option<Pauser>>,
     reading: Arc<Reading>,
+    /// Whether all leaders serve `ReadKind::Spans`.
+    pub reads_many_spans: bool,
 }
 
 impl Fetcher {
@@ -64,7 +67,7 @@ impl Fetcher {
     pub fn fork(&self) -> Arc<Self> {
         let (queued, pauser) = Default::default();
         let (node, reading) = (self.node.clone(), Arc::clone(&self.reading));
-        Arc::new(Self { node, queued, pauser, reading })
+        Arc::new(Self { node, queued, pauser, reading, reads_many_spans: self.reads_many_spans })
     }
 
     /// Queues a request. It is sent, with all others, when the run next waits.

@@ -2,7 +2,8 @@
 //!
 //! A lookup costs a round trip, so after a few of them a request reads ahead. The size of a page doubles while pages
 //! are used again or a scan goes on, and halves otherwise. So lookups in key order, and those in small tables, mostly
-//! hit the cache, and random lookups in a large table move few bytes.
+//! hit the cache, and random lookups in a large table move few bytes. Where the executor announces its next
+//! keys or spans, one request fetches them all.
 
 use std::sync::OnceLock;
 
@@ -19,6 +20,8 @@ use crate::leader::work::{KeyRange, PageRow, ReadKind, RowPage, ShardRead, Shard
 const PAGE_BYTES_MIN: u32 = 1 << 10;
 const PAGE_BYTES_FIRST: u32 = 16 << 10;
 const PAGE_BYTES_MAX: u32 = 128 << 10;
+/// The size of the rows that a request for many spans returns.
+const SPANS_BYTES: u32 = 64 << 10;
 /// The cache of one shard is emptied beyond this many bytes.
 const CACHE_BYTES_MAX: usize = 256 << 10;
 /// This many requests for a relation read no further than they must.
@@ -36,6 +39,32 @@ pub struct Page {
 pub enum Wanted {
     Cached(Arc<Page>),
     Requested { slot: Slot, range: KeyRange, is_backward: bool },
+}
+
+/// A request for many spans of one shard.
+pub struct RequestedSpans<'a> {
+    pages: &'a Pages,
+    slot: Slot,
+    /// Sorted and disjoint.
+    ranges: Arc<[KeyRange]>,
+}
+
+impl RequestedSpans<'_> {
+    /// Waits for the rows, and caches a page for each span that they cover.
+    pub fn wait(self) -> Result<()> {
+        let RowPage { rows, has_more, .. } = self.pages.receive(&self.slot)?;
+        let reached = rows.last().filter(|_| has_more).map(|last| key_after(&last.key));
+        let (mut rows, mut pages) = (rows.into_iter().peekable(), Vec::new());
+        for (start, end) in self.ranges.iter() {
+            let end = reached.as_ref().map_or(end, |reached| reached.min(end));
+            if start < end {
+                let own = std::iter::from_fn(|| rows.next_if(|row| row.key < *end)).collect();
+                pages.push(self.pages.page((start.clone(), end.clone()), own)?);
+            }
+        }
+        self.pages.cache(&pages);
+        Ok(())
+    }
 }
 
 /// How a relation has been read.
@@ -133,13 +162,7 @@ impl Pages {
             Wanted::Cached(page) => return Ok(page),
             Wanted::Requested { slot, range, is_backward } => (slot, range, is_backward),
         };
-        let ShardReply::Page(page) = self.fetcher.wait(&slot)? else {
-            return Err(unexpected_reply());
-        };
-        let RowPage { mut rows, has_more, hidden } = *page;
-        let own = Arc::clone(&self.intents);
-        self.sight.get_or_init(|| Sight { at: self.snapshot.0, hidden: hidden.into(), own });
-
+        let RowPage { mut rows, has_more, .. } = self.receive(&slot)?;
         match rows.last().filter(|_| has_more) {
             Some(last) if is_backward => range.0.clone_from(&last.key),
             Some(last) => range.1 = key_after(&last.key),
@@ -148,18 +171,51 @@ impl Pages {
         if is_backward {
             rows.reverse();
         }
+        let page = self.page(range, rows)?;
+        self.cache(std::slice::from_ref(&page));
+        Ok(page)
+    }
+
+    /// Requests the disjoint ranges that no cached page begins, all at once.
+    pub(super) fn want_all(&self, mut ranges: Vec<KeyRange>) -> Option<RequestedSpans<'_>> {
+        let cache = self.cache.lock();
+        ranges.retain(|(start, end)| {
+            let before = cache.pages.range(..=start.clone()).next_back();
+            start < end && before.is_none_or(|(_, page)| page.range.1 <= *start)
+        });
+        ranges.sort_unstable();
+        let all = (ranges.first()?.0.clone(), ranges.last()?.1.clone());
+        let ranges: Arc<[KeyRange]> = ranges.into();
+        let slot =
+            self.request(all, ReadKind::Spans { ranges: Arc::clone(&ranges), bytes: SPANS_BYTES });
+        Some(RequestedSpans { pages: self, slot, ranges })
+    }
+
+    fn receive(&self, slot: &Slot) -> Result<RowPage> {
+        let ShardReply::Page(page) = self.fetcher.wait(slot)? else {
+            return Err(unexpected_reply());
+        };
+        let (hidden, own) = (page.hidden.as_slice(), Arc::clone(&self.intents));
+        self.sight.get_or_init(|| Sight { at: self.snapshot.0, hidden: hidden.into(), own });
+        Ok(*page)
+    }
+
+    fn page(&self, range: KeyRange, rows: Vec<PageRow>) -> Result<Arc<Page>> {
         let mut memory = self.fetcher.node.memory.share();
         let own_bytes = size_of::<Page>() + 2 * range.0.len() + range.1.len();
         memory.resize(own_bytes + rows.iter().map(PageRow::size_bytes).sum::<usize>())?;
-        let page = Arc::new(Page { range, rows, memory });
+        Ok(Arc::new(Page { range, rows, memory }))
+    }
+
+    fn cache(&self, pages: &[Arc<Page>]) {
+        let bytes: usize = pages.iter().map(|page| page.memory.held()).sum();
         let mut cache = self.cache.lock();
-        if cache.bytes + page.memory.held() > CACHE_BYTES_MAX {
+        if cache.bytes + bytes > CACHE_BYTES_MAX {
             cache.pages.clear();
             cache.bytes = 0;
         }
-        cache.bytes += page.memory.held();
-        cache.pages.insert(page.range.0.clone(), Arc::clone(&page));
-        Ok(page)
+        cache.bytes += bytes;
+        cache.pages.extend(pages.iter().map(|page| (page.range.0.clone(), Arc::clone(page))));
     }
 
     /// Sends a request that is not for rows, and waits for its reply.

@@ -2,13 +2,13 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
-use phantom_exec::{Fetch, KeySpan, RowSource, ScannedRow, Storage, StoredRow};
+use phantom_exec::{Fetch, KeySpan, Place, RowSource, ScannedRow, Storage, StoredRow};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{OWN, Overlay};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
-use super::pages::{Page, Pages, Wanted, key_after};
+use super::pages::{Page, Pages, RequestedSpans, Wanted, key_after};
 use super::{Fetcher, unexpected_reply};
 use crate::catalog::schema_value;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
@@ -66,6 +66,17 @@ impl RemoteStorage {
     /// Whether the snapshot sees a version that the statement has read.
     pub fn sees(&self, version: Timestamp) -> bool {
         version == OWN || self.pages.snapshot_sees(version)
+    }
+
+    /// Requests the first rows of many places at once, unless they are cached.
+    pub fn request(&self, table: &Table, places: &[&Place]) -> Option<RequestedSpans<'_>> {
+        let relation = self.relation(table);
+        let range = |place: &&Place| match place {
+            Place::Key(key) => (relation.key(key), key_after(&relation.key(key))),
+            Place::Span(span) => whole_span(relation, span.bounds()),
+        };
+        let is_asked = !self.assumed_empty.contains(&relation.number);
+        is_asked.then(|| self.pages.want_all(places.iter().map(range).collect()))?
     }
 
     fn relation(&self, table: &Table) -> RelationId {

@@ -1,0 +1,1 @@
+"""TPC-C, written from version 5.11 of its specification."""

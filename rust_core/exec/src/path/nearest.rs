@@ -1,0 +1,55 @@
+//! Recognises `ORDER BY column <-> vector LIMIT k` on a column with an `hnsw` index.
+
+use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::catalog::Table;
+use phantom_types::vector::SearchSettings;
+
+use super::{Part, Wanted};
+use crate::program::Source;
+
+/// An order by distance that an index serves.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Nearest<'a> {
+    /// The position of the index among those of its table.
+    pub index: usize,
+    /// The sort key, and its operand that is the same for all rows.
+    pub distance: &'a Expr,
+    pub vector: &'a Expr,
+}
+
+impl<'a> Nearest<'a> {
+    /// The search that finds the wanted rows of a table, if there is one.
+    pub fn of(
+        (table, relation): (&Table, u16),
+        wanted: &Wanted<'a>,
+        settings: SearchSettings,
+    ) -> Option<Self> {
+        let (distance, key) = *wanted.order.first().filter(|_| wanted.is_top)?;
+        let ExprKind::Call(procedure, sides) = &distance.kind else { return None };
+        let [left, right] = sides.as_slice() else { return None };
+        if key.descending || key.nulls_first || !settings.uses_index {
+            return None;
+        }
+        table.indexes.iter().enumerate().find_map(|(at, index)| {
+            index.hnsw.filter(|hnsw| hnsw.metric.procedure() == *procedure)?;
+            let column = Part::Column(index.columns().next()?);
+            let mut sides = [(left, right), (right, left)].into_iter();
+            let (_, vector) = sides.find(|(side, _)| column.is(side, relation))?;
+            is_fixed(vector).then_some(Self { index: at, distance, vector })
+        })
+    }
+}
+
+/// Whether an expression has one value for all rows, which a second evaluation also yields.
+fn is_fixed(expr: &Expr) -> bool {
+    let is_of_query = |source: &Source| matches!(source, Source::Subquery(_) | Source::Failure(_));
+    !expr.draws()
+        && Source::of_all([expr]).iter().all(is_of_query)
+        && !expr.any(&mut |it| matches!(&it.kind, ExprKind::Subquery(it) if !is_repeatable(&it.nested.query)))
+}
+
+fn is_repeatable(query: &Query) -> bool {
+    let mut is_plain = query.locks.is_empty() && !query.draws() && query.derived().next().is_none();
+    query.for_each_query(&mut |inside| is_plain &= is_repeatable(inside));
+    is_plain
+}

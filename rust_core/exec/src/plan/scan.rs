@@ -1,0 +1,73 @@
+//! Plans the scan of one table.
+
+use phantom_base::sync::Arc;
+use phantom_query::bound::{Expr, ExprKind, SubqueryKind};
+
+use super::KeyFeed;
+use crate::estimate::{Estimate, Estimator};
+use crate::path::{Access, Finder, Nearest, Wanted};
+
+/// Rows of a table under conditions on it alone.
+#[derive(Debug)]
+pub(crate) struct ScanPlan<'q> {
+    pub relation: u16,
+    /// The conditions that the scan checks, in evaluation order.
+    pub conditions: Vec<&'q Expr>,
+    /// Conditions of the filter above it that name keys by the values of subqueries. If there are
+    /// any, the paths are chosen again once those values are known.
+    pub late: Vec<&'q Expr>,
+    /// The rows that are needed first, unless all are.
+    pub wanted: Option<Wanted<'q>>,
+    pub access: Access,
+    /// The search that replaces the access paths.
+    pub nearest: Option<Nearest<'q>>,
+    /// The feeds of the joins above.
+    pub feeds: Vec<Arc<KeyFeed>>,
+}
+
+impl<'q> ScanPlan<'q> {
+    /// Chooses the paths. `above` are the conditions with subqueries that a filter checks.
+    pub fn new(
+        relation: u16,
+        (conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
+        wanted: Option<Wanted<'q>>,
+        with: &Estimator<'_>,
+    ) -> Self {
+        let table = with.tables.get(usize::from(relation)).expect("the relations were checked");
+        let settings = with.compiler.eval.format.hnsw;
+        let nearest = wanted.as_ref().and_then(|it| Nearest::of((table, relation), it, settings));
+        let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it)).collect();
+        late.retain(|_| nearest.is_none());
+        let all = [conditions.as_slice(), &late].concat();
+        let finder = Finder { table, relation, conditions: &all, with };
+        let (access, needs_late) = finder.choose(wanted.as_ref(), nearest.is_some());
+        late.retain(|_| needs_late);
+        let has_better =
+            access.first().is_by_key() || access.paths.iter().any(|it| it.presorted > 0);
+        let nearest = nearest.filter(|_| !has_better);
+        Self { relation, conditions, late, wanted, access, nearest, feeds: Vec::new() }
+    }
+
+    /// The estimated rows that it returns.
+    pub fn rows(&self, with: &Estimator<'_>) -> Option<Estimate> {
+        let rows = with.scan(self.relation, &self.conditions)?;
+        // Only the paths know how few rows a list of row values or a subquery names.
+        let most = self.access.rows;
+        Some(if most < rows.rows / 2.0 { Estimate { rows: most, is_guess: true } } else { rows })
+    }
+
+    /// The same scan, for a consumer that needs these rows first.
+    pub fn wanting(&self, wanted: Wanted<'q>, with: &Estimator<'_>) -> Self {
+        Self::new(self.relation, (self.conditions.clone(), &self.late), Some(wanted), with)
+    }
+}
+
+/// Whether all subqueries of a condition have one value for the whole scan.
+fn is_late(condition: &Expr) -> bool {
+    !condition.any(&mut |expr| match &expr.kind {
+        ExprKind::Subquery(subquery) => {
+            subquery.kind != SubqueryKind::Scalar || expr.reads_columns()
+        }
+        _ => false,
+    })
+}

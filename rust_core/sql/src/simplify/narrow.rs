@@ -1,0 +1,196 @@
+//! Moves conditions and limits into the subqueries of FROM that could not be pulled up, so that their
+//! scans read fewer rows.
+//!
+//! A condition moves below a grouping if it reads only grouping keys, below windows if it reads only
+//! columns of every PARTITION BY, and into each arm of a set operation. It never crosses LIMIT, and
+//! volatile calls stay where they are. ORDER BY with LIMIT is copied into each arm of UNION ALL.
+
+use phantom_base::Set;
+use phantom_query::bound::{
+    Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Outer, Query, Rows, SetOperation, SortKey,
+    SubqueryKind,
+};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use super::spread::spread_constants;
+use super::{Values, all_of, conjuncts, replace};
+
+/// The most nodes of a condition into which more than plain columns are substituted.
+const GROWN_MAX: usize = 256;
+/// The most nodes that the copies of one condition may have together.
+const COPIES_MAX: usize = 100_000;
+/// The function of `+` over `bigint`.
+const INT8_PLUS: u32 = 463;
+
+/// Narrows the subqueries of a query, and then theirs.
+pub(super) fn narrow(query: &mut Query) {
+    spread_constants(query);
+    if query.derived().next().is_some() {
+        let own: Set<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
+        let mut conditions = conjuncts(query.filter.take());
+        for tree in &mut query.from {
+            into_tree(tree, &mut conditions, &own);
+        }
+        query.filter = all_of(conditions);
+        copy_limit(query);
+    }
+    query.for_each_query_mut(&mut narrow);
+}
+
+/// Moves conditions on the rows of a tree into its subqueries, as far as possible.
+fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
+    match tree {
+        JoinTree::Relation(_) | JoinTree::Join { kind: JoinKind::Full, .. } => {}
+        JoinTree::Derived(derived) => conditions.retain(|it| !into_derived(derived, it, own)),
+        JoinTree::Join { kind, left, right, on } => {
+            let mut of_on = conjuncts(on.take());
+            into_tree(left, conditions, own);
+            into_tree(right, &mut of_on, own);
+            if *kind == JoinKind::Inner {
+                into_tree(left, &mut of_on, own);
+                into_tree(right, conditions, own);
+            }
+            *on = all_of(of_on);
+        }
+    }
+}
+
+/// Copies a condition into a derived relation. Returns whether it is then needed outside no more.
+fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool {
+    let relation = derived.relation;
+    let (mut reads_it, mut outer) = (false, Vec::new());
+    let must_stay = condition.any(&mut |expr| match &expr.kind {
+        ExprKind::Column { relation: of, attnum } if !own.contains(of) => {
+            outer.push(Outer { relation: *of, attnum: *attnum, value: expr.clone() });
+            false
+        }
+        ExprKind::Column { relation: of, .. } => {
+            reads_it = true;
+            *of != relation
+        }
+        ExprKind::Subquery(it) => it.kind != SubqueryKind::Scalar || !it.nested.outer.is_empty(),
+        _ => false,
+    });
+    if must_stay || !reads_it || condition.draws() {
+        return false;
+    }
+    match &mut derived.rows {
+        Rows::Query(nested) => into_nested(nested, (relation, condition), outer),
+        Rows::Set { of, .. }
+            if !condition.has_subquery() && condition.size() * of.len() <= COPIES_MAX =>
+        {
+            let filtered = of.iter_mut().map(|arm| add_condition(arm, relation, condition));
+            filtered.filter(|is_added| !is_added).count() == 0
+        }
+        _ => false,
+    }
+}
+
+/// Moves a condition, which also reads the `outer` columns of enclosing queries, into a subquery.
+fn into_nested(
+    nested: &mut Nested,
+    (relation, condition): (u16, &Expr),
+    outer: Vec<Outer>,
+) -> bool {
+    let is_same = |a: &Outer, b: &Outer| (a.relation, a.attnum) == (b.relation, b.attnum);
+    let is_renamed = |it: &Outer| nested.outer.iter().any(|own| is_same(own, it) && own != it);
+    if outer.iter().any(is_renamed) || !add_condition(&mut nested.query, relation, condition) {
+        return false;
+    }
+    for column in outer {
+        if !nested.outer.iter().any(|own| is_same(own, &column)) {
+            nested.outer.push(column);
+        }
+    }
+    true
+}
+
+/// Adds a condition on a query's results, which are the columns of `relation`, to its WHERE. Returns
+/// false if that could change the results.
+fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
+    let is_one_group = query.grouping.as_ref().is_some_and(|grouping| grouping.keys.is_empty());
+    if query.limit.is_some() || query.offset.is_some() || is_one_group || query.is_write() {
+        return false;
+    }
+    let mut values = Values::new();
+    let lacks_value = condition.any(&mut |expr| match expr.kind {
+        ExprKind::Column { relation: of, attnum } if of == relation => {
+            let value = attnum.checked_sub(1).and_then(|at| input_of(query, at));
+            value.map(|value| values.insert((relation, attnum), value)).is_none()
+        }
+        _ => false,
+    });
+    let grows = values.values().any(|value| value.size() > 2);
+    let size = || condition.size() * values.values().map(Expr::size).max().unwrap_or(1);
+    if lacks_value || grows && size() > GROWN_MAX {
+        return false;
+    }
+    let mut moved = condition.clone();
+    replace(&mut moved, &values);
+    query.filter = all_of(conjuncts(query.filter.take()).into_iter().chain([moved]).collect());
+    true
+}
+
+/// A query's target as an expression over its FROM, if rows that differ in it never affect each other.
+fn input_of(query: &Query, at: u16) -> Option<Expr> {
+    let mut value = query.targets.get(usize::from(at))?.expr.clone();
+    let is_apart = query.windows.iter().all(|window| window.partition.contains(&value))
+        && (query.distinct_on.is_empty() || query.distinct_on.contains(&at))
+        && !value.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_)));
+    if let Some(grouping) = &query.grouping {
+        put_keys(&mut value, &grouping.keys);
+    }
+    (is_apart && !value.draws() && !value.has_subquery()).then_some(value)
+}
+
+fn put_keys(expr: &mut Expr, keys: &[Expr]) {
+    match expr.kind {
+        ExprKind::GroupKey(at) => expr.clone_from(keys.get(usize::from(at)).expect("it was bound")),
+        _ => expr.for_each_operand_mut(&mut |operand| put_keys(operand, keys)),
+    }
+}
+
+/// If a query only returns the first rows of a subquery or of UNION ALL, gives each arm the same
+/// ORDER BY and limit.
+fn copy_limit(query: &mut Query) {
+    let is_plain = query.filter.is_none()
+        && query.grouping.is_none()
+        && query.windows.is_empty()
+        && query.locks.is_empty()
+        && !(query.distinct || query.with_ties);
+    let Some(limit) = rows_needed(query).filter(|_| is_plain) else { return };
+    let [JoinTree::Derived(derived)] = query.from.as_mut_slice() else { return };
+    let inside = |key: &SortKey| match query.targets.get(usize::from(key.target))?.expr.kind {
+        ExprKind::Column { relation, attnum } if relation == derived.relation => {
+            Some(SortKey { target: attnum.checked_sub(1)?, ..*key })
+        }
+        _ => None,
+    };
+    let Some(sort) = query.sort.iter().map(inside).collect::<Option<Vec<_>>>() else { return };
+    let arms = match &mut derived.rows {
+        Rows::Query(nested) => std::slice::from_mut(&mut nested.query),
+        Rows::Set { operation: SetOperation::Union, all: true, of } => of.as_mut_slice(),
+        _ => return,
+    };
+    for arm in arms {
+        let keeps_rows = arm.limit.is_none() && arm.offset.is_none() && !arm.has_locks();
+        if keeps_rows && (sort.is_empty() || arm.sort.is_empty() && arm.distinct_on.is_empty()) {
+            arm.sort.extend(&sort);
+            arm.limit = Some(limit.clone());
+        }
+    }
+}
+
+/// LIMIT plus OFFSET, if both are constants or parameters.
+fn rows_needed(query: &Query) -> Option<Expr> {
+    let is_plain =
+        |it: &Expr| !it.draws() && !it.reads_columns() && !it.has_subquery() && it.size() < 8;
+    let limit = query.limit.as_ref().filter(|it| is_plain(it))?;
+    let Some(offset) = &query.offset else { return Some(limit.clone()) };
+    let int8 = |kind| Expr { kind, ty: TypeId::INT8, typmod: NO_TYPMOD };
+    // LEAST keeps the sum in range, and reads NULL as a large number.
+    let most = Expr::constant(Datum::Int8(i64::MAX / 2), TypeId::INT8);
+    let bounded =
+        |it: &Expr| int8(ExprKind::Extreme { greatest: false, of: vec![it.clone(), most.clone()] });
+    is_plain(offset).then(|| int8(ExprKind::Call(INT8_PLUS, vec![bounded(limit), bounded(offset)])))
+}

@@ -1,0 +1,63 @@
+"""Drawn statements over drawn indexes have PostgreSQL's answers, whatever the statistics say."""
+
+import os
+import re
+
+import pytest
+from kit.databases import fresh_database
+from kit.drawn_paths import ROWS, SKEW, Paths
+from kit.spread import distribute
+
+FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "30")))
+STATEMENTS = 30
+STEPS = ("Index Scan", "Index Union Scan", "Lookup Cond", "Presorted Key", "Within Groups")
+
+
+def answer(db, sql):
+    with db.transaction(force_rollback=True):
+        return db.execute(sql).fetchall()
+
+
+def compare(oracle, port, seed, *, is_distributed=False):
+    """Fail with the shortest statements whose answers differ; return the steps of their plans."""
+    drawn, wrong, steps = Paths(seed), [], set()
+    schema = drawn.schema()
+    with (
+        fresh_database(oracle, "paths") as theirs,
+        fresh_database(port, "paths") as ours,
+        theirs.connect() as wanted,
+        ours.connect() as found,
+    ):
+        # The third stage sees its own uncommitted writes, and the last one committed deletes.
+        stages = (";".join(schema), "ANALYZE", f"BEGIN; {SKEW}", "COMMIT")
+        for stage in stages:
+            for db in (wanted, found):
+                db.execute(stage)
+            for table in ROWS if is_distributed and stage == stages[0] else ():
+                distribute(found, table, "id", shards=3)
+            for sql in (drawn.statement() for _ in range(STATEMENTS)):
+                if answer(found, sql) != answer(wanted, sql):
+                    wrong.append(f"after {stage[:7]}: {sql}")
+                plan = str(answer(found, f"EXPLAIN {sql}"))
+                steps.update(re.findall("|".join(STEPS), plan))
+    assert not wrong, "\n".join([f"seed {seed}", *schema, *sorted(wrong, key=len)[:5]])
+    return steps
+
+
+def test_answers_do_not_depend_on_the_path(oracle, shared_node):
+    assert "Index Scan" in compare(oracle, shared_node.pg.port, SEEDS[0])
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_nor_do_those_of_many_more_which_use_every_path(oracle, shared_node):
+    used = set().union(*(compare(oracle, shared_node.pg.port, seed) for seed in SEEDS))
+    assert used == set(STEPS)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_nor_do_those_of_distributed_tables(oracle, sharding_cluster):
+    for seed in SEEDS[::3]:
+        compare(oracle, sharding_cluster.nodes[0].pg.port, seed, is_distributed=True)
