@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
+from kit.databases import fresh_database
 from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
 from kit.gauges import metric
@@ -155,6 +156,20 @@ def test_remote_shards_are_read_in_pages_under_a_transactions_own_writes(
         for sql in [*script, "DROP TABLE paged"]:
             theirs, ours = wanted.query(sql), found.query(sql)
             assert (ours.errors, ours.rows) == ([], theirs.rows), sql
+
+
+@pytest.mark.slow
+def test_many_spans_of_remote_shards_take_few_round_trips(empty_node: NodeProcess) -> None:
+    with fresh_database(empty_node.pg.port) as made, made.connect() as db:
+        db.execute("CREATE TABLE lines (k int, n int, PRIMARY KEY (k, n))")
+        db.execute("INSERT INTO lines SELECT n / 3, n % 3 FROM generate_series(0, 5999) n")
+        db.execute("SELECT create_distributed_table('lines', 'k', shard_count => 4)")
+        db.execute("SET phantom.pushdown = off")
+        keys = list(range(0, 2000, 10))
+        before = metric(empty_node, "phantomdb_remote_shard_reads_total")
+        found = db.execute("SELECT count(*), sum(k) FROM lines WHERE k = ANY (%s)", [keys])
+        assert found.fetchall() == [(3 * len(keys), 3 * sum(keys))]
+        assert 0 < metric(empty_node, "phantomdb_remote_shard_reads_total") - before <= 4 * 4
 
 
 def test_every_undistributed_table_is_of_a_file() -> None:

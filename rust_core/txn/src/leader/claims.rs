@@ -34,7 +34,10 @@ impl Claims {
 
     /// Ends the turns of requests that no longer read, and returns one whose turn has come.
     #[inline]
-    pub fn next<'a>(&mut self, stage: impl Fn(RequestId) -> Option<&'a Stage>) -> Option<RequestId> {
+    pub fn next<'a>(
+        &mut self,
+        stage: impl Fn(RequestId) -> Option<&'a Stage>,
+    ) -> Option<RequestId> {
         let mut next = None;
         self.0.retain(|_, line| {
             while let Some(first) = line.front().copied() {

@@ -20,7 +20,8 @@ use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{
-    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, extreme_aggregates, listing_aggregates,
+    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, extreme_aggregates,
+    listing_aggregates,
 };
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::same_keys;
