@@ -1,0 +1,88 @@
+"""Commands read as many rows as Redis documents steps, and a pipeline shares its commits."""
+
+import pytest
+from kit.gauges import metric
+from kit.resp import Raw, frame
+
+READ = "phantomdb_keys_read_total"
+#: Each reads a bounded number of rows, or few more for each level of a tree. N is half the size.
+BOUNDED = {
+    "RPUSH l done; LREM l -1 done": 100,
+    "LPUSH l done; LREM l 1 done": 100,
+    "LPOS l 3; LPOS l LAST RANK -1; LINDEX l N": 100,
+    "LINSERT l AFTER 2 new; LREM l 1 new": 150,
+    "SINTER t few; SINTERCARD 2 t few; SDIFF few t": 100,
+    "ZINTER 2 z few; ZINTERCARD 2 z t2; ZDIFF 2 few z": 100,
+    "ZRANK z N": 600,
+    "ZREVRANK z N": 600,
+    "ZRANGE z N N": 600,
+    "ZRANGEBYSCORE z 0 +inf LIMIT N 2": 600,
+    "ZCOUNT z 7 (LAST": 1_200,
+    "ZINCRBY z 1 N; ZINCRBY z -1 N": 100,
+    "XRANGE x N + COUNT 2; XLEN x; XREAD COUNT 2 STREAMS x N": 100,
+    "XADD x * f 1; XREADGROUP GROUP g bo COUNT 2 STREAMS x >": 100,
+    "XPENDING x g; XPENDING x g - + 2 bo; XAUTOCLAIM x g bo 0 N COUNT 2": 150,
+}
+#: Each reads its collection once.
+WHOLE = ["LRANGE l 0 -1", "HGETALL h", "SMEMBERS t", "ZRANGE z 0 -1", "XRANGE x - +"]
+
+
+def fill(raw, size):
+    for first in range(0, size, 1_000):
+        numbers = range(first, first + 1_000)
+        pairs = [part for it in numbers for part in (it, it)]
+        raw.pipeline([["RPUSH", "l", *numbers], ["SADD", "t", *numbers]])
+        raw.pipeline([["HSET", "h", *pairs], ["ZADD", "z", *pairs]])
+        raw.pipeline([["MULTI"], *(["XADD", "x", f"{it}-1", "f", 1] for it in numbers), ["EXEC"]])
+    raw.pipeline([["SADD", "few", 1, 2], ["SADD", "t2", 3], ["XGROUP", "CREATE", "x", "g", 0]])
+    for _ in range(0, size, 1_000):
+        raw("XREADGROUP", "GROUP", "g", "ann", "COUNT", 900, "STREAMS", "x", ">")
+
+
+def rows_read(node, raw, text, size):
+    """Return the rows that commands read. Background work adds some, so the least counts."""
+    numbers = {"N": size // 2 + 77, "LAST": size - 1, "(LAST": f"({size - 1}"}
+    counts = []
+    for _ in range(3):
+        before = metric(node, READ)
+        for command in text.split(";"):
+            reply = raw(*(numbers.get(word, word) for word in command.split()))
+            assert not isinstance(reply, str) or not reply.startswith(("-", "$-", "*-")), command
+        counts.append(metric(node, READ) - before)
+    return min(counts)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("size", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
+def test_commands_read_only_the_rows_that_they_need(cache_node, raw, size):
+    fill(raw, size)
+    whole = {it: rows_read(cache_node, raw, it, size) / size for it in WHOLE}
+    assert {it: ratio for it, ratio in whole.items() if not 1 <= ratio < 1.2} == {}
+    counts = {it: rows_read(cache_node, raw, it, size) for it in BOUNDED}
+    assert {it: count for it, count in counts.items() if count > BOUNDED[it]} == {}
+
+
+def test_the_first_member_is_found_without_passing_those_that_were_removed(cache_node, raw):
+    raw("ZADD", "z", *(part for it in range(300) for part in (10**9 + it, f"later{it}")))
+    for first in range(0, 4_000, 1_000):
+        raw("ZADD", "z", *(part for it in range(first, first + 1_000) for part in (it, it)))
+        assert raw("ZREMRANGEBYSCORE", "z", 0, first + 1_000) == ":1000"
+    assert rows_read(cache_node, raw, "ZRANGEBYSCORE z -inf +inf LIMIT 0 1", 0) < 400
+
+
+@pytest.mark.parametrize("words", [("SET",), ("HSET", "field")], ids=lambda it: it[0])
+def test_concurrent_pipelines_take_about_one_commit_each(cache_node, raw, words):
+    def commits():
+        paths = ("one_group", "several_groups")
+        return sum(metric(cache_node, f'phantomdb_commits_total{{path="{it}"}}') for it in paths)
+
+    raw("HSET", "warm", "f", 1)
+    with Raw(cache_node.resp.port) as other:
+        before = commits()
+        for start in range(0, 320, 32):
+            for at, client in enumerate((raw, other)):
+                keys = range(start + 16 * at, start + 16 * at + 16)
+                client.socket.sendall(b"".join(frame(words[0], k, *words[1:], 1) for k in keys))
+            assert len({it.read() for it in (raw, other) for _ in range(16)}) == 1
+    assert 10 <= commits() - before <= 25
+    assert raw("DBSIZE") == ":321"
