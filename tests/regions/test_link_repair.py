@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from kit import resolvers
 from kit.cluster import session
-from kit.regions import conflicts, linked, refusal, rows, run_sql, wait_equal, wait_for
+from kit.regions import conflicts, linked, refusal, rows, run_sql, wait_equal, wait_for, wait_state
 
 pytestmark = pytest.mark.slow
 
@@ -156,6 +156,19 @@ def test_a_partial_index_on_an_expression_is_repaired_in_the_first_copy(pair, tm
         schema.run(schema.us, "INSERT INTO {s}.t VALUES (5, NULL, true), (6, NULL, true)")
         schema.start()
         assert schema.equal("t", "id") == [(1,), (3,), (4,), (5,), (6,)]
+
+
+def test_a_new_constraint_pauses_the_link_until_both_clusters_have_it(pair, tmp_path):
+    table = "CREATE TABLE {s}.t (id int PRIMARY KEY, v int)"
+    with declared(pair, tmp_path, table, ["t"]) as schema:
+        schema.start()
+        unique = "ALTER TABLE {s}.t ADD UNIQUE (v)"
+        schema.run(schema.eu, unique)
+        wait_state(schema.link, schema.eu, schema.name, "paused")
+        schema.run(schema.eu, "INSERT INTO {s}.t VALUES (2, 7)")
+        schema.run(schema.us, "INSERT INTO {s}.t VALUES (1, 7)")
+        schema.run(schema.us, unique)
+        assert schema.equal("t") == [(1, 7)]
 
 
 SPREAD = """

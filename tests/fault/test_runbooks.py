@@ -1,0 +1,179 @@
+"""The runbooks' steps, with the commands as they are written there.
+
+`ELSEWHERE` names the tests of those that need a failing device or many lost nodes.
+"""
+
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+import redis
+from kit.applications import dsn_of
+from kit.backups import attempt, back_up, run
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.members import wait_state, wait_voters
+from kit.regions import linked, rows, run_sql, wait_equal
+from kit.regions import wait_state as wait_link
+from kit.resp import client
+from kit.runbooks import RUNBOOKS, command_of, quoted_in
+from kit.steady import settled
+
+import phantomdb
+from phantomdb.tools.processes import COMMAND
+
+pytestmark = pytest.mark.timeout(600)
+PATIENT = (*COMMAND, "--network", "shared")
+ELSEWHERE = {
+    "Quorum is lost": "fault/test_recover.py",
+    "A shard has no leader": "fault/test_abandon.py",
+    "The serving process restarts": "integration/test_serving_process.py",
+    "A disk is full": "fault/test_full_disk.py",
+    "A disk is slow": "fault/test_hung_disk.py",
+    "A clock is wrong": "fault/test_clocks.py",
+    "A statement fails with an internal error": "integration/test_panics.py",
+    "Statements run out of memory": "fault/test_sql_memory.py",
+    "The control plane is unresponsive": "integration/test_operators.py",
+}
+
+
+def step(title, beginning, *more, **places):
+    """Run a runbook's command, which must succeed, and return its output."""
+    done = attempt(*command_of(title, beginning, **places), *more)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def alone(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("alone")
+    with running_cluster(folder, nodes=1, serves_resp=True) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture
+def three(tmp_path):
+    with running_cluster(tmp_path, command=PATIENT) as cluster:
+        with session(cluster.nodes[0]) as db:
+            settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS t AS SELECT 7 AS v"))
+        yield cluster
+
+
+def test_every_runbook_has_a_test():
+    titles = re.findall(r"^## (.*)", RUNBOOKS.read_text(), re.MULTILINE)
+    here = re.findall(r'title = "(.*)"', Path(__file__).read_text())
+    assert not set(titles) - set(here) - set(ELSEWHERE)
+    assert all((Path(__file__).parents[1] / it).exists() for it in ELSEWHERE.values())
+
+
+def test_a_node_is_down(three):
+    title = "A node is down"
+    down = leader_of(three, ROWS_GROUP)
+    other = next(it for it in three.nodes if it is not down)
+    down.kill()
+    wait_state([other], down, quoted_in(title, "unreachable"))
+    with session(other) as db:
+        settled(lambda: db.execute("UPDATE t SET v = 8"))
+    down.start()
+    down.wait_ready()
+
+    def is_streaming():
+        listed = step(title, "ha list", address=other.admin)
+        return re.search(rf"{down.name} .*{quoted_in(title, 'streaming')}", listed)
+
+    wait_until(other, "it streams", is_streaming)
+    assert rows(down, "SELECT v FROM t") == [(8,)]
+
+
+def test_a_node_with_corrupt_data_is_set_aside_and_its_disk_is_replaced(three):
+    title = "Data is corrupt"
+    sick = leader_of(three, ROWS_GROUP)
+    other, last = (it for it in three.nodes if it is not sick)
+    step(title, "ha switchover", "--yes", address=other.admin)
+    wait_until(other, "another leads", lambda: leader_of(three, ROWS_GROUP) is not sick)
+    sick.stop()
+    sick.start(*quoted_in(title, "--tags").split())
+    sick.wait_ready()
+    assert rows(sick, "SELECT v FROM t") == [(7,)]
+    sick.stop()
+
+    title = "A disk is lost"
+    shutil.rmtree(sick.directory)
+    wait_state([other, last], sick, "stopped")
+    new = three.add(quoted_in(title, "--replace"), name=sick.name)
+    wait_voters([other, last, new], 3)
+    last.kill()
+    assert rows(new, "SELECT v FROM t") == [(7,)]
+
+
+def test_the_cache_is_full(alone):
+    title = "The cache is full"
+    limit, policy = (quoted_in(title, f"CONFIG SET maxmemory{it}`") for it in ("", "-policy"))
+    with client(alone) as cache:
+
+        def is_refused():
+            try:
+                return not cache.set("new", "x")
+            except redis.exceptions.OutOfMemoryError:
+                return True
+
+        cache.mset({f"k{it}": "x" * 10_000 for it in range(200)})
+        for cure in (f"{limit} 100mb", f"{policy} allkeys-lru"):
+            cache.execute_command(*limit.split(), "1mb")
+            wait_until(alone, "it is full", is_refused)
+            assert cache.get("k0")
+            cache.execute_command(*cure.split())
+            wait_until(alone, "it takes writes", lambda: not is_refused())
+
+
+def test_backups_have_stopped_and_then_are_given_up(alone, tmp_path):
+    title = "Backups have stopped"
+    back_up(alone, tmp_path, quoted_in(title, "backup create").split()[1])
+    before = step(title, "backup list", "--json", DIR=tmp_path)
+    run_sql([alone], "CREATE TABLE written_later (k int)")
+    back_up(alone, tmp_path, quoted_in(title, "follow"))
+    assert step(title, "backup list", "--json", DIR=tmp_path) != before
+
+    title = "A backup, feed or link is behind"
+    [name] = (it["name"] for it in run(*command_of(title, "hold list", address=alone.admin)))
+    step(title, "hold release", NAME=name, address=alone.admin)
+    assert name not in step(title, "hold list", address=alone.admin)
+
+
+def test_a_link_is_not_running(alone, tmp_path):
+    title = "A link is not running"
+    with running_cluster(tmp_path, nodes=1) as other:
+        pair = (alone, other.nodes[0])
+        run_sql(pair, "CREATE TABLE stock (k int PRIMARY KEY)")
+        with linked("shop", pair, "stock", tmp_path) as link:
+            link.start()
+            wait_link(link, alone, "shop", "running")
+            link.stop()
+            run_sql([alone], "INSERT INTO stock VALUES (1)")
+            assert re.search("shop .*stopped", step(title, "region status", address=alone.admin))
+            link.start()
+            assert wait_equal(link, pair, "SELECT k FROM stock") == [(1,)]
+            link.stop()
+        step(title, "region unlink", "shop", "--yes", "--other", pair[1].admin, address=alone.admin)
+        assert "shop" not in step(title, "region status", address=alone.admin)
+
+
+def test_sagas_do_not_finish(alone):
+    title = "Sagas do not finish"
+    failures, dsn = [phantomdb.Refused("no courier")], dsn_of([alone])
+
+    def ship(_):
+        if failures:
+            raise failures.pop()
+
+    saga = phantomdb.Saga("order")
+    saga.step(name="charge", pivot=True)(lambda _: None)
+    saga.step(name="ship")(ship)
+    with phantomdb.connect(dsn) as app:
+        waiting = app.sagas.start(saga, {}, key="order-81")
+        assert re.search("order .*running", step(title, "saga list`", "--dsn", dsn))
+        with app.sagas.worker(saga):
+            assert waiting.wait(60) == "stuck"
+            assert "order-81" in step(title, "saga list --state stuck", "--dsn", dsn)
+            assert attempt("saga", "retry", "order-81", "--dsn", dsn).returncode == 0
+            assert waiting.wait(60) == "done"
