@@ -108,6 +108,20 @@ def send(address, method, path, body=None, headers=None):
         connection.close()
 
 
+def ok(node, method, path, body=None):
+    """Send a request that must succeed, and return its reply."""
+    status, reply = send(node.search, method, path, body)
+    assert status < 300, reply
+    return reply
+
+
+def refusal(node, method, path, body=None, headers=None):
+    """Send a request that must fail, and return its status and its reason."""
+    status, reply = send(node.search, method, path, body, headers)
+    assert status >= 400, reply
+    return status, reply["error"]["reason"]
+
+
 def wait_green(node, index="", nodes=None):
     """Wait until every replica of an index is searchable, and none is moving."""
 

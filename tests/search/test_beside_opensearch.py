@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from kit import search_requests
 from kit.opensearch import has_opensearch, opensearch
 from kit.search import client_of, corpus, load, send
 
@@ -23,6 +24,9 @@ def servers(search_node):
         for server in (search_node, peer):
             with client_of(server) as client:
                 client.indices.refresh(index=load(client, DOCUMENTS, replicas=0, name="same"))
+                for name, (mappings, documents) in search_requests.INDEXES.items():
+                    load(client, documents, replicas=0, name=name, mappings=mappings)
+                    client.indices.refresh(index=name)
         yield search_node, peer
 
 
@@ -46,9 +50,9 @@ def differences(ours, theirs, path=""):
 
 def compare(servers, method, path, body=None):
     (status, ours), (wanted, theirs) = (send(it.search, method, path, body) for it in servers)
-    assert status == wanted, (ours, theirs)
+    assert status == wanted, (method, path, body, ours, theirs)
     if "error" not in theirs:
-        assert list(differences(ours, theirs))[:6] == []
+        assert list(differences(ours, theirs))[:6] == [], (method, path, body)
 
 
 def aggregation(kind, **options):
@@ -146,12 +150,14 @@ BODIES = [
 ]
 
 
-@pytest.mark.parametrize("query", QUERIES, ids=lambda it: next(iter(it)))
+@pytest.mark.parametrize(
+    "query", [*QUERIES, *search_requests.QUERIES], ids=lambda it: next(iter(it))
+)
 def test_a_query_has_equal_hits_and_scores(servers, query):
     compare(servers, "POST", "/same/_search", {"query": query, "_source": False})
 
 
-@pytest.mark.parametrize("body", BODIES)
+@pytest.mark.parametrize("body", [*BODIES, *search_requests.BODIES])
 def test_pages_aggregations_and_refusals_are_equal(servers, body):
     compare(servers, "POST", "/same/_search?typed_keys=true", body)
 
@@ -186,3 +192,31 @@ def test_writes_and_dynamic_mappings_are_equal(servers):
         ("GET", "/written/_search", None),
     ]:
         compare(servers, method, path, body)
+
+
+@pytest.mark.parametrize("query", search_requests.TEXT_QUERIES, ids=json.dumps)
+def test_query_strings_have_equal_hits_and_scores(servers, query):
+    compare(servers, "POST", "/prose/_search", {"query": query, "_source": False, "size": 20})
+
+
+@pytest.mark.parametrize(("path", "body"), search_requests.READS)
+def test_reads_of_other_mappings_are_equal(servers, path, body):
+    compare(servers, "POST" if body else "GET", path, body)
+
+
+@pytest.mark.parametrize("name", search_requests.SESSIONS)
+def test_index_management_is_equal(servers, name):
+    for request in search_requests.SESSIONS[name]:
+        compare(servers, *request)
+
+
+@pytest.mark.parametrize("sources", search_requests.COMPOSITES)
+def test_all_pages_of_a_composite_aggregation_are_equal(servers, sources):
+    after, pages = {}, 0
+    while after is not None:
+        body = aggregation("composite", sources=sources, size=7, **after)
+        body["aggs"]["it"]["aggs"] = {"most": {"max": {"field": "n"}}}
+        compare(servers, "POST", "/same/_search", body)
+        page = send(servers[0].search, "POST", "/same/_search", body)[1]["aggregations"]["it"]
+        after, pages = {"after": page["after_key"]} if page["buckets"] else None, pages + 1
+    assert pages > 2

@@ -126,7 +126,7 @@ def test_a_bad_bulk_item_fails_alone_and_writes_of_one_id_keep_their_order(clien
         *(action("index", "1"), {"n": 1}, action("index", "2"), {"n": "two"}),
         *(action("create", "1"), {"n": 3}, action("index", "3"), "{not json"),
         *(action("update", "1"), {"doc": {"n": 4}}, action("delete", "9")),
-        *(action("index", "4", routing="x"), {"n": 5}, action("index", "5"), {"n.sub": 1}),
+        *(action("index", "4", pipeline="x"), {"n": 5}, action("index", "5"), {"n.sub": 1}),
         *(action("index", "6"), {"n": 6}, action("delete", "6"), action("index", "x" * 513), {}),
         *({"index": {"_index": "Bad Name"}}, {}),
     )
@@ -329,7 +329,7 @@ def nested(depth):
         ("{", "invalid JSON"),
         ("[" * 5_000, "invalid JSON"),
         ({"highlight": {}}, "[highlight]"),
-        ({"query": {"fuzzy": {"title": "x"}}}, "unknown query [fuzzy]"),
+        ({"query": {"fuzzy": {"title": "x"}}}, "unsupported query [fuzzy]"),
         ({"query": {"term": {"nothing": {"value": 1, "colour": 2}}}}, "[colour]"),
         ({"query": {"term": {"n": "one"}}}, "must be a number"),
         ({"query": {"range": {"at": {"gt": "now-1x"}}}}, "date math"),
@@ -342,7 +342,7 @@ def nested(depth):
         ({"sort": "n", "search_after": [1, 2]}, "search_after has 2"),
         ({"pit": {"id": "x"}}, "point in time"),
         ({"aggs": {"a": {"avg": {"field": "category"}}}}, "not supported for [avg]"),
-        ({"aggs": {"a": {"top_hits": {}}}}, "Unknown aggregation type"),
+        ({"aggs": {"a": {"geo_bounds": {}}}}, "unsupported aggregation [geo_bounds]"),
         ({"aggs": {"a": {"histogram": {"field": "price", "interval": 1e-7}}}}, "too many buckets"),
         (
             {"aggs": {"a": {"date_histogram": {"field": "at", "fixed_interval": "1ms"}}}},

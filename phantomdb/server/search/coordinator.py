@@ -3,28 +3,30 @@
 Shards share no snapshot. Each answers from one state, which has every acknowledged write.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from http import HTTPStatus
+from typing import Any
 
 import trio
 
-from phantomdb.base.budget import OverBudget, Spending, charge, current
+from phantomdb.base.budget import OverBudget, Spending, charge, current, ungrouped_overruns
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
-from phantomdb.server.search import values
-from phantomdb.server.search.aggregations.base import Round, reduce_all
-from phantomdb.server.search.errors import SearchError
+from phantomdb.server.search import follow_ups, values
+from phantomdb.server.search.aggregations.base import FollowUp, Round, compile_all, reduce_all
+from phantomdb.server.search.errors import Misfit, SearchError, misfit
 from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.leaves import boolean, boosted, either
+from phantomdb.server.search.query.pages import HITS_AT_ONCE, WINDOW_MAX, check_window
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.sorting import Hit
 from phantomdb.server.search.shards.executor import OUTDATED, QueryExecutor, ShardCall
 from phantomdb.server.search.values import Json
 
-#: How many hits are merged or formatted between two pauses.
-_HITS_AT_ONCE = 256
 #: How long the release of a pin may take. One that is missed expires by itself.
 CLOSE_S = 2.0
 #: About the memory of one shard's call and its task.
@@ -56,6 +58,9 @@ class Result:
     body: Json
     last: Hit | None
     nodes: dict[int, int]
+    follow_ups: Sequence[FollowUp] = ()
+    #: Whether the mapping of an index, as this node has cached it, made its shards fail.
+    has_misfits: bool = False
 
 
 def context_missing(why: str) -> SearchError:
@@ -78,28 +83,52 @@ class Coordinator:
     ) -> Result:
         """Run a request that arrived at `began`. Raises `SearchError` or `Outdated`."""
         now_ms = (lambda: search.now_ms) if search.now_ms else cache(self._now_ms)
-        round_ = Round(sum(len(it.groups) for it in indexes), search.has_typed_keys)
-        if not indexes:
-            _compile(search, Compiler("", {}, now_ms), round_, validates_only=True)
-        result = await self._round(search, indexes, round_, began, pin, now_ms)
-        if round_.is_inexact:
-            again = Round(round_.shard_count, search.has_typed_keys, wants_all_terms=True)
-            pin = pin and replace(pin, nodes=result.nodes)
-            # If it has too many terms, or is too late, the first result states its error bound.
-            budget = current()
-            part = budget and budget.part()
-            try:
-                with Spending(part):
-                    exact = await self._round(search, indexes, again, began, pin, now_ms)
-            except (SearchError, OverBudget):
-                if part:
-                    part.release(part.charged_bytes)
-            else:
-                result = exact if len(exact.nodes) >= len(result.nodes) else result
+        if not search.is_scroll:
+            limits = (it.definition.settings.get("max_result_window") for it in indexes)
+            check_window(
+                search.skip + search.size, min(map(int, filter(None, limits)), default=WINDOW_MAX)
+            )
+        result = await self._complete(search, indexes, began, pin, now_ms)
         took_s = trio.current_time() - began
         self._metrics.timings["query_seconds"].add(took_s)
-        self._metrics.counts["partial_results"] += len(result.nodes) < round_.shard_count
+        self._metrics.counts["partial_results"] += result.body["_shards"]["failed"] > 0
         result.body["took"] = int(1_000 * took_s)
+        return result
+
+    async def _complete(
+        self,
+        search: Search,
+        indexes: Sequence[Index],
+        began: float,
+        pin: Pin | None,
+        now_ms: Callable[[], int],
+    ) -> Result:
+        """Run the first round of a search, and those that its result calls for."""
+        first = follow_ups.first_search(search)
+        shard_count = sum(len(it.groups) for it in indexes)
+        new_round = partial(Round, shard_count, search.has_typed_keys, search.has_plain_total)
+        if not indexes:
+            _compile(first, None, now_ms, new_round())
+        result = await self._round(first, indexes, round_ := new_round(), began, pin, now_ms)
+        opened = pin and replace(pin, nodes=result.nodes)
+
+        async def run(further: Search) -> Json:
+            return (await self._complete(further, indexes, began, opened, now_ms)).body
+
+        try:
+            if round_.is_inexact:
+                again = new_round(wants_all_terms=True)
+                exact = partial(self._round, first, indexes, again, began, opened, now_ms)
+                result = await (exact() if round_.is_incomplete else _refined(result, exact))
+            if result.follow_ups or search.collapse:
+                with ungrouped_overruns():
+                    await follow_ups.complete(search, result.body, result.follow_ups, run)
+        except BaseException:
+            if pin and pin.nodes is None:
+                calls = [it for index in indexes for it in shard_calls(index, {}, pin=opened)]
+                with trio.CancelScope(shield=True), Spending(None):
+                    await self.close_pin(pin.id, calls)
+            raise
         return result
 
     async def _round(
@@ -111,16 +140,25 @@ class Coordinator:
         pin: Pin | None,
         now_ms: Callable[[], int],
     ) -> Result:
-        calls, absent = [], {}
+        calls: list[ShardCall] = []
+        misfits: list[ShardCall] = []
+        absent = {}
         for index in indexes:
-            compiler = Compiler(index.name, index.definition.fields, now_ms)
-            request, absent[index.name] = _compile(search, compiler, round_)
-            charge(len(index.groups) * (len(values.dumps(request)) + _CALL_BYTES))
-            calls += shard_calls(index, request, search.staleness_ms, pin)
+            try:
+                request, absent[index.name] = _compile(search, index, now_ms, round_)
+            except Misfit as error:
+                if pin or not search.allows_partial:
+                    raise
+                misfits += [replace(it, error=error) for it in shard_calls(index, {})]
+            else:
+                charge(len(index.groups) * (len(values.dumps(request)) + _CALL_BYTES))
+                calls += shard_calls(index, request, search.staleness_ms, pin)
             await round_.pacer.pause()
+        if not calls and misfits and misfits[0].error:
+            raise misfits[0].error
         try:
             await self._executor.run(calls, began + search.timeout_s)
-            return await self._merge(search, indexes, calls, absent, round_, pin=pin)
+            return await self._merge(search, indexes, calls + misfits, absent, round_, pin=pin)
         except BaseException:
             if pin and pin.nodes is None:
                 await self._close_unused_pin(pin.id, calls)
@@ -142,7 +180,7 @@ class Coordinator:
         search: Search,
         indexes: Sequence[Index],
         calls: Sequence[ShardCall],
-        absent: Mapping[str, list[int]],
+        absent: Mapping[str, dict[int, Any]],
         round_: Round,
         *,
         pin: Pin | None,
@@ -151,19 +189,22 @@ class Coordinator:
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
         hits = await _merge_hits(search, replies, absent, round_)
+        mappings = {it.name: it.definition.fields for it in indexes}
+        shown = await search.show(hits, mappings, round_.pacer)
         body = {
             "took": 0,
             "timed_out": any(it.has_timed_out for it in calls),
             "_shards": shards,
-            "hits": _totals(search, replies) | {"hits": await _show(search, hits, indexes, round_)},
+            "hits": _totals(search, replies) | {"hits": shown},
         }
         if search.aggregations:
             merging = trio.current_time()
-            parts = [(index, reply["aggs"]) for index, reply in replies]
+            parts = [(index, reply["aggs"]) for index, reply in replies if "aggs" in reply]
             body["aggregations"] = await reduce_all(search.aggregations, parts, round_)
             self._metrics.timings["aggregation_merge_seconds"].add(trio.current_time() - merging)
         nodes = {it.group: it.node for it in calls if it.reply is not None}
-        return Result(body, hits[-1] if hits else None, nodes)
+        has_misfits = any(isinstance(it.error, Misfit) for it in calls)
+        return Result(body, hits[-1] if hits else None, nodes, round_.follow_ups, has_misfits)
 
     async def close_pin(self, name: str, opened: Sequence[ShardCall]) -> int:
         """Release a pin at the calls' nodes, as far as they answer. Returns how many did."""
@@ -182,7 +223,7 @@ class Coordinator:
         for call, error in failed:
             if call.sqlstate == OUTDATED:
                 raise Outdated
-            if error.is_callers_fault:
+            if error.is_callers_fault and not isinstance(error, Misfit):
                 raise error
             if pin and pin.nodes and error.kind == "node_disconnected_exception":
                 raise context_missing(error.reason)
@@ -200,6 +241,20 @@ class Coordinator:
         raise SearchError(status, kind, reason, phase="query", grouped=True, failed_shards=failures)
 
 
+async def _refined(first: Result, exact: Callable[[], Awaitable[Result]]) -> Result:
+    """Return the exact result. If it is too large or too late, the first states its error bound."""
+    budget = current()
+    part = budget and budget.part()
+    try:
+        with Spending(part):
+            result = await exact()
+    except (SearchError, OverBudget):
+        if part:
+            part.release(part.charged_bytes)
+        return first
+    return result if len(result.nodes) >= len(first.nodes) else first
+
+
 def shard_calls(
     index: Index, request: Json, staleness_ms: int = 0, pin: Pin | None = None
 ) -> list[ShardCall]:
@@ -214,31 +269,56 @@ def shard_calls(
     ]
 
 
+def _query_of(search: Search, index: Index | None, compiler: Compiler) -> Json:
+    """Return a search's query, with the filters of aliases and the index's boost."""
+    query, filters = compiler.compile(search.query), [it(compiler) for it in search.scope]
+    if index and index.filters:
+        filters.append(either([compiler.compile(it) for it in index.filters]))
+    query = boolean({"must": [query], "filter": filters}) if filters else query
+    for pattern, boost in search.index_boosts:
+        if index is None or values.select([pattern], [index.name, *index.definition.aliases]):
+            return boosted(query, boost)
+    return query
+
+
 def _compile(
-    search: Search, compiler: Compiler, round_: Round, *, validates_only: bool = False
-) -> tuple[Json, list[int]]:
-    """Return a shard's request, and the positions of the sort keys that the index lacks."""
+    search: Search, index: Index | None, now_ms: Callable[[], int], round_: Round
+) -> tuple[Json, dict[int, Any]]:
+    """Return a shard's request, and the values of the sort keys that the index lacks.
+
+    Without an index, the search is only validated.
+    """
+    definition = index.definition if index else Definition.empty({})
+    fields = definition.fields
+    compiler = Compiler(index.name if index else "", fields, now_ms, definition.default_fields)
     skip = search.skip if round_.shard_count == 1 else 0
     request: Json = {
-        "query": compiler.compile(search.query),
+        "query": _query_of(search, index, compiler),
         "skip": skip,
         "size": search.skip + search.size - skip if search.size else 0,
-        "source": search.source.is_wanted,
+        "source": search.needs_source,
         "track_scores": search.tracks_scores,
-        "aggs": [it.compile(compiler, round_) for it in search.aggregations],
+        "aggs": compile_all(search.aggregations, compiler, round_),
     }
+    search.fetch.columns(fields)
+    if index and search.collapse:
+        field = fields.get(search.collapse.field)
+        if field is None or field.type in ("text", "date", "boolean"):
+            raise misfit(
+                f"cannot collapse by [{search.collapse.field}]: it is no keyword or number"
+            )
     if search.post_filter is not None:
         request["post_filter"] = compiler.compile(search.post_filter)
     if search.min_score is not None:
         request["min_score"] = search.min_score
-    order, absent = ({}, []) if validates_only else search.order.compile(compiler, search.after)
+    order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
     return request | order, absent
 
 
 async def _merge_hits(
     search: Search,
     replies: Sequence[tuple[str, Json]],
-    absent: Mapping[str, list[int]],
+    absent: Mapping[str, dict[int, Any]],
     round_: Round,
 ) -> list[Hit]:
     """Return the hits of the requested page."""
@@ -246,12 +326,12 @@ async def _merge_hits(
     end, key_count = search.skip + search.size, len(search.order.keys)
     for index, reply in replies:
         for at, (document_id, score, keys, version, seq_no, source) in enumerate(reply["hits"]):
-            for position in absent[index]:
-                keys.insert(position, None)
+            for position, value in absent[index].items():
+                keys.insert(position, value)
             hits.append(Hit(index, document_id, score, keys[:key_count], version, seq_no, source))
-            if at % _HITS_AT_ONCE == _HITS_AT_ONCE - 1:
+            if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
                 await round_.pacer.pause()
-        if len(hits) > max(end, _HITS_AT_ONCE):
+        if len(hits) > max(end, HITS_AT_ONCE):
             await search.order.sort(hits, round_.pacer)
             del hits[end:]
     if round_.shard_count == 1:
@@ -270,29 +350,3 @@ def _totals(search: Search, replies: Sequence[tuple[str, Json]]) -> Json:
     has_scores = search.size > 0 and (search.tracks_scores or not search.order.is_shown)
     scores = (reply["max_score"] for _, reply in replies if has_scores)
     return shown | {"max_score": max((it for it in scores if it is not None), default=None)}
-
-
-async def _show(
-    search: Search, hits: Sequence[Hit], indexes: Sequence[Index], round_: Round
-) -> list[Json]:
-    fields = {it.name: it.definition.fields for it in indexes}
-    order, shown = search.order, []
-    has_scores = search.tracks_scores or any(key.name == "_score" for key in order.keys)
-    for at, hit in enumerate(hits):
-        own: Json = {
-            "_index": hit.index_name,
-            "_id": hit.id,
-            "_score": hit.score if has_scores else None,
-        }
-        if search.shows_version:
-            own["_version"] = hit.version
-        if search.shows_seq_no:
-            own |= {"_seq_no": hit.seq_no, "_primary_term": 1}
-        if hit.source is not None:
-            own["_source"] = await search.source.apply(hit.source)
-        if order.is_shown:
-            own["sort"] = order.show(hit, fields[hit.index_name])
-        shown.append(own)
-        if at % _HITS_AT_ONCE == _HITS_AT_ONCE - 1 or not search.source.is_whole:
-            await round_.pacer.pause()
-    return shown

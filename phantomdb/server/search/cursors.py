@@ -50,27 +50,33 @@ class PointInTime:
 
     pin: Pin
     tables: tuple[tuple[str, int], ...]
+    #: The filters of the aliases by which it was opened, for each index that has some.
+    filters: dict[str, list[Json]] = field(default_factory=dict)
 
     @classmethod
     def opened(cls, pin: Pin, indexes: Sequence[Index], result: Result) -> Self:
         """Return the point in time that a search with `pin` has opened."""
-        return cls(replace(pin, nodes=result.nodes), tuple((it.name, it.oid) for it in indexes))
+        tables = tuple((it.name, it.oid) for it in indexes)
+        filters = {it.name: list(it.filters) for it in indexes if it.filters}
+        return cls(replace(pin, nodes=result.nodes), tables, filters)
 
     def encode(self) -> str:
         """Return its id."""
         fields = [self.pin.id, self.pin.keep_ms, list((self.pin.nodes or {}).items()), self.tables]
+        fields += [self.filters] if self.filters else []
         return base64.urlsafe_b64encode(values.dumps(fields)).decode()
 
     @classmethod
     def decode(cls, text: object) -> Self:
         """Read an id; raises a 400."""
         try:
-            name, keep_ms, nodes, tables = values.loads(base64.urlsafe_b64decode(str(text)))
+            name, keep_ms, nodes, tables, *more = values.loads(base64.urlsafe_b64decode(str(text)))
+            filters = {k: list(it) for k, it in values.members((more or [{}])[0], "id").items()}
             placed = {
                 values.integer(group, "id"): values.integer(it, "id", 1) for group, it in nodes
             }
             pin = Pin(str(name), values.integer(keep_ms, "id", 1, KEEP_MAX_MS), placed)
-            return cls(pin, tuple({str(index): int(oid) for index, oid in tables}.items()))
+            return cls(pin, tuple({str(index): int(oid) for index, oid in tables}.items()), filters)
         except (SearchError, ValueError, TypeError):
             raise illegal(f"invalid id of a point in time: [{values.shown(text)}]") from None
 
@@ -87,7 +93,7 @@ class PointInTime:
         is_same = [(it.name, it.oid) for it in found] == list(self.tables)
         if not is_same or groups != set(self.pin.nodes or ()):
             raise context_missing("one of its indexes was deleted")
-        return found
+        return [replace(it, filters=tuple(self.filters.get(it.name, ()))) for it in found]
 
 
 @dataclass(slots=True)

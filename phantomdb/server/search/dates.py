@@ -71,6 +71,7 @@ _ISO = re.compile(
     r"(Z|[+-]\d\d(?::?\d\d)?)?)?)?)?",
     re.ASCII,
 )
+_DIGITS = re.compile(r"(%[YymdHMS])+")
 _OFFSET = re.compile(r"([+-])(0\d|1[0-8])(?::?([0-5]\d))?", re.ASCII)
 _MATH = re.compile(r"([+-])(\d{0,9})([smhHdwMy])|/([smhHdwMy])", re.ASCII)
 
@@ -147,6 +148,11 @@ class DateFormat:
 
     source: str
     patterns: tuple[str, ...]
+
+    @property
+    def reads_numbers(self) -> bool:
+        """Whether a JSON number can be a date in one of its patterns, such as `yyyyMMdd`."""
+        return any(it.startswith("epoch_") or _DIGITS.fullmatch(it) for it in self.patterns)
 
     def for_core(self) -> list[str]:
         """Return the `formats` of a field."""

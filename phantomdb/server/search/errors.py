@@ -54,6 +54,15 @@ class SearchError(Exception):
         return {"error": {"root_cause": causes, **self.cause()}, "status": self.status}
 
 
+class Misfit(SearchError):
+    """A request does not fit one index's mapping. It may fit those of the others."""
+
+
+def misfit(reason: str, kind: str = "illegal_argument_exception", **details: Any) -> Misfit:
+    """Return the error for a request that does not fit a mapping."""
+    return Misfit(400, kind, reason, **details)
+
+
 def translated(error: SearchError | PhantomError | OverBudget) -> SearchError:
     """Return the reply for an error of SQL or of the core, or for a spent budget."""
     if isinstance(error, OverBudget):
@@ -68,6 +77,11 @@ def translated(error: SearchError | PhantomError | OverBudget) -> SearchError:
 def illegal(reason: str) -> SearchError:
     """Return the error for a value that is well formed but not allowed."""
     return SearchError(400, "illegal_argument_exception", reason)
+
+
+def unsupported(feature: str, hint: str = "") -> SearchError:
+    """Return the error for a feature of Elasticsearch that is absent here."""
+    return illegal(f"{feature} is not supported; {hint}" if hint else f"{feature} is not supported")
 
 
 def malformed(reason: str) -> SearchError:
@@ -85,6 +99,12 @@ def invalid(reason: str) -> SearchError:
 def bad_mapping(reason: str) -> SearchError:
     """Return the error for a mapping, or for a document that breaks one."""
     return SearchError(400, "mapper_parsing_exception", reason)
+
+
+def no_routing(index: str, document_id: str) -> SearchError:
+    """Return the error for a request without the `routing` that its index requires."""
+    reason = f"routing is required for [{index}]/[{document_id}]"
+    return SearchError(400, "routing_missing_exception", reason, index=index)
 
 
 def no_index(name: str) -> SearchError:

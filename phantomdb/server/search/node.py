@@ -17,7 +17,7 @@ from phantomdb.server.search.shards.topology import Topology
 #: How long a read goes on after its client has left. It may have closed only its sending half.
 LEFT_S = 1.0
 #: The last path segments of the reads that use POST.
-_READS = frozenset({"_search", "_msearch", "_count", "_mget", "scroll"})
+_READS = frozenset({"_search", "_msearch", "_count", "_mget", "scroll", "_field_caps"})
 _WRITES = frozenset({"_doc", "_create", "_update"})
 
 

@@ -3,7 +3,7 @@
 import re
 import struct
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -133,6 +133,11 @@ def boolean(value: object, what: str) -> bool:
     return value == "" or choice(value, what, ("true", "false")) == "true"
 
 
+def flag(body: Json, key: str, *, default: bool = False) -> bool:
+    """Return a boolean member."""
+    return boolean(body[key], key) if key in body else default
+
+
 def number(value: object, what: str) -> int | float:
     """Return a finite number, which may be given as a string. Long integers stay exact."""
     found = value
@@ -168,6 +173,12 @@ def single_precision(value: float) -> float:
         return value
 
 
+def shortest_single(value: float) -> float:
+    """Return the number with the fewest digits that rounds to a 32-bit float."""
+    numbers = (float(f"{value:.{digits}g}") for digits in range(6, 18))
+    return next((it for it in numbers if single_precision(it) == value), value)
+
+
 def java_double(value: float) -> str:
     """Format a number as Java does, for keys: `1.0`, `1.0E10`."""
     if value == 0 or 1e-3 <= abs(value) < 1e7:  # noqa: PLR2004
@@ -180,6 +191,17 @@ def java_double(value: float) -> str:
 def is_match(pattern: str, name: str) -> bool:
     """Whether a name matches a pattern in which `*` stands for any text. Takes linear time."""
     return has_parts(name, pattern.split("*")) if "*" in pattern else pattern == name
+
+
+def select(patterns: Iterable[str], names: Collection[str]) -> list[str]:
+    """Return the names that patterns select, sorted. `_all` is `*`, and `-pattern` removes some."""
+    found: set[str] = set()
+    for given in patterns:
+        pattern = "*" if given == "_all" else given.removeprefix("-")
+        candidates = names if "*" in pattern else [pattern] * (pattern in names)
+        matches = {it for it in candidates if is_match(pattern, it)}
+        found = found - matches if given.startswith("-") else found | matches
+    return sorted(found)
 
 
 def has_parts(name: str, parts: Sequence[str]) -> bool:

@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 import trio
 
-from phantomdb.base.errors import NoLeader
+from phantomdb.base.errors import NoLeader, by_sqlstate
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.errors import SearchError
@@ -13,6 +13,7 @@ from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.shards.executor import RETRY_S, QueryExecutor
+from phantomdb.server.search.shards.merging import merge_replies
 from phantomdb.server.search.shards.peers import Disconnected
 
 FIRST_GROUP = 3
@@ -22,10 +23,14 @@ DEFINITION = Definition.empty({}).with_mappings({"properties": {"n": {"type": "l
 class Scripted:
     """Shard s holds the values `shards[s]` on the nodes `placed[s]`, and answers sorted by them."""
 
+    own = 0
+
     def __init__(self, shards, placed):
         self.shards, self.placed = shards, placed
         self.linked = {node for nodes in placed for node in nodes}
         self.errors, self.delays_s, self.asked = {}, {}, []
+        #: The groups that a node leaves out of a merged reply.
+        self.left_out = []
         self.metrics = SearchMetrics()
         self.coordinator = Coordinator(QueryExecutor(self, self.metrics), self.metrics, int)
 
@@ -41,12 +46,19 @@ class Scripted:
     def name_of(self, node):
         return f"n{node}"
 
-    async def call(self, node, _topic, body):
+    async def call(self, node, topic, body):
         self.asked.append(node)
         await trio.sleep(self.delays_s.get(node, 0.001))
-        if node in self.errors:
-            raise self.errors[node]
-        values, request = sorted(self.shards[body["group"] - FIRST_GROUP]), body["request"]
+        if error := self.errors.get(node) or self.errors.get(topic):
+            raise error
+        if topic == "search":
+            return self.reply(body["group"], body["request"])
+        groups = [it for it in body["groups"] if it not in self.left_out]
+        replies = [self.reply(it, body["request"]) for it in groups]
+        return groups, await merge_replies(body["request"], replies)
+
+    def reply(self, group, request):
+        values = sorted(self.shards[group - FIRST_GROUP])
         hits = [[str(n), None, [n], 1, 1, "{}"] for n in values][request["skip"] :]
         states = [terms_state(values, it.get("size")) for it in request["aggs"]]
         return {
@@ -151,3 +163,49 @@ class TestQueryExecutor:
             {"key": 0, "doc_count": 3},
         ]
         assert len(nodes.asked) == 6
+
+
+class TestOneRequestForEachNode:
+    SHARDS = ([1, 5], [2, 6], [3, 7], [4, 8])
+    ALL = (1, 2, 3, 4, 5, 6, 7, 8)
+
+    async def check(self, nodes):
+        reply = await nodes.search()
+        assert (tuple(found(reply)), reply["hits"]["total"]["value"]) == (self.ALL, 8)
+        assert reply["_shards"]["successful"] == 4
+
+    async def test_a_node_is_asked_once_for_all_its_shards(self):
+        nodes = Scripted(self.SHARDS, [[1, 2], [2, 1], [1, 2], [2, 1]])
+        await self.check(nodes)
+        assert sorted(nodes.asked) == [1, 2]
+
+    async def test_a_shard_that_the_node_left_out_is_asked_alone(self):
+        nodes = Scripted(self.SHARDS, [[1]] * 4)
+        nodes.left_out = [FIRST_GROUP + 2]
+        await self.check(nodes)
+        assert nodes.asked == [1, 1]
+
+    async def test_the_shards_of_a_failed_node_go_to_their_other_replicas(self):
+        nodes = Scripted(self.SHARDS, [[1, 2], [1, 3], [1, 2], [1, 3]])
+        nodes.errors[1] = Disconnected("gone")
+        await self.check(nodes)
+
+    async def test_an_older_release_is_asked_for_each_shard_and_then_no_longer_for_all(self):
+        nodes = Scripted(self.SHARDS, [[1]] * 4)
+        nodes.errors["search_all"] = by_sqlstate("0A000", "nothing serves search_all")
+        for count in (5, 9):
+            await self.check(nodes)
+            assert len(nodes.asked) == count
+
+    async def test_a_late_merged_reply_counts_no_shard_twice(self, autojump_clock):
+        nodes = Scripted(self.SHARDS, [[1, 2], [1, 3], [1, 2], [1, 3]])
+        nodes.delays_s = {1: 0.15, 3: 0.09}
+        await self.check(nodes)
+        assert 0.15 < autojump_clock.current_time() < 0.2
+
+    async def test_a_term_that_no_shard_sends_at_first_still_wins(self):
+        shards = [[*range(start, start + 1_200)] * 3 + [-1] * 2 for start in (0, 2_000, 4_000)]
+        nodes = Scripted(shards, [[1]] * 3)
+        reply = await nodes.search(size=0, aggs={"top": {"terms": {"field": "n", "size": 1}}})
+        assert reply["aggregations"]["top"]["buckets"] == [{"key": -1, "doc_count": 6}]
+        assert nodes.asked == [1, 1]

@@ -114,7 +114,8 @@ class Child:
         self._ask_node, self._is_upgraded, self._asked_at = ask_node, False, -math.inf
         self._metrics = SearchMetrics()
         self._peers = Peers(node, lambda: self._searching, world.random)
-        Replicas(node, layout.lag_ms, self._metrics, setup.search_address).serve(self._peers)
+        replicas = Replicas(node, layout.lag_ms, self._metrics, setup.search_address)
+        replicas.serve(self._peers, merges=True)
         self._topology = Topology(node.id, layout, self._peers)
         self._search = self._make_search() if setup.search_address else None
         self._cache = self._make_cache() if setup.resp_port else None

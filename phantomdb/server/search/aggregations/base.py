@@ -2,22 +2,27 @@
 
 A shard returns one state for each aggregation, and each bucket holds the states of its children.
 States are reduced from the top down, so only buckets that are shown have their children reduced.
+Aggregations that shards do not collect come behind their siblings, and have no state.
 """
 
+import itertools
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, ClassVar
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
-from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.errors import SearchError, illegal, misfit
 from phantomdb.server.search.indexes.mapping import Field
-from phantomdb.server.search.query.compiler import ALL, NONE, Compiler
+from phantomdb.server.search.query.compiler import Compiler, Condition
+from phantomdb.server.search.query.leaves import ALL, NONE, either, negated
+from phantomdb.server.search.query.pages import Page
 from phantomdb.server.search.query.sorting import check_has_column
 from phantomdb.server.search.values import Json
 
@@ -29,18 +34,42 @@ OBJECT_BYTES = 200
 Part = tuple[str, Any]
 
 
+@dataclass(frozen=True, slots=True)
+class FollowUp:
+    """A search that completes a `result`: with the hits of a `page`, or else with aggregations."""
+
+    result: Json
+    scope: tuple[Condition, ...] = ()
+    page: Page | None = None
+    aggregations: "tuple[Aggregation, ...]" = ()
+
+
 @dataclass(slots=True)
 class Round:
     """One round of requests to the shards, and the reduction of their replies."""
 
     shard_count: int
     has_typed_keys: bool = False
+    has_plain_total: bool = False
     #: Whether shards send all of their terms.
     wants_all_terms: bool = False
     #: Set if the terms that were sent do not prove the result.
     is_inexact: bool = False
+    #: Set if the result then lacks buckets, which no error bound can state.
+    is_incomplete: bool = False
     buckets: int = 0
     pacer: Pacer = field(default_factory=Pacer)
+    #: The buckets above the aggregation that is being reduced, each as its owner and its key.
+    path: "list[tuple[Aggregation, Any]]" = field(default_factory=list)
+    follow_ups: list[FollowUp] = field(default_factory=list)
+
+    def scope(self) -> tuple[Condition, ...]:
+        """Return the conditions on the documents of the bucket that is being reduced."""
+        return tuple(partial(owner.query_of, key) for owner, key in self.path)
+
+    def key_of(self, it: "Aggregation") -> str:
+        """Return the key of an aggregation's result."""
+        return f"{it.type_name}#{it.name}" if self.has_typed_keys else it.name
 
     def count_buckets(self, count: int, of: "Aggregation") -> None:
         """Count buckets before they are made. Raises a 400 beyond the limit, or `OverBudget`."""
@@ -57,6 +86,11 @@ class Aggregation(ABC):
     #: The keys of its body.
     options: tuple[str, ...] | None
     has_buckets: ClassVar[bool] = False
+    has_one_bucket: ClassVar[bool] = False
+    #: Whether shards compute a state for it.
+    is_collected: ClassVar[bool] = True
+    #: The members of its result that a path may name.
+    members: tuple[str, ...] = ()
 
     def __init__(self, name: str, kind: str, body: Json, children: "Sequence[Aggregation]") -> None:
         self.name = name
@@ -69,9 +103,25 @@ class Aggregation(ABC):
     def read(self, body: Json) -> None:
         """Validate and store the options."""
 
-    @abstractmethod
     def compile(self, compiler: Compiler, round_: Round) -> Json:
-        """Return the core's form for one index."""
+        """Return the core's form for one index, if it is collected."""
+        raise NotImplementedError
+
+    def query_of(self, key: Any, compiler: Compiler) -> Json:
+        """Return the query for the documents of one of its buckets."""
+        raise NotImplementedError
+
+    def member_for(self, given: str | None) -> str:
+        """Return the key in `numbers_of` that a path's last part means. Raises a 400."""
+        if self.has_one_bucket and given in (None, "_count", "doc_count"):
+            return "doc_count"
+        if (member := given or "value") not in self.members:
+            raise illegal(f"[{self.name}] has no number [{values.shown(member)}] for a path")
+        return member
+
+    def numbers_of(self, result: Json) -> Json:
+        """Return the numbers of a result that a path may name."""
+        return result
 
     @abstractmethod
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
@@ -96,7 +146,44 @@ class Aggregation(ABC):
 
     def compile_children(self, compiler: Compiler, round_: Round) -> list[Json]:
         """Return the core's form of the children."""
-        return [child.compile(compiler, round_) for child in self.children]
+        return compile_all(self.children, compiler, round_)
+
+    async def reduce_children(self, key: Any, parts: Sequence[Part], round_: Round) -> Json:
+        """Return the results of the children in the bucket with a key."""
+        if not self.children:
+            await round_.pacer.pause()
+            return {}
+        round_.path.append((self, key))
+        results = await reduce_all(self.children, parts, round_)
+        round_.path.pop()
+        return results
+
+
+class Pipeline(Aggregation):
+    """An aggregation that computes from the results of others."""
+
+    is_collected = False
+    #: Whether it reads and changes its parent's buckets, and not those of a sibling.
+    is_of_parent: ClassVar[bool] = False
+    members: tuple[str, ...] = ("value",)
+    #: The siblings whose results it reads.
+    inputs: Sequence[Aggregation] = ()
+
+    @abstractmethod
+    def link(self, siblings: Sequence[Aggregation], parent: Aggregation | None) -> None:
+        """Find the aggregations that its paths name. Raises a 400."""
+
+    @abstractmethod
+    async def apply(self, results: Json, round_: Round) -> None:
+        """Change its parent's result, or add to the results of its siblings."""
+
+    async def reduce(self, _parts: Sequence[Part], _round: Round) -> Json:
+        """It has no state to reduce."""
+        raise NotImplementedError
+
+    def put(self, results: Json, own: Json, round_: Round) -> None:
+        """Add a result of its own to those of its siblings."""
+        results[round_.key_of(self)] = own if self.meta is None else own | {"meta": self.meta}
 
 
 class OfField(Aggregation):
@@ -142,15 +229,15 @@ class OfField(Aggregation):
                 **children,
             }
         check_has_column(field)
-        self.field = first = self.field or field
         if field.is_string and not self.takes_strings:
-            raise illegal(
+            raise misfit(
                 f"Field [{field.name}] of type [keyword] is not supported for [{self.kind}]"
             )
+        if self._format is not None and field.type != "date":
+            raise misfit(f"[format] is supported only for dates, but [{field.name}] is not one")
+        self.field = first = self.field or field
         if field.is_string != first.is_string:
             raise illegal(f"[{field.name}] is a string in one index and a number in another")
-        if self._format is not None and field.type != "date":
-            raise illegal(f"[format] is supported only for dates, but [{field.name}] is not one")
         compiled = {"field": field.position, **children, **self.for_core(round_)}
         if self.missing is not None:
             missing = field.convert(self.missing, self.now_ms, self.zone, self.dates)
@@ -176,12 +263,33 @@ class OfField(Aggregation):
                 found.append((index, state))
             else:
                 found += [
-                    (index, self.state_of_constant(self._constant(), *it[1:]))
+                    (index, self.state_of_constant(self.missing_value(), *it[1:]))
                     for it in state["buckets"]
                 ]
         return found
 
-    def _constant(self) -> object:
+    def query_between(self, low: float, high: float, compiler: Compiler) -> Json:
+        """Return the query for the documents with a number from `low` to just below `high`."""
+        field, compiled = compiler.fields.get(self.field_name), NONE
+        ends = {key: it for key, it in (("gte", low), ("lt", high)) if math.isfinite(it)}
+        if field and field.is_real and ends:
+            compiled = {"type": "range", "field": field.position, **ends}
+        elif field and field.type != "boolean":
+            whole = {key: math.ceil(it) for key, it in ends.items()}
+            compiled = compiler.between(self.field_name, whole, {"format": "epoch_millis"})
+        elif field:
+            compiled = compiler.any_of(
+                self.field_name, [it for it in (False, True) if low <= it < high]
+            )
+        has_missing = self.missing is not None and low <= self.missing_value() < high
+        return self.or_missing(compiled, compiler) if has_missing else compiled
+
+    def or_missing(self, query: Json, compiler: Compiler) -> Json:
+        """Add the documents without a value to a query."""
+        return either([query, negated(compiler.exists(self.field_name))])
+
+    def missing_value(self) -> Any:
+        """Return `missing` in the field's terms."""
         if self.field:
             return self.field.convert(self.missing, self.now_ms, self.zone, self.dates)
         if self.kind == "date_histogram" and self.missing is not None:
@@ -203,28 +311,42 @@ async def merge_buckets(parts: Sequence[Part], round_: Round) -> dict[Any, Bucke
     """Join the shards' buckets by key."""
     merged: dict[Any, Bucket] = {}
     for index, state in parts:
-        cutoff = state.get("cutoff", 0)
-        for at, (key, count, children) in enumerate(state["buckets"]):
+        cutoffs = state.get("cutoffs") or itertools.repeat(state.get("cutoff", 0))
+        for at, (key, count, children), cutoff in zip(itertools.count(), state["buckets"], cutoffs):
             bucket = merged.get(key)
             if bucket is None:
                 bucket = merged[key] = Bucket()
             bucket.count += count
             bucket.cutoffs += cutoff
-            if children:
-                bucket.parts.append((index, children))
+            bucket.parts.append((index, children))
             if at & 1_023 == 1_023:  # noqa: PLR2004
                 await round_.pacer.pause()
     return merged
+
+
+def compile_all(
+    aggregations: Sequence[Aggregation], compiler: Compiler, round_: Round
+) -> list[Json]:
+    """Return the core's form of the sibling aggregations that shards collect."""
+    return [it.compile(compiler, round_) for it in aggregations if it.is_collected]
 
 
 async def reduce_all(
     aggregations: Sequence[Aggregation], parts: Sequence[Part], round_: Round
 ) -> Json:
     """Reduce sibling aggregations, from parts that each hold one state for each of them."""
-    results = {}
+    results: Json = {}
     for at, it in enumerate(aggregations):
-        result = await it.reduce([(index, states[at]) for index, states in parts], round_)
-        name = f"{it.type_name}#{it.name}" if round_.has_typed_keys else it.name
-        results[name] = result if it.meta is None else {"meta": it.meta, **result}
+        if isinstance(it, Pipeline):
+            if not it.is_of_parent:
+                await it.apply(results, round_)
+            continue
+        own = [(index, states[at]) for index, states in parts] if it.is_collected else parts
+        result = results[round_.key_of(it)] = await it.reduce(own, round_)
+        if it.meta is not None:
+            result["meta"] = it.meta
+        for child in it.children:
+            if isinstance(child, Pipeline) and child.is_of_parent:
+                await child.apply(result, round_)
     await round_.pacer.pause()
     return results

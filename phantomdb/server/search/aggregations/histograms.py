@@ -13,10 +13,10 @@ from phantomdb.server.search.aggregations.base import (
     Part,
     Round,
     merge_buckets,
-    reduce_all,
 )
 from phantomdb.server.search.aggregations.terms import Ordered
 from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import Json
 
 _OPTIONS = (
@@ -27,6 +27,8 @@ _UNITS = ("second", "minute", "hour", "day", "week", "month", "quarter", "year")
 _CALENDAR = {
     name: unit for unit, it in zip(_UNITS, "smhdwMqy", strict=True) for name in (unit, f"1{it}")
 }
+#: Beyond so many intervals from 0, doubles cannot tell neighbouring keys apart.
+_STEPS_MAX = 1 << 52
 _ZONE = re.compile(r"([+-]\d\d):?(\d\d)?")
 
 
@@ -64,6 +66,25 @@ class Intervals(Ordered):
     def text_of(self, key: Any) -> str | None:
         """Return a bucket's `key_as_string`, if it has one."""
 
+    @abstractmethod
+    def span(self, key: Any) -> tuple[float, float]:
+        """Return the least value of a bucket, and of the next."""
+
+    def read_key(self, given: object) -> Any:
+        """Return the key that a request names."""
+        return self.value_of(given)
+
+    def query_of(self, key: Any, compiler: Compiler) -> Json:
+        """Return the query for a bucket's documents."""
+        return self.query_between(*self.span(key), compiler)
+
+    def query_beyond(self, key: Any, compiler: Compiler, *, is_below: bool) -> Json:
+        """Return the query for the documents of the greater keys, or of the smaller."""
+        low, high = self.span(key)
+        # If a request names no bucket's key, the bucket around it has a smaller one.
+        below = low if key <= self.start_of(low) else high
+        return self.query_between(*((-math.inf, below) if is_below else (high, math.inf)), compiler)
+
     def state_of_constant(self, value: float, count: int, children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""
         return {"buckets": [[self.start_of(value), count, children]]}
@@ -89,7 +110,7 @@ class Intervals(Ordered):
         for key in await self.best(buckets, len(buckets), round_):
             text = self.text_of(key)
             own = {"key": key, "doc_count": buckets[key].count}
-            own |= await reduce_all(self.children, buckets[key].parts, round_)
+            own |= await self.reduce_children(key, buckets[key].parts, round_)
             shown.append(own if text is None else {"key_as_string": text, **own})
             if self._is_keyed:
                 keyed[text or values.java_double(key)] = shown[-1]
@@ -150,6 +171,22 @@ class Histogram(Intervals):
         """Return the key of a value's bucket."""
         return math.floor((value - self._offset) / self._interval) * self._interval + self._offset
 
+    def span(self, key: float) -> tuple[float, float]:
+        """Return the least value of a bucket, and of the next, with the core's rounding errors."""
+        steps = (key - self._offset) / self._interval
+        if not abs(steps) < _STEPS_MAX:
+            raise illegal(f"the buckets of [{self.name}] are out of range")
+        is_key = round(steps) * self._interval + self._offset == key
+        step = round(steps) if is_key else math.floor(steps)
+        return self._least(step), self._least(step + 1)
+
+    def _least(self, step: int) -> float:
+        low, high = (it * self._interval + self._offset for it in (step - 0.5, step + 0.5))
+        while low < (middle := low / 2 + high / 2) < high:
+            is_within = (middle - self._offset) / self._interval >= step
+            low, high = (low, middle) if is_within else (middle, high)
+        return high
+
     def starts(self, first: float, last: float) -> Iterator[float]:
         """Yield the keys from `first` to `last`."""
         low, high = (round((it - self._offset) / self._interval) for it in (first, last))
@@ -201,6 +238,16 @@ class DateHistogram(Intervals):
     def start_of(self, value: int) -> int:
         """Return the key of a value's bucket."""
         return dates.floor(int(value) - self._shift_ms, self._unit, self.zone) + self._shift_ms
+
+    def span(self, key: int) -> tuple[float, float]:
+        """Return the first instant of a bucket, and of the next."""
+        try:
+            start = self.start_of(key)
+            return start, dates.following(
+                start - self._shift_ms, self._unit, self.zone
+            ) + self._shift_ms
+        except (OverflowError, ValueError):
+            raise illegal(f"the buckets of [{self.name}] are out of range") from None
 
     def starts(self, first: int, last: int) -> Iterator[int]:
         """Yield the keys from `first` to `last`."""

@@ -1,4 +1,4 @@
-"""`range`, `date_range`, `filters` and `filter`: aggregations whose request lists their buckets."""
+"""`range`, `date_range`, `filters`, `filter` and `missing`: the request lists their buckets."""
 
 import math
 from collections.abc import Sequence
@@ -13,10 +13,10 @@ from phantomdb.server.search.aggregations.base import (
     Part,
     Round,
     merge_buckets,
-    reduce_all,
 )
 from phantomdb.server.search.errors import illegal
-from phantomdb.server.search.query.compiler import CLAUSES_MAX, Compiler
+from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.leaves import CLAUSES_MAX, either, negated
 from phantomdb.server.search.values import Json
 
 RANGES_MAX = 1_024
@@ -28,9 +28,10 @@ async def _by_position(
 ) -> list[Json]:
     round_.count_buckets(count, of)
     merged = await merge_buckets(parts, round_)
-    buckets = (merged.get(at) or Bucket() for at in range(count))
+    buckets = [merged.get(at) or Bucket() for at in range(count)]
     return [
-        {"doc_count": it.count} | await reduce_all(of.children, it.parts, round_) for it in buckets
+        {"doc_count": it.count} | await of.reduce_children(at, it.parts, round_)
+        for at, it in enumerate(buckets)
     ]
 
 
@@ -65,8 +66,11 @@ class Ranges(OfField):
     def _end(self, given: Json, name: str) -> float:
         if given.get(name) is None:
             return math.inf if name == "to" else -math.inf
-        if self._dates and isinstance(given[name], str):
-            return float(self._dates.evaluate(given[name], self.now_ms, self.zone))
+        value = values.scalar(given[name], name)
+        if self._dates and (
+            isinstance(value, str) or (self.kind == "date_range" and self._dates.reads_numbers)
+        ):
+            return float(self._dates.evaluate(value, self.now_ms, self.zone))
         return float(values.number(given[name], name))
 
     def result_bytes(self) -> int:
@@ -79,10 +83,21 @@ class Ranges(OfField):
 
     def for_core(self, _round: Round) -> Json:
         """Return the core's type and options."""
+        spans = map(self._span, range(len(self._given)))
+        return {
+            "type": "ranges",
+            "ranges": [[it if math.isfinite(it) else None for it in own] for own in spans],
+        }
+
+    def _span(self, at: int) -> tuple[float, float]:
         is_single = self.field is not None and self.field.type == "float"
         exact = values.single_precision if is_single else float
-        ends = [[exact(it) if math.isfinite(it) else None for it in r[:2]] for r in self._ranges()]
-        return {"type": "ranges", "ranges": ends}
+        low, high, _ = self._ranges()[at]
+        return exact(low), exact(high)
+
+    def query_of(self, key: int, compiler: Compiler) -> Json:
+        """Return the query for a bucket's documents."""
+        return self.query_between(*self._span(key), compiler)
 
     def state_of_constant(self, value: float, count: int, children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""
@@ -138,6 +153,12 @@ class Filters(Aggregation):
         children = self.compile_children(compiler, round_)
         return {"type": "filters", "filters": filters, "other": self._has_other, "aggs": children}
 
+    def query_of(self, key: int, compiler: Compiler) -> Json:
+        """Return the query for a bucket's documents."""
+        if key < len(self._queries):
+            return compiler.compile(self._queries[key])
+        return negated(either([compiler.compile(it) for it in self._queries]))
+
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
         buckets = await _by_position(self, parts, len(self._queries) + self._has_other, round_)
@@ -147,7 +168,8 @@ class Filters(Aggregation):
 class Filter(Filters):
     """`filter`: a single bucket, whose body is a query."""
 
-    options = None
+    options: tuple[str, ...] | None = None
+    has_one_bucket = True
 
     def read(self, body: Json) -> None:
         """Validate and store its options."""
@@ -156,3 +178,14 @@ class Filter(Filters):
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
         return (await _by_position(self, parts, 1, round_))[0]
+
+
+class Missing(Filter):
+    """`missing`: a single bucket of the documents without a value in a field."""
+
+    options = ("field",)
+
+    def read(self, body: Json) -> None:
+        """Validate and store its options."""
+        name = values.text(values.required(body, "field", self.kind), "field")
+        super().read({"bool": {"must_not": {"exists": {"field": name}}}})

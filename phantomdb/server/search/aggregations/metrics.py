@@ -22,19 +22,51 @@ _RANK_MAX = 64 - _REGISTER_BITS + 1
 _HASH_MASK = (1 << 64) - 1
 
 
-def _shown(value: float | None) -> float | str | None:
+def shown_number(value: float | None) -> float | str | None:
     """Return a number for JSON, which writes the ones that are not finite as strings."""
     if value is None or math.isfinite(value):
         return None if value is None else float(value)
     return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
 
 
-def _sum(terms: Sequence[float | None]) -> float:
+def add_exactly(terms: Sequence[float | None]) -> float:
     """Add exactly. A shard sends null for a sum that has overflowed."""
     try:
         return math.fsum(math.inf if it is None else it for it in terms)
     except (OverflowError, ValueError):
         return math.inf
+
+
+def merge_deviations(states: Sequence[Any], mean: float) -> float:
+    """Return the sum of squared deviations of several states, by Chan, Golub and LeVeque."""
+    gaps = [(it[0], add_exactly([it[1]]) / it[0] - mean) for it in states]
+    return add_exactly([*(it[5] for it in states), *(n * gap * gap for n, gap in gaps)])
+
+
+def spreads_of(count: int, mean: float, squares: float, deviations: float, sigma: float) -> Json:
+    """Return the members that `extended_stats` adds to `stats`."""
+    population = deviations / max(count, 1)
+    sampling = deviations / (count - 1) if count > 1 else math.nan
+    variances = {"": population, "_population": population, "_sampling": sampling}
+    spreads = {"sum_of_squares": squares}
+    spreads |= {f"variance{of}": it for of, it in variances.items()}
+    spreads |= {f"std_deviation{of}": math.sqrt(it) for of, it in variances.items()}
+    bounds = {
+        f"{end}{of}": shown_number(mean + sign * sigma * math.sqrt(it)) if count else None
+        for of, it in variances.items()
+        for end, sign in (("upper", 1), ("lower", -1))
+    }
+    shown: Json = {name: shown_number(it) if count else None for name, it in spreads.items()}
+    return shown | {"std_deviation_bounds": bounds}
+
+
+def read_percents(body: Json) -> list[float]:
+    """Read `percents`."""
+    given = values.one_or_many(body.get("percents", _PERCENTS), "percents", PERCENTS_MAX)
+    percents = sorted({float(values.number(it, "percents")) for it in given})
+    if not given or not 0 <= percents[0] <= percents[-1] <= 100:  # noqa: PLR2004
+        raise illegal("[percents] must be one or more numbers from 0 to 100")
+    return percents
 
 
 class Metric(OfField):
@@ -89,18 +121,18 @@ class Moments(Metric):
 
     def stats(self, states: Sequence[Any]) -> Json:
         """Return the members of `stats`, from states that are not empty."""
-        count, total = sum(it[0] for it in states), _sum([it[1] for it in states])
+        count, total = sum(it[0] for it in states), add_exactly([it[1] for it in states])
         return {
             "count": count,
-            "min": _shown(min((it[2] for it in states), default=None)),
-            "max": _shown(max((it[3] for it in states), default=None)),
-            "avg": _shown(total / count) if count else None,
-            "sum": _shown(total),
+            "min": shown_number(min((it[2] for it in states), default=None)),
+            "max": shown_number(max((it[3] for it in states), default=None)),
+            "avg": shown_number(total / count) if count else None,
+            "sum": shown_number(total),
         }
 
 
 class ExtendedStats(Moments):
-    """`extended_stats`. Variances are merged by the formula of Chan, Golub and LeVeque."""
+    """`extended_stats`."""
 
     options = (*Metric.options, "sigma")
 
@@ -126,23 +158,9 @@ class ExtendedStats(Moments):
         states = [state for _, state in self.states(parts) if state[0]]
         stats = self.stats(states)
         count, mean = stats["count"], float(stats["avg"] or 0)
-        gaps = [(it[0], _sum([it[1]]) / it[0] - mean) for it in states]
-        deviations = _sum([*(it[5] for it in states), *(n * gap * gap for n, gap in gaps)])
-        population = deviations / max(count, 1)
-        sampling = deviations / (count - 1) if count > 1 else math.nan
-        variances = {"": population, "_population": population, "_sampling": sampling}
-        spreads = {"sum_of_squares": _sum([it[4] for it in states])}
-        spreads |= {f"variance{of}": it for of, it in variances.items()}
-        spreads |= {f"std_deviation{of}": math.sqrt(it) for of, it in variances.items()}
-        bounds = {
-            f"{end}{of}": mean + sign * self._sigma * math.sqrt(it)
-            for of, it in variances.items()
-            for end, sign in (("upper", 1), ("lower", -1))
-        }
+        squares, deviations = add_exactly([it[4] for it in states]), merge_deviations(states, mean)
         stats = self.with_dates(stats, ("min", "max", "avg", "sum") if count else ())
-        stats |= {name: _shown(it) if count else None for name, it in spreads.items()}
-        shown = {name: _shown(it) if count else None for name, it in bounds.items()}
-        return stats | {"std_deviation_bounds": shown}
+        return stats | spreads_of(count, mean, squares, deviations, self._sigma)
 
 
 class ValueCount(Metric):
@@ -174,11 +192,10 @@ class Percentiles(Metric):
     def read(self, body: Json) -> None:
         """Validate and store its options."""
         super().read(body)
-        given = values.one_or_many(body.get("percents", _PERCENTS), "percents", PERCENTS_MAX)
-        self._percents = sorted({float(values.number(it, "percents")) for it in given})
-        if not given or not 0 <= self._percents[0] <= self._percents[-1] <= 100:  # noqa: PLR2004
-            raise illegal("[percents] must be one or more numbers from 0 to 100")
+        self._percents = read_percents(body)
         self._is_keyed = values.boolean(body.get("keyed", True), "keyed")
+        if "hdr" in body:
+            self.type_name = "hdr_percentiles"
         # These only trade accuracy for memory, which is fixed here.
         for method, key in (
             ("tdigest", "compression"),
@@ -195,6 +212,18 @@ class Percentiles(Metric):
     def number_count(self) -> int:
         """Return how many numbers a result has, counting each percent too."""
         return 2 * len(self._percents)
+
+    def member_for(self, given: str | None) -> str:
+        """Return the key of the percentile that a path's last part means."""
+        if (percent := float(values.number(given, "buckets_path"))) not in self._percents:
+            raise illegal(f"[{self.name}] has no percentile [{percent}]")
+        return values.java_double(percent)
+
+    def numbers_of(self, result: Json) -> Json:
+        """Return the percentiles of a result, by their percents."""
+        if self._is_keyed:
+            return dict(result["values"])
+        return {values.java_double(it["key"]): it["value"] for it in result["values"]}
 
     def state_of_constant(self, value: float, count: int, _children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""

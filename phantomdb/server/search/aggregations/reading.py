@@ -1,12 +1,21 @@
 """Reads the `aggs` of a request into a tree of aggregations."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from graphlib import CycleError, TopologicalSorter
 from itertools import count
 
 from phantomdb.server.search import values
-from phantomdb.server.search.aggregations import histograms, listed, metrics, terms
-from phantomdb.server.search.aggregations.base import Aggregation
-from phantomdb.server.search.errors import illegal, malformed
+from phantomdb.server.search.aggregations import (
+    composite,
+    deferred,
+    histograms,
+    listed,
+    metrics,
+    pipelines,
+    terms,
+)
+from phantomdb.server.search.aggregations.base import Aggregation, Pipeline
+from phantomdb.server.search.errors import illegal, invalid, malformed
 
 DEPTH_MAX = 10
 AGGREGATIONS_MAX = 256
@@ -24,17 +33,47 @@ _KINDS: dict[str, type[Aggregation]] = {
     "date_range": listed.Ranges,
     "filters": listed.Filters,
     "filter": listed.Filter,
+    "missing": listed.Missing,
+    "composite": composite.Composite,
+    "top_hits": deferred.TopHits,
+    "global": deferred.Global,
+    **{f"{it}_bucket": pipelines.OfBuckets for it in ("avg", "min", "max", "sum", "stats")},
+    "extended_stats_bucket": pipelines.ExtendedStatsOfBuckets,
+    "percentiles_bucket": pipelines.PercentilesOfBuckets,
+    "derivative": pipelines.Derivative,
+    "cumulative_sum": pipelines.CumulativeSum,
+    "serial_diff": pipelines.SerialDiff,
+    "bucket_sort": pipelines.BucketSort,
 }
 
 
 def read_aggregations(given: object) -> tuple[Aggregation, ...]:
     """Validate `aggs`; raises a 400."""
-    return _read_siblings(given, 0, count(1))
+    return _linked(_read_siblings(given, 0, count(1)), None)
 
 
 def _read_siblings(given: object, depth: int, numbers: Iterator[int]) -> tuple[Aggregation, ...]:
     named = values.members(given, "aggs").items()
-    return tuple(_read(name, it, depth, numbers) for name, it in named)
+    read = [_read(name, it, depth, numbers) for name, it in named]
+    return tuple(sorted(read, key=lambda it: not it.is_collected))
+
+
+def _linked(siblings: Sequence[Aggregation], parent: Aggregation | None) -> tuple[Aggregation, ...]:
+    """Link the pipelines, and put each behind the aggregations that it reads."""
+    inputs = {}
+    for it in siblings:
+        if parent and it.kind == "global":
+            raise illegal(f"the global aggregation [{it.name}] must be at the top level")
+        if it.kind == "composite" and parent and not parent.has_one_bucket:
+            raise illegal(f"[composite] cannot be used within [{parent.kind}]")
+        if isinstance(it, Pipeline):
+            it.link(siblings, parent)
+            inputs[it] = [of for of in it.inputs if isinstance(of, Pipeline)]
+    try:
+        ordered = list(TopologicalSorter(inputs).static_order())
+    except CycleError:
+        raise invalid("the paths of the pipeline aggregations form a cycle") from None
+    return (*(it for it in siblings if it not in inputs), *ordered)
 
 
 def _read(name: str, given: object, depth: int, numbers: Iterator[int]) -> Aggregation:
@@ -47,9 +86,10 @@ def _read(name: str, given: object, depth: int, numbers: Iterator[int]) -> Aggre
     inner = own.pop("aggs") if "aggs" in own else own.pop("aggregations", {})
     kind, body = values.only_member(own, name)
     if kind not in _KINDS:
-        raise malformed(f"Unknown aggregation type [{values.shown(kind)}]")
+        raise malformed(f"unknown or unsupported aggregation [{values.shown(kind)}]")
     if inner and not _KINDS[kind].has_buckets:
         raise illegal(f"Aggregator [{name}] of type [{kind}] cannot accept sub-aggregations")
     aggregation = _KINDS[kind](name, kind, body, _read_siblings(inner, depth + 1, numbers))
+    aggregation.children = _linked(aggregation.children, aggregation)
     aggregation.meta = None if meta is None else values.members(meta, "meta")
     return aggregation

@@ -17,12 +17,12 @@ from phantomdb.server.search.aggregations.base import (
     Part,
     Round,
     merge_buckets,
-    reduce_all,
 )
 from phantomdb.server.search.aggregations.metrics import Metric
 from phantomdb.server.search.errors import illegal
-from phantomdb.server.search.query.compiler import TERMS_MAX
-from phantomdb.server.search.values import Json
+from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.leaves import NONE, TERMS_MAX
+from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
 #: The fewest terms that each of several shards sends.
 SHARD_SIZE_MIN = 1_000
@@ -110,7 +110,7 @@ class Terms(Ordered):
 
     options = (
         *("field", "missing", "format", "size", "shard_size", "order", "min_doc_count"),
-        *("include", "exclude", "show_term_doc_count_error"),
+        *("include", "exclude", "show_term_doc_count_error", "execution_hint", "collect_mode"),
     )
     takes_strings = True
 
@@ -162,8 +162,7 @@ class Terms(Ordered):
 
     def state_of_constant(self, value: object, count: int, children: list[Any]) -> Any:
         """Return the state of documents that all have one value."""
-        key = value if self.field else values.text(value, "missing")
-        return {"buckets": [[key, count, children]], "other": 0, "cutoff": 0}
+        return {"buckets": [[self.key_of(value), count, children]], "other": 0, "cutoff": 0}
 
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
@@ -174,7 +173,8 @@ class Terms(Ordered):
         if self._count_min > 1:
             frequent = {key: it for key, it in buckets.items() if it.count >= self._count_min}
         chosen = await self.best(frequent, self._size, round_)
-        is_exact = len(parts) == 1 or not cutoffs or self._is_proven(buckets, chosen, cutoffs)
+        is_one_shard = len(parts) == 1 and "cutoffs" not in parts[0][1]
+        is_exact = is_one_shard or not cutoffs or self._is_proven(buckets, chosen, cutoffs)
         round_.is_inexact |= not is_exact
         round_.count_buckets(len(chosen), self)
         shown = []
@@ -183,13 +183,46 @@ class Terms(Ordered):
             own = self._key(key) | {"doc_count": bucket.count}
             if self._shows_error:
                 own["doc_count_error_upper_bound"] = 0 if is_exact else cutoffs - bucket.cutoffs
-            shown.append(own | await reduce_all(self.children, bucket.parts, round_))
+            shown.append(own | await self.reduce_children(key, bucket.parts, round_))
         others = sum(it.count for it in buckets.values()) + sum(it["other"] for _, it in parts)
         return {
             "doc_count_error_upper_bound": 0 if is_exact else cutoffs,
             "sum_other_doc_count": others,
             "buckets": shown,
         }
+
+    def read_key(self, given: object) -> Any:
+        """Return the key that a request names. A number is a date's milliseconds."""
+        if self.field is None or (self.dates and isinstance(given, int)):
+            return values.scalar(given, self.name)
+        if self.field.is_real:
+            return float(values.number(given, self.name))
+        key = self.field.convert(given, self.now_ms, format_=self.dates)
+        return key if self.field.is_string else values.integer(key, self.name, LONG_MIN, LONG_MAX)
+
+    def query_of(self, key: Any, compiler: Compiler) -> Json:
+        """Return the query for a bucket's documents."""
+        compiled = self._compare({"gte": key, "lte": key}, compiler)
+        has_missing = self.missing is not None and key == self.key_of(self.missing_value())
+        return self.or_missing(compiled, compiler) if has_missing else compiled
+
+    def query_beyond(self, key: Any, compiler: Compiler, *, is_below: bool) -> Json:
+        """Return the query for the documents of the greater keys, or of the smaller."""
+        return self._compare({"lt" if is_below else "gt": key}, compiler)
+
+    def _compare(self, bounds: Json, compiler: Compiler) -> Json:
+        field = compiler.fields.get(self.field_name)
+        if field is None:
+            return NONE
+        if field.is_string or field.is_real:
+            return {"type": "range", "field": field.position, **bounds}
+        if field.type == "boolean":
+            bounds = {name: bool(it) for name, it in bounds.items()}
+        return compiler.between(self.field_name, bounds, {"format": "epoch_millis"})
+
+    def key_of(self, value: object) -> object:
+        """Return the key of a value. Where no index has the field, keys are strings."""
+        return value if self.field else values.text(value, "missing")
 
     def _listed(self, buckets: dict[Any, Bucket]) -> dict[Any, Bucket]:
         """Apply `include` and `exclude`."""

@@ -5,12 +5,13 @@ version of its table. Everything else calls `refresh`, which prefers an old view
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import trio
 
+from phantomdb.base.budget import Spending
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.quoting import quote_identifier
@@ -20,8 +21,9 @@ from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Mapping
 from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, no_index
+from phantomdb.server.search.errors import SearchError, illegal, no_index
 from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.values import Json
 
 logger = logging.getLogger("phantomdb.search.indexes.catalog")
 
@@ -46,6 +48,8 @@ class Index:
     groups: range
     definition: Definition
     checker: Mapping
+    #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
+    filters: tuple[Json, ...] = ()
 
     @property
     def table(self) -> str:
@@ -67,6 +71,8 @@ class Catalog:
         self._by_descriptor: dict[bytes, Index | None] = {}
         #: By name, sorted.
         self.indexes: dict[str, Index] = {}
+        #: The options of each alias in each of its indexes.
+        self.aliases: dict[str, dict[str, Json]] = {}
 
     async def refresh(self) -> None:
         """Include every committed change, or those applied here if the catalog has no leader."""
@@ -86,7 +92,12 @@ class Catalog:
                     found[encoded] = known[encoded] if encoded in known else _read(encoded)
                     await pacer.pause()
             indexes = sorted(filter(None, found.values()), key=lambda it: it.name)
-            self.indexes = {it.name: it for it in indexes}
+            aliases: dict[str, dict[str, Json]] = {}
+            for index in indexes:
+                for alias, options in index.definition.aliases.items():
+                    aliases.setdefault(alias, {})[index.name] = options
+            with Spending(None):
+                self.indexes, self.aliases = {it.name: it for it in indexes}, aliases
             self._by_descriptor, self._version = found, version
 
     def get(self, name: str) -> Index:
@@ -95,20 +106,72 @@ class Catalog:
             raise no_index(name)
         return self.indexes[name]
 
-    async def resolve(self, patterns: Sequence[str], *, skips_missing: bool = False) -> list[Index]:
-        """Return the indexes that names and patterns select, by name. `-pattern` removes some."""
+    def is_current(self, index: Index) -> bool:
+        """Whether the cached view has this version of an index."""
+        return index.name in self.indexes and self.get(index.name).definition is index.definition
+
+    def members(self, name: str) -> dict[str, Json]:
+        """Return the indexes that a name stands for, each with the options of that alias."""
+        return {name: {}} if name in self.indexes else self.aliases.get(name, {})
+
+    def only_member(self, name: str) -> tuple[Index, Json]:
+        """Return the one index that a name stands for. Raises a 404, or a 400 for several."""
+        members = self.members(name) or {name: {}}
+        if len(members) > 1:
+            raise illegal(f"alias [{name}] has more than one index, so it cannot get documents")
+        [(index, options)] = members.items()
+        return self.get(index), options
+
+    def write_target(self, name: str) -> tuple[str, Json]:
+        """Return the index that takes the writes to a name, which may not exist yet."""
+        members = self.members(name) or {name: {}}
+        chosen = [it for it in members.items() if it[1].get("is_write_index", len(members) == 1)]
+        if len(chosen) != 1:
+            raise illegal(f"no write index is defined for alias [{name}]; set [is_write_index]")
+        return chosen[0]
+
+    async def resolve(
+        self,
+        patterns: Sequence[str],
+        *,
+        skips_missing: bool = False,
+        states: Collection[str] = ("open",),
+    ) -> list[Index]:
+        """Return the indexes that names, aliases and patterns select. `-pattern` removes some.
+
+        Patterns select only indexes in the `states` of `expand_wildcards`.
+        """
         if not all(it in self.indexes for it in patterns):
             await self.refresh()
-        found: dict[str, Index] = {}
+        found: dict[str, list[Json | None]] = {}
         for given in patterns:
             pattern = "*" if given == "_all" else given
             if pattern.startswith("-"):
                 found = {n: it for n, it in found.items() if not values.is_match(pattern[1:], n)}
-            elif "*" in pattern:
-                found |= {n: it for n, it in self.indexes.items() if values.is_match(pattern, n)}
-            elif pattern in self.indexes or not skips_missing:
-                found[pattern] = self.get(pattern)
-        return [found[name] for name in sorted(found)]
+                continue
+            if "*" not in pattern and not self.members(pattern) and not skips_missing:
+                raise no_index(pattern)
+            for name in self._expand(pattern, states) if "*" in pattern else [pattern]:
+                for index, options in self.members(name).items():
+                    found.setdefault(index, []).append(options.get("filter"))
+        return [self._filtered(name, found[name]) for name in sorted(found)]
+
+    def _expand(self, pattern: str, states: Collection[str]) -> list[str]:
+        if "open" not in states:
+            return []  # No index is ever closed.
+        names = [it for it in (*self.indexes, *self.aliases) if values.is_match(pattern, it)]
+        if "hidden" in states or pattern.startswith("."):
+            return names
+        return [it for it in names if not self._is_hidden(it)]
+
+    def _is_hidden(self, name: str) -> bool:
+        if name in self.indexes:
+            return self.indexes[name].definition.is_set("hidden")
+        return any(it.get("is_hidden") for it in self.aliases[name].values())
+
+    def _filtered(self, name: str, filters: list[Json | None]) -> Index:
+        index = self.indexes[name]
+        return replace(index, filters=tuple(filter(None, filters))) if all(filters) else index
 
 
 def _read(encoded: bytes) -> Index | None:

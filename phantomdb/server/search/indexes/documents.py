@@ -55,6 +55,9 @@ class Write:
     source: bytes = b""
     update: Update | None = None
     if_seq_no: int | None = None
+    #: Whether it may write to an index that requires `routing`.
+    is_routed: bool = True
+    requires_alias: bool = False
     result: str = ""
     version: int = 1
     seq_no: int = 0

@@ -1,6 +1,6 @@
 """Creates, changes and drops the tables of indexes, by SQL."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Mapping
 
 import trio
 
@@ -9,63 +9,24 @@ from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
 from phantomdb.core.sql.pool import SUPERUSER
-from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.errors import SearchError, no_index
+from phantomdb.server.search.indexes import aliases
 from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
+from phantomdb.server.search.indexes.settings import DEFAULTS
+from phantomdb.server.search.indexes.template_store import TemplateStore
 from phantomdb.server.search.values import Json
 
-#: SQL's names have 63 bytes, and the primary key's name is the table's with one more.
-NAME_BYTES_MAX = 62
-SHARDS_MAX = 256
-REPLICAS_MAX = 4
-_DEFAULTS = {"number_of_shards": "1", "number_of_replicas": "2"}
-_FORBIDDEN = frozenset('\\/*?"<>| ,#:')
 _NO_SCHEMA, _DUPLICATE_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P06", "42P07"
 _RETRY_S = 0.02
 _COLUMNS = """_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
 
 
-def check_name(name: str) -> None:
-    """Raise a 400 unless a new index may have this name."""
-    if name != name.lower():
-        why = "must be lowercase"
-    elif _FORBIDDEN.intersection(name) or not name.isprintable():
-        why = f"must not contain the following characters [{''.join(sorted(_FORBIDDEN))}]"
-    elif name in ("", ".", "..") or name.startswith(("_", "-", "+")):
-        why = "must not be empty, '.' or '..', or start with '_', '-' or '+'"
-    elif len(name.encode()) > NAME_BYTES_MAX:
-        why = f"must not be longer than {NAME_BYTES_MAX} bytes"
-    else:
-        return
-    reason = f"Invalid index name [{values.shown(name)}], {why}"
-    raise SearchError(400, "invalid_index_name_exception", reason)
-
-
-def read_settings(given: object) -> Json:
-    """Return the settings of a request by their flat names, with strings as values."""
-    settings: Json = {}
-    for name, value in _flattened(given):
-        match name:
-            case "number_of_shards":
-                settings[name] = str(values.integer(value, name, 1, SHARDS_MAX))
-            case "number_of_replicas":
-                settings[name] = str(values.integer(value, name, 0, REPLICAS_MAX))
-            case "refresh_interval":
-                settings[name] = values.text("1s" if value is None else value, name)
-                if settings[name] != "-1":
-                    values.duration_ms(settings[name], name)
-            case _:
-                raise illegal(f"unknown or unsupported setting [index.{values.shown(name)}]")
-    return settings
-
-
-def _flattened(given: object) -> Iterator[tuple[str, object]]:
-    for name, value in values.members(given, "settings").items():
-        inner = values.members(value, name) if name == "index" else {name: value}
-        yield from ((key.removeprefix("index."), it) for key, it in inner.items())
+#: Returns the new definitions of some indexes, from those of all. `None` drops an index.
+Plan = Callable[[Mapping[str, Definition]], Mapping[str, Definition | None]]
 
 
 def _literal(text: str) -> str:
@@ -79,14 +40,25 @@ class Lifecycle:
         self._catalog = catalog
         self._sessions = sessions
         self._random = random
+        self.templates = TemplateStore(sessions, random)
         #: Changes of one node would only conflict with each other.
         self._changing = trio.Lock()
 
-    async def create(self, role: str, name: str, settings: Json, mappings: object) -> None:
-        """Create an index that `role` owns. Raises a 400 if the name is taken."""
-        check_name(name)
-        definition = Definition.empty(_DEFAULTS | settings).with_mappings(mappings)
-        shards, replicas = (int(definition.settings[it]) for it in _DEFAULTS)
+    def _definitions(self) -> dict[str, Definition]:
+        return {name: it.definition for name, it in self._catalog.indexes.items()}
+
+    async def create(self, role: str, name: str, parts: Json) -> None:
+        """Create an index that `role` owns, by its templates and the parts of a request.
+
+        Raises a 400 if the name is taken.
+        """
+        check_name("index", name)
+        definition = (await self.templates.load()).define(name, parts)
+        await self._catalog.refresh()
+        if name in self._catalog.aliases:
+            raise bad_name("index", name, "already exists as alias")
+        aliases.check((others := self._definitions()) | {name: definition}, others)
+        shards, replicas = (int(definition.settings[it]) for it in DEFAULTS)
         table, key = table_name(name), quote_identifier(f"_{name}")
         texts = [
             "BEGIN",
@@ -131,10 +103,10 @@ class Lifecycle:
         await trio.sleep(_RETRY_S * attempt * self._random.random())
 
     async def get_or_create(self, role: str, name: str) -> Index:
-        """Return an index, which is created with the defaults if it is missing."""
+        """Return an index, which is created by its templates if it is missing."""
         if name not in self._catalog.indexes:
             try:
-                await self.create(role, name, {}, {})
+                await self.create(role, name, {})
             except SearchError as error:
                 await self._catalog.refresh()
                 if name not in self._catalog.indexes:
@@ -150,29 +122,47 @@ class Lifecycle:
 
     async def change(self, role: str, name: str, edit: Callable[[Definition], Definition]) -> Index:
         """Apply `edit` to the newest definition, without losing a concurrent change."""
+
+        def plan(definitions: Mapping[str, Definition]) -> dict[str, Definition]:
+            if name not in definitions:
+                raise no_index(name)
+            return {name: edit(definitions[name])}
+
+        await self.change_all(role, plan)
+        return self._catalog.get(name)
+
+    async def change_all(self, role: str, plan: Plan) -> None:
+        """Apply a plan to the newest definitions, all of it or nothing."""
         async with self._changing:
             for attempt in range(ATTEMPTS + 1):
                 await self._catalog.refresh()
-                index = self._catalog.get(name)
-                changed = edit(index.definition)
-                if changed.text == index.definition.text:
-                    return index
+                old = self._definitions()
+                changes = {
+                    self._catalog.get(name): it
+                    for name, it in plan(old).items()
+                    if it is None or it.text != old[name].text
+                }
+                if not changes:
+                    return
                 try:
-                    await self._replace(role, index, changed)
+                    await self._replace(role, changes)
                     break
                 except PhantomError as error:
                     await self._back_off(error, attempt)
         await self._catalog.refresh()
-        return self._catalog.get(name)
 
-    async def _replace(self, role: str, index: Index, changed: Definition) -> None:
-        """Compare and set. The commit conflicts with any change that ALTER TABLE has not seen."""
-        option = f"phantom.search_mapping = {_literal(changed.text)}"
+    async def _replace(self, role: str, changes: Mapping[Index, Definition | None]) -> None:
+        """Compare and set. The commit conflicts with any change that the statements missed."""
+        texts = [
+            f"ALTER TABLE {index.table} SET (phantom.search_mapping = {_literal(it.text)})"
+            if it
+            else f"DROP TABLE {index.table}"
+            for index, it in changes.items()
+        ]
         async with self._sessions.session(role) as session:
-            await session.execute_many(
-                [("BEGIN", ()), (f"ALTER TABLE {index.table} SET ({option})", ())]
-            )
+            await session.execute_many([(text, ()) for text in ("BEGIN", *texts)])
             await self._catalog.reload()
-            if self._catalog.indexes.get(index.name) is not index:
-                raise Conflict(f"the mapping of [{index.name}] was changed concurrently")
+            for index in changes:
+                if not self._catalog.is_current(index):
+                    raise Conflict(f"the index [{index.name}] was changed concurrently")
             await session.execute("COMMIT")

@@ -1,6 +1,7 @@
 """Runs the writes of one request: checks them, extends mappings, and batches them by shard.
 
-Each write succeeds or fails alone. Writes of one document take effect in the request's order.
+Each write succeeds or fails alone. Writes of one document take effect in the request's order, and
+the first write with a new field decides its type.
 """
 
 from collections import Counter, defaultdict
@@ -16,9 +17,10 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Finding
 from phantomdb.core.sql.pool import SUPERUSER
-from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, translated
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, no_routing, translated
 from phantomdb.server.search.indexes.catalog import Catalog, Index
-from phantomdb.server.search.indexes.documents import Rows, Write, batches
+from phantomdb.server.search.indexes.documents import Rows, Update, Write, batches
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.sessions import Sessions
@@ -50,28 +52,63 @@ class Writer:
         await self.catalog.refresh()
         pacer = Pacer()
         by_index: defaultdict[str, list[Write]] = defaultdict(list)
-        for write in writes:
-            if write.error is None:
+        for at, write in enumerate(writes):
+            if write.error is None and self._aim(write):
                 by_index[write.index].append(write)
+            if at % 256 == 0:
+                await pacer.pause()
+        known = set(self.catalog.indexes)
         # The n-th wave holds the n-th write of each document.
         waves: defaultdict[int, list[Job]] = defaultdict(list)
         for name, own in by_index.items():
             try:
-                index = await self._prepare(name, own, pacer)
+                # An index that is dropped from now on is not created again.
+                if name not in known and any(it.action != "delete" for it in own):
+                    await self.lifecycle.get_or_create(self.role, name)
+                _check_allowed(self.catalog.get(name), own)
+                rest = await self._run_extending_updates(name, own, pacer)
+                await self._plan(name, rest, waves, pacer)
             except (SearchError, PhantomError) as error:
-                _fail(own, translated(error))
-            else:
-                async for wave, job in self._jobs(index, own, pacer):
-                    waves[wave].append(job)
-        for wave in sorted(waves):
-            await _run_all(waves[wave])
+                _fail([it for it in own if not it.result], translated(error))
+        await _run_waves(waves)
 
-    async def _prepare(self, name: str, writes: list[Write], pacer: Pacer) -> Index:
-        if all(it.action == "delete" for it in writes):
-            return self.catalog.get(name)
-        index = await self.lifecycle.get_or_create(self.role, name)
+    def _aim(self, write: Write) -> bool:
+        """Replace the name of an alias by that of its write index, or fail the write."""
+        try:
+            name, options = self.catalog.write_target(write.index)
+        except SearchError as error:
+            write.error = error
+            return False
+        if write.requires_alias and name == write.index:
+            reason = f"[require_alias] is set, but [{name}] is not an alias"
+            write.error = SearchError(404, "index_not_found_exception", reason, index=name)
+        write.index, write.is_routed = name, write.is_routed or "index_routing" in options
+        return write.error is None
+
+    async def _run_extending_updates(
+        self, name: str, writes: list[Write], pacer: Pacer
+    ) -> list[Write]:
+        """Run the writes up to the last update that may add a field, and return the others.
+
+        An update's fields are known only once it has run, so later writes must wait for it.
+        """
+        start = 0
+        for at, write in enumerate(writes):
+            if write.update and write.error is None:
+                if _may_add_field(self.catalog.get(name), write.update):
+                    waves: defaultdict[int, list[Job]] = defaultdict(list)
+                    await self._plan(name, writes[start : at + 1], waves, pacer)
+                    await _run_waves(waves)
+                    start = at + 1
+                await pacer.pause()
+        return writes[start:]
+
+    async def _plan(
+        self, name: str, writes: list[Write], waves: defaultdict[int, list[Job]], pacer: Pacer
+    ) -> None:
         await self._admit(name, [it for it in writes if it.action in ("index", "create")], pacer)
-        return index
+        async for wave, job in self._jobs(self.catalog.get(name), writes, pacer):
+            waves[wave].append(job)
 
     async def _jobs(
         self, index: Index, writes: list[Write], pacer: Pacer
@@ -159,9 +196,32 @@ class _Extension:
         return newest
 
 
+def _check_allowed(index: Index, writes: Sequence[Write]) -> None:
+    if index.definition.is_set("blocks.write"):
+        reason = f"index [{index.name}] blocked by: [FORBIDDEN/8/index write (api)];"
+        raise SearchError(403, "cluster_block_exception", reason)
+    for write in writes if index.definition.requires_routing else ():
+        if not write.is_routed:
+            write.error = no_routing(index.name, write.id)
+
+
+def _may_add_field(index: Index, update: Update) -> bool:
+    parts = [update.changes, *([update.upsert] if update.upsert is not update.changes else [])]
+    with suppress(SearchError):
+        findings = index.checker.check([values.dumps(it) for it in parts if it])
+        paths = (path for it in findings if it for path, _ in it.unmapped)
+        return any(map(index.definition.is_wanted, paths))
+    return False
+
+
 def _fail(writes: Sequence[Write], error: SearchError) -> None:
     for write in writes:
         write.error = write.error or error
+
+
+async def _run_waves(waves: dict[int, list[Job]]) -> None:
+    for wave in sorted(waves):
+        await _run_all(waves[wave])
 
 
 async def _run_all(jobs: Sequence[Job]) -> None:

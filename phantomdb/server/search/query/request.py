@@ -2,59 +2,81 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Self
 
 from phantomdb.base.budget import REQUEST_S
 from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import Aggregation
 from phantomdb.server.search.aggregations.reading import read_aggregations
-from phantomdb.server.search.errors import illegal, malformed
-from phantomdb.server.search.query import source
-from phantomdb.server.search.query.sorting import KEYS_MAX, Order
-from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.errors import illegal, malformed, unsupported
+from phantomdb.server.search.query import pages, source
+from phantomdb.server.search.query.compiler import Condition
+from phantomdb.server.search.query.pages import WINDOW_MAX, Page
+from phantomdb.server.search.query.sorting import KEYS_MAX
 from phantomdb.server.search.values import INT_MAX, Json
 
-WINDOW_MAX = 10_000
 TIMEOUT_DEFAULT_S = REQUEST_S
 TIMEOUT_MAX_S = 300.0
 #: The time after the timeout for building a reply from the shards that have answered.
 MERGE_S = 3.0
-#: The keys of a body that a URL's parameter can override.
-_SHARED = (
-    *("from", "size", "timeout", "track_total_hits", "track_scores"),
-    *("version", "seq_no_primary_term"),
-)
+_INNER_HITS_MAX = 10
+_INDEX_BOOSTS_MAX = 256
 _KEYS = (
-    *_SHARED,
-    *("query", "post_filter", "sort", "search_after", "_source", "aggs", "aggregations"),
-    *("min_score", "pit"),
+    *pages.KEYS,
+    *("query", "post_filter", "search_after", "aggs", "aggregations", "min_score", "pit"),
+    *("timeout", "track_total_hits", "collapse", "indices_boost", "profile"),
 )
+_ABSENT = ("highlight", "suggest", "knn", "rescore", "script_fields", "runtime_mappings", "slice")
+#: The parameters that make a `query_string` query, with their names in it.
+OF_TEXT = {
+    "q": "query",
+    "df": "default_field",
+    **{it: it for it in ("default_operator", "analyzer", "analyze_wildcard", "lenient")},
+}
 PARAMETERS = (
-    *_SHARED,
-    *source.PARAMETERS,
-    *("sort", "typed_keys", "rest_total_hits_as_int", "allow_partial_search_results"),
-    "max_staleness",
+    *(it for it in pages.KEYS if it != "fields"),
+    *(*source.PARAMETERS, *OF_TEXT, "timeout", "track_total_hits", "max_staleness"),
+    *("typed_keys", "rest_total_hits_as_int", "allow_partial_search_results"),
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Search:
+class Collapse:
+    """The field that groups hits, and the pages to show of each group, by name."""
+
+    field: str
+    inner_hits: dict[str, Page]
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        """Read `collapse`."""
+        known = ("field", "inner_hits", "max_concurrent_group_searches")
+        body, inner = values.members(given, "collapse", known), {}
+        name = values.text(values.required(body, "field", "collapse"), "field")
+        for it in values.one_or_many(body.get("inner_hits", []), "inner_hits", _INNER_HITS_MAX):
+            own = values.members(it, "inner_hits", ("name", *pages.KEYS))
+            page = pages.read_page(own, {}, 3, pages.INNER_WINDOW_MAX)
+            inner[values.text(values.required(own, "name", "inner_hits"), "name")] = page
+        return cls(name, inner)
+
+
+@dataclass(frozen=True, slots=True)
+class Search(Page):
     """A validated request. Its queries are still JSON, since their meaning depends on a mapping."""
 
     query: object = field(default_factory=lambda: {"match_all": {}})
     post_filter: object = None
     min_score: float | None = None
-    skip: int = 0
-    size: int = 10
-    order: Order = field(default_factory=Order)
+    #: Further conditions on the documents, such as those of a bucket.
+    scope: tuple[Condition, ...] = ()
     after: list[object] | None = None
-    source: SourceFilter = field(default_factory=SourceFilter)
+    collapse: Collapse | None = None
+    #: Patterns of indexes and aliases. The first that matches an index multiplies its scores.
+    index_boosts: tuple[tuple[str, object], ...] = ()
     aggregations: tuple[Aggregation, ...] = ()
     #: The greatest total that is shown as exact; `None` shows none.
     total_max: int | None = WINDOW_MAX
-    tracks_scores: bool = False
-    shows_version: bool = False
-    shows_seq_no: bool = False
     has_typed_keys: bool = False
     has_plain_total: bool = False
     timeout_s: float = TIMEOUT_DEFAULT_S
@@ -63,45 +85,33 @@ class Search:
     pit: Json | None = None
     #: The time that `now` means in all pages of a scroll; 0 is the time of the search.
     now_ms: int = 0
+    #: Whether a page may have fewer hits than `size`, although more follow.
+    is_scroll: bool = False
 
     @classmethod
     def read(cls, given: object, parameters: Mapping[str, str]) -> Self:
         """Validate a request; raises a 400."""
-        body = values.members(given, "search", _KEYS) | dict(parameters)
-        if "sort" in parameters:
-            keys = (it.rpartition(":") for it in parameters["sort"].split(","))
-            body["sort"] = [{name: order} if name else order for name, _, order in keys]
-        skip = values.integer(body.get("from", 0), "from")
-        size = values.integer(body.get("size", 10), "size")
-        if skip + size > WINDOW_MAX:
-            raise illegal(
-                f"Result window is too large, from + size must be less than or equal to: "
-                f"[{WINDOW_MAX}] but was [{skip + size}]. Use search_after or a scroll."
-            )
+        body = _with_parameters(given, parameters)
+        page = pages.read_page(body, parameters, 10, WINDOW_MAX)
         if "aggs" in body and "aggregations" in body:
             raise malformed("a request has either [aggs] or [aggregations]")
-        if "search_after" in body and skip:
-            raise illegal("[from] must be 0 when [search_after] is used")
-
-        def flag(name: str, *, default: bool = False) -> bool:
-            return values.boolean(body[name], name) if name in body else default
-
+        if "search_after" in body and (page.skip or "collapse" in body):
+            raise illegal("[search_after] cannot be used with [from] or [collapse]")
+        values.choice(body.get("profile", False), "profile", ["false"])
+        flag = partial(values.flag, body)
         after, min_score, pit = body.get("search_after"), body.get("min_score"), body.get("pit")
+        boosts = values.array(body.get("indices_boost", []), "indices_boost", _INDEX_BOOSTS_MAX)
         has_plain_total = flag("rest_total_hits_as_int")
         return cls(
+            **page.options,
             query=body.get("query", {"match_all": {}}),
             post_filter=body.get("post_filter"),
             min_score=None if min_score is None else values.number(min_score, "min_score"),
-            skip=skip,
-            size=size,
-            order=Order.read(body["sort"]) if "sort" in body else Order(),
             after=None if after is None else values.array(after, "search_after", KEYS_MAX + 1),
-            source=SourceFilter.read(body.get("_source", True), parameters),
+            collapse=Collapse.read(body["collapse"]) if "collapse" in body else None,
+            index_boosts=tuple(values.only_member(it, "indices_boost") for it in boosts),
             aggregations=read_aggregations(body.get("aggs", body.get("aggregations", {}))),
             total_max=_total_max(body.get("track_total_hits", has_plain_total or WINDOW_MAX)),
-            tracks_scores=flag("track_scores"),
-            shows_version=flag("version"),
-            shows_seq_no=flag("seq_no_primary_term"),
             has_typed_keys=flag("typed_keys"),
             has_plain_total=has_plain_total,
             timeout_s=_timeout_s(body.get("timeout", "-1")),
@@ -109,6 +119,22 @@ class Search:
             staleness_ms=int(values.duration_ms(body.get("max_staleness", "0s"), "max_staleness")),
             pit=None if pit is None else values.members(pit, "pit", ("id", "keep_alive")),
         )
+
+
+def _with_parameters(given: object, parameters: Mapping[str, str]) -> Json:
+    """Return a body with the URL's parameters, which override its keys."""
+    for key in values.members(given, "search").keys() & _ABSENT:
+        raise unsupported(f"[{key}]")
+    body = values.members(given, "search", _KEYS) | dict(parameters)
+    if "sort" in parameters:
+        keys = (it.rpartition(":") for it in parameters["sort"].split(","))
+        body["sort"] = [{name: order} if name else order for name, _, order in keys]
+    for key in parameters.keys() & ("stored_fields", "docvalue_fields"):
+        body[key] = list(filter(None, parameters[key].split(",")))
+    text = {OF_TEXT[key]: it for key, it in parameters.items() if key in OF_TEXT}
+    if text and "query" not in text:
+        raise illegal(f"the parameters [{', '.join(OF_TEXT)}] need [q]")
+    return body | {"query": {"query_string": text}} if text else body
 
 
 def _total_max(given: object) -> int | None:

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple, Self
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.dates import DateFormat, date_format
-from phantomdb.server.search.errors import SearchError, illegal
-from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.errors import illegal, misfit
+from phantomdb.server.search.indexes.mapping import INDEXED_TYPES, Field, core_type
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
@@ -50,7 +50,8 @@ class SortKey:
     is_descending: bool
     takes_max: bool = False
     missing: values.Scalar = "_last"
-    may_be_unmapped: bool = False
+    #: The field to assume in an index that lacks it, in which no document has a value.
+    unmapped: Field | None = None
     format: DateFormat | None = None
 
     @property
@@ -72,26 +73,36 @@ class SortKey:
         if value is None:
             return self.shown_missing(field)
         if field.type == "float":
-            texts = (f"{value:.{digits}g}" for digits in range(6, 18))
-            return next(it for it in map(float, texts) if values.single_precision(it) == value)
+            return values.shortest_single(value)
         return self.format.show(value) if self.format and field.type == "date" else value
 
     def read(self, value: object, compiler: Compiler) -> object:
         """Return a value of `search_after` in the core's terms."""
         if isinstance(value, _Exact):
-            is_mapped = not self.is_field or self.name in compiler.fields
-            return value.value if is_mapped else self.read(value.value, compiler)
+            return value.value
         if not self.is_field:
             read = values.number if self.name == "_score" else values.text
             return read(value, "search_after")
-        field = compiler.fields.get(self.name)
-        if value is None or (field and value == self.shown_missing(field)):
+        field = compiler.fields.get(self.name) or self.unmapped
+        if value is None or field is None or value == self.shown_missing(field):
             return None
-        if field is None:
-            raise illegal(f"cannot page by [{self.name}], which [{compiler.index}] does not map")
         if isinstance(value, int) and field.type in ("date", "boolean"):
             return values.integer(int(value), self.name, LONG_MIN, LONG_MAX)
         return field.convert(value, compiler.now_ms, format_=self.format)
+
+    def constant(self, compiler: Compiler) -> Any:
+        """Return the value of all documents of an index that lacks the field."""
+        if self.unmapped is None or self.missing in ("_first", "_last"):
+            return None
+        return self.unmapped.convert(self.missing, compiler.now_ms)
+
+    def is_behind(self, value: Any, other: Any) -> bool:
+        """Whether a value sorts behind a different one."""
+        if value is None or other is None:
+            return (value is None) != (self.missing == "_first")
+        if isinstance(value, str) != isinstance(other, str):
+            raise illegal(f"[unmapped_type] of [{self.name}] differs from its type elsewhere")
+        return bool(value > other) != self.is_descending
 
     def compile(self, compiler: Compiler) -> Json | None:
         """Return the core's form, or `None` if the index lacks the field."""
@@ -99,10 +110,10 @@ class SortKey:
             return {"by": self.name[1:], "desc": self.is_descending}
         field = compiler.fields.get(self.name)
         if field is None:
-            if self.may_be_unmapped:
+            if self.unmapped:
                 return None
             reason = f"No mapping found for [{self.name}] in order to sort on"
-            raise SearchError(400, "query_shard_exception", reason, index=compiler.index)
+            raise misfit(reason, "query_shard_exception", index=compiler.index)
         check_has_column(field)
         compiled = {"by": "field", "field": field.position, "desc": self.is_descending}
         if self.missing not in ("_first", "_last"):
@@ -113,7 +124,7 @@ class SortKey:
 def check_has_column(field: Field) -> None:
     """Raise a 400 for a field that cannot be sorted or aggregated."""
     if field.type == "text":
-        raise illegal(
+        raise misfit(
             f"Text fields cannot be sorted or aggregated. Use a keyword field instead of "
             f"[{field.name}], such as [{field.name}.keyword]."
         )
@@ -147,14 +158,17 @@ class Order:
 
     def show(self, hit: Hit, fields: dict[str, Field]) -> list[object]:
         """Return a hit's `sort`."""
-        shown = [k.show(it, fields.get(k.name)) for k, it in zip(self.keys, hit.keys, strict=True)]
+        pairs = zip(self.keys, hit.keys, strict=True)
+        shown = [key.show(it, fields.get(key.name) or key.unmapped) for key, it in pairs]
         is_longer = self.has_tiebreak and self.shows_tiebreak
         return [*shown, f"{hit.index_name}/{hit.id}"] if is_longer else shown
 
-    def compile(self, compiler: Compiler, after: Sequence[object] | None) -> tuple[Json, list[int]]:
-        """Return the core's `sort` and `after`, and the positions of keys that the index lacks."""
+    def compile(
+        self, compiler: Compiler, after: Sequence[object] | None
+    ) -> tuple[Json, dict[int, Any]]:
+        """Return the core's `sort` and `after`, and the value of each key that the index lacks."""
         compiled = [key.compile(compiler) for key in self.keys]
-        absent = [at for at, it in enumerate(compiled) if it is None]
+        absent = {at: self.keys[at].constant(compiler) for at, it in enumerate(compiled) if not it}
         sort, by_id = [it for it in compiled if it], {"by": "id"}
         if after is None:
             return {"sort": sort or [by_id]}, absent
@@ -162,7 +176,19 @@ class Order:
         if len(after) not in ({count, count + 1} - {0} if self.has_tiebreak else {count}):
             raise illegal(f"search_after has {len(after)} value(s) but sort has {count}.")
         read = [key.read(it, compiler) for key, it in zip(self.keys, after, strict=False)]
-        read = [it for at, it in enumerate(read) if at not in absent]
+        differing = next((at for at, it in absent.items() if it != read[at]), None)
+        is_behind = differing is not None and self.keys[differing].is_behind(
+            absent[differing], read[differing]
+        )
+        read = [it for at, it in enumerate(read[:differing]) if at not in absent]
+        if differing is not None:
+            # The keys before that one decide, and their ties all follow or all precede.
+            if not read:
+                return {"sort": sort or [by_id]} if is_behind else {"size": 0, "skip": 0}, absent
+            if len(read) < len(sort):
+                name = self.keys[differing].name
+                raise illegal(f"cannot page by [{name}], which [{compiler.index}] does not map")
+            return {"sort": sort + [by_id] * is_behind, "after": read + [""] * is_behind}, absent
         if len(after) > count:
             index, has_slash, last = values.text(after[-1], "search_after").partition("/")
             if not has_slash:
@@ -188,6 +214,11 @@ class Order:
         )
 
 
+def _unmapped(name: str, given: object) -> Field:
+    kind = values.choice(given, "unmapped_type", (*INDEXED_TYPES, "string"))
+    return Field(name, -1, "keyword" if kind in ("string", "text") else core_type(kind))
+
+
 def _read_key(given: object) -> SortKey:
     name, options = (given, {}) if isinstance(given, str) else values.only_member(given, "sort")
     options = {"order": options} if isinstance(options, str) else options
@@ -200,6 +231,6 @@ def _read_key(given: object) -> SortKey:
         order == "desc",
         values.choice(mode, "mode", ("min", "max")) == "max",
         values.scalar(options.get("missing", "_last"), "missing"),
-        "unmapped_type" in options,
+        _unmapped(name, options["unmapped_type"]) if "unmapped_type" in options else None,
         date_format(values.text(options["format"], "format")) if "format" in options else None,
     )

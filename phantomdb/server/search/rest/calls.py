@@ -14,7 +14,7 @@ from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.cursors import Cursors
-from phantomdb.server.search.errors import SearchError, illegal, no_index
+from phantomdb.server.search.errors import SearchError, illegal, no_index, unsupported
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
@@ -29,6 +29,7 @@ PATTERNS_MAX = 256
 #: Parameters of every route, and of the routes that take patterns of indexes.
 COMMON = ("pretty", "human", "error_trace", "filter_path")
 OF_PATTERNS = ("ignore_unavailable", "allow_no_indices", "expand_wildcards")
+_STATES = ("open", "closed", "hidden", "none", "all")
 #: Parameters about waiting for Elasticsearch's master or replicas. A majority is always awaited.
 OF_WAITING = ("timeout", "master_timeout", "cluster_manager_timeout", "wait_for_active_shards")
 
@@ -83,18 +84,28 @@ class Call:
         """Return the body, an object with `known` keys. No body counts as an empty object."""
         return values.members(parse(self.body) if self.body.strip() else {}, "body", known)
 
+    def names(self) -> list[str]:
+        """Return the names or patterns in the path's last segment. None means all."""
+        return values.array((self.name or "*").split(","), "name", PATTERNS_MAX)
+
     def flag(self, name: str, *, default: bool = False) -> bool:
         """Return a boolean parameter."""
         return values.boolean(self.parameters[name], name) if name in self.parameters else default
 
-    async def indexes(self, text: str | None = None, *, is_fresh: bool = True) -> list[Index]:
+    async def indexes(
+        self, text: str | None = None, *, is_fresh: bool = True, default_states: str = "open"
+    ) -> list[Index]:
         """Return the indexes that the path names, or `text`. None means all of them."""
         named = (self.index if text is None else text) or "_all"
         patterns = values.array(named.split(","), "index", PATTERNS_MAX)
         if is_fresh:
             await self.services.catalog.refresh()
         skips_missing = self.flag("ignore_unavailable")
-        found = await self.services.catalog.resolve(patterns, skips_missing=skips_missing)
+        given = self.parameters.get("expand_wildcards", default_states).split(",")
+        states = {values.choice(it, "expand_wildcards", _STATES) for it in given}
+        found = await self.services.catalog.resolve(
+            patterns, skips_missing=skips_missing, states=_STATES if "all" in states else states
+        )
         if not found and not self.flag("allow_no_indices", default=True):
             raise no_index(named)
         return found
@@ -173,5 +184,14 @@ def read_parameters(query: str, route: Route) -> dict[str, str]:
     except UnicodeDecodeError:
         raise illegal("the query string is not UTF-8") from None
     for name in parameters.keys() - route.parameters:
-        raise illegal(f"request contains unrecognized parameter: [{values.shown(name)}]")
+        raise illegal(
+            f"request contains an unknown or unsupported parameter: [{values.shown(name)}]"
+        )
+    check_preference(parameters)
     return parameters
+
+
+def check_preference(parameters: dict[str, str]) -> None:
+    """Refuse a `preference` that would leave shards out. The others choose among equal replicas."""
+    if (given := parameters.get("preference", "")).startswith(("_shards", "_only")):
+        raise unsupported(f"the preference [{values.shown(given)}]")

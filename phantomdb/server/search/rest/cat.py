@@ -46,7 +46,7 @@ def add_routes(router: Router) -> None:
     router.add("GET", "/_cat", _list)
     for name, table in _TABLES.items():
         paths = f"/_cat/{name} /_cat/{name}/*" if table.takes_indexes else f"/_cat/{name}"
-        router.add("GET", paths, partial(_show, table), *_PARAMETERS)
+        router.add("GET", paths, partial(_show, table), *_PARAMETERS, "expand_wildcards")
 
 
 async def _list(_call: Call) -> str:
@@ -106,7 +106,23 @@ async def _shards(call: Call) -> list[Row]:
     return rows
 
 
+async def _aliases(call: Call) -> list[Row]:
+    rows: list[Row] = []
+    for index in await call.indexes(default_states="all"):
+        for name in values.select(call.names(), index.definition.aliases):
+            own = index.definition.aliases[name]
+            routings = (own.get(it, "-") for it in ("index_routing", "search_routing"))
+            is_writer = str(own.get("is_write_index", "-")).lower()
+            rows.append((name, index.name, "*" if "filter" in own else "-", *routings, is_writer))
+    return rows
+
+
 _TABLES = {
+    "aliases": _Table(
+        "alias index filter routing.index routing.search is_write_index",
+        _aliases,
+        takes_indexes=True,
+    ),
     "health": _Table(
         "epoch timestamp cluster status node.total node.data shards pri relo init unassign "
         "active_shards_percent",

@@ -59,7 +59,7 @@ async def look(call: Call, pattern: str = "") -> Json:
     """Return the body of `_cluster/health`, without waiting."""
     topology = call.services.topology
     try:
-        indexes, is_missing = await call.indexes(pattern), False
+        indexes, is_missing = await call.indexes(pattern, default_states="all"), False
     except SearchError as error:
         if error.kind != "index_not_found_exception":
             raise

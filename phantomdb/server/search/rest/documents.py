@@ -11,13 +11,14 @@ from phantomdb.base.budget import charge
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, illegal, invalid, translated
+from phantomdb.server.search.errors import SearchError, illegal, invalid, no_routing, translated
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.documents import BATCH_ROWS, Document, Rows, Update, Write
 from phantomdb.server.search.indexes.writer import Writer
 from phantomdb.server.search.query import source
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.rest.calls import OF_WAITING, Call, Router, lines, parse
+from phantomdb.server.search.shards.executor import OUTDATED
 from phantomdb.server.search.values import Json
 
 ID_BYTES_MAX = 512
@@ -27,7 +28,9 @@ MGET_DOCUMENTS_MAX = 10_000
 MGET_BYTES_MAX = 100 << 20
 _ACTIONS = ("index", "create", "update", "delete")
 _CONDITION = ("if_seq_no", "if_primary_term")
-_OF_ITEMS = frozenset(("_index", "_id", "retry_on_conflict", *_CONDITION))
+_OF_ITEMS = frozenset(
+    ("_index", "_id", "retry_on_conflict", "routing", "require_alias", *_CONDITION)
+)
 #: How many items are read or formatted between two pauses.
 _ITEMS_AT_ONCE = 128
 #: About the memory of an item and of its reply, without the document and the index's name.
@@ -36,8 +39,8 @@ _ITEM_BYTES = 500
 
 def add_routes(router: Router) -> None:
     """Add this module's routes."""
-    writing = (*OF_WAITING, "refresh")
-    reading = (*source.PARAMETERS, "refresh", "realtime", "preference")
+    writing = (*OF_WAITING, "refresh", "routing", "require_alias")
+    reading = (*source.PARAMETERS, "refresh", "realtime", "preference", "routing")
     router.add("PUT POST", "/{index}/_doc/*", _index, *writing, *_CONDITION, "op_type")
     router.add("POST", "/{index}/_doc", _index, *writing, "op_type")
     router.add("PUT POST", "/{index}/_create/*", partial(_write, "create"), *writing)
@@ -67,6 +70,9 @@ def _complete(write: Write, options: Mapping[str, object], new_id: Callable[[], 
         raise invalid("id is missing")
     if not write.index:
         raise invalid("index is missing")
+    write.is_routed = bool(options.get("routing"))
+    if "require_alias" in options and write.action != "delete":
+        write.requires_alias = values.boolean(options["require_alias"], "require_alias")
     if "if_seq_no" in options or "if_primary_term" in options:
         if write.action == "create" or not all(it in options for it in (*_CONDITION, "_id")):
             raise invalid("[if_seq_no] needs [if_primary_term] and an id, and cannot create")
@@ -92,7 +98,8 @@ def _new_id(call: Call) -> str:
     return base64.urlsafe_b64encode(call.services.random.randbytes(15)).decode()
 
 
-async def _run(call: Call, writes: Sequence[Write]) -> None:
+async def run_writes(call: Call, writes: Sequence[Write]) -> None:
+    """Give each write its result or its error."""
     it = call.services
     if "refresh" in call.parameters:
         values.choice(
@@ -129,6 +136,10 @@ def _outcome(write: Write, shards: Json) -> Json:
     }
 
 
+def _refreshed(call: Call) -> Json:
+    return {"forced_refresh": True} if call.parameters.get("refresh") in ("", "true") else {}
+
+
 async def _index(call: Call) -> Json:
     action = values.choice(call.parameters.get("op_type", "index"), "op_type", _ACTIONS[:2])
     return await _write(action, call)
@@ -139,17 +150,23 @@ async def _write(action: str, call: Call) -> Json:
     _complete(
         write, call.parameters | ({"_id": call.name} if call.name else {}), partial(_new_id, call)
     )
-    await _run(call, [write])
+    await run_writes(call, [write])
     if write.error:
         raise write.error
     call.status = write.status
-    return _outcome(write, _copies(call, write.index))
+    return _outcome(write, _copies(call, write.index)) | _refreshed(call)
 
 
 def _read_item(call: Call, number: int, line: bytes, rest: Iterator[bytes]) -> Write:
     """Read one action of `_bulk`. An unreadable action line fails the whole request."""
-    action, options = values.only_member(parse(line), f"action {number}")
-    if action not in _ACTIONS or not isinstance(options, dict):
+    given = values.members(parse(line), f"action {number}")
+    # Elasticsearch skips the keys behind the action, and some clients keep counters there.
+    (action, options), *others = given.items() or [("", None)]
+    if (
+        action not in _ACTIONS
+        or not isinstance(options, dict)
+        or any(k in _ACTIONS for k, _ in others)
+    ):
         expected = f"expected one of [{', '.join(_ACTIONS)}] with an object"
         raise illegal(f"Malformed action {number}, {expected} but found [{values.shown(action)}]")
     name = options.get("_index", call.index)
@@ -157,9 +174,8 @@ def _read_item(call: Call, number: int, line: bytes, rest: Iterator[bytes]) -> W
     if action != "delete":
         write.source = next(rest, b"")
     try:
-        if options.get("_id", "") is None:
-            del options["_id"]
-        _complete(write, options, partial(_new_id, call))
+        options = {key: it for key, it in options.items() if it is not None}
+        _complete(write, call.parameters | options, partial(_new_id, call))
         values.members(options, action, _OF_ITEMS)
     except SearchError as error:
         write.error = error
@@ -180,12 +196,12 @@ async def _bulk(call: Call) -> Json:
             raise SearchError(413, "illegal_argument_exception", reason)
     if not writes:
         raise invalid("no requests added")
-    await _run(call, writes)
+    await run_writes(call, writes)
     shards = {name: _copies(call, name) for name in dict.fromkeys(it.index for it in writes)}
     items = []
     for start in range(0, len(writes), _ITEMS_AT_ONCE):
         some = writes[start : start + _ITEMS_AT_ONCE]
-        items += [values.raw(values.dumps(_item(it, shards[it.index]))) for it in some]
+        items += [values.raw(values.dumps(_item(call, it, shards[it.index]))) for it in some]
         await pacer.pause()
     return {
         "took": int(1_000 * (trio.current_time() - call.began)),
@@ -194,11 +210,11 @@ async def _bulk(call: Call) -> Json:
     }
 
 
-def _item(write: Write, shards: Json) -> Json:
+def _item(call: Call, write: Write, shards: Json) -> Json:
     if write.error:
         own: Json = {"_index": write.index, "_id": write.id or None, "error": write.error.cause()}
     else:
-        own = _outcome(write, shards)
+        own = _outcome(write, shards) | _refreshed(call)
     own["status"] = write.status
     return {write.action: own}
 
@@ -212,18 +228,31 @@ async def _found(index: str, name: str, document: Document | None, wanted: Sourc
     return shown | {"_source": await wanted.apply(document.source)} if wanted.is_wanted else shown
 
 
-async def _rows(call: Call, name: str) -> Rows:
-    catalog = call.services.catalog
-    if name not in catalog.indexes:
-        await catalog.refresh()
-    return Rows(call.services.sessions, call.role, catalog.get(name))
+def _index_of(call: Call, name: str, document_id: str, routing: object) -> Index:
+    index, options = call.services.catalog.only_member(name)
+    if index.definition.requires_routing and not (routing or "index_routing" in options):
+        raise no_routing(index.name, document_id)
+    return index
 
 
 async def _get(call: Call) -> Json:
     name, wanted = _checked_id(call.name), SourceFilter.read({}, call.parameters)
-    document = (await (await _rows(call, call.index)).get([name])).get(name)
-    call.status = 200 if document else 404
-    return await _found(call.index, name, document, wanted)
+    catalog = call.services.catalog
+
+    async def read() -> Json:
+        index = _index_of(call, call.index, name, call.parameters.get("routing"))
+        document = (await Rows(call.services.sessions, call.role, index).get([name])).get(name)
+        call.status = 200 if document else 404
+        return await _found(index.name, name, document, wanted)
+
+    if call.index in catalog.indexes:
+        try:
+            return await read()
+        except PhantomError as error:
+            if error.sqlstate != OUTDATED:  # An alias may have taken the name.
+                raise
+    await catalog.refresh()
+    return await read()
 
 
 async def _get_source(call: Call) -> object:
@@ -234,7 +263,8 @@ async def _get_source(call: Call) -> object:
     return found["_source"]
 
 
-def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter]]:
+def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter | SearchError]]:
+    """Return the index and the id of each document, and what to show of it or why nothing."""
     body = call.json(("docs", "ids"))
     docs = [
         *values.array(body.get("docs", []), "docs", MGET_DOCUMENTS_MAX),
@@ -242,23 +272,30 @@ def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter]]:
     ]
     if not docs:
         raise invalid("no documents to get")
-    default, wanted = SourceFilter.read({}, call.parameters), []
+    default = SourceFilter.read({}, call.parameters)
+    wanted: list[tuple[str, str, SourceFilter | SearchError]] = []
     for given in docs:
-        doc = values.members(given, "docs", ("_index", "_id", "_source"))
+        doc = values.members(given, "docs", ("_index", "_id", "_source", "routing"))
         if not (index := values.text(doc.get("_index", call.index), "_index")):
             raise invalid("index is missing")
         own = SourceFilter.read(doc["_source"], {}) if "_source" in doc else default
-        wanted.append((index, _checked_id(values.required(doc, "_id", "docs")), own))
+        name = _checked_id(values.required(doc, "_id", "docs"))
+        try:
+            routing = doc.get("routing", call.parameters.get("routing"))
+            wanted.append((_index_of(call, index, name, routing).name, name, own))
+        except SearchError as error:
+            wanted.append((index, name, error))
     return wanted
 
 
 async def _mget(call: Call) -> Json:
-    wanted, pacer, catalog = _read_mget(call), Pacer(), call.services.catalog
+    catalog = call.services.catalog
     await catalog.refresh()
+    wanted, pacer = _read_mget(call), Pacer()
     by_shard: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
-    for name, document_id, _ in wanted:
-        index = catalog.indexes.get(name)
-        by_shard[name, index.shard_of(document_id) if index else 0].add(document_id)
+    for name, document_id, own in wanted:
+        if isinstance(own, SourceFilter):
+            by_shard[name, catalog.get(name).shard_of(document_id)].add(document_id)
     found: dict[tuple[str, str], Document | SearchError] = {}
     size_bytes = 0
     for (name, _), ids in by_shard.items():
@@ -274,11 +311,11 @@ async def _mget(call: Call) -> Json:
             _check_size(size_bytes)
     docs, size_bytes = [], 0
     for name, document_id, own in wanted:
-        it = found.get((name, document_id))
+        it = own if isinstance(own, SearchError) else found.get((name, document_id))
         charge(_ITEM_BYTES + 5 * len(name) + (len(it.source) if isinstance(it, Document) else 0))
         if isinstance(it, SearchError):
             docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})
-        else:
+        elif isinstance(own, SourceFilter):
             _check_size(size_bytes := size_bytes + (len(it.source) if it else 0))
             docs.append(await _found(name, document_id, it, own))
         await pacer.pause()

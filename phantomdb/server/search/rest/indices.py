@@ -1,5 +1,6 @@
 """Routes for indexes, their mappings and their settings."""
 
+from collections.abc import Callable
 from dataclasses import replace
 
 import trio
@@ -7,9 +8,9 @@ import trio
 from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import shard_calls
 from phantomdb.server.search.errors import illegal, invalid
-from phantomdb.server.search.indexes import mapping
+from phantomdb.server.search.indexes import mapping, settings, templates
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.indexes.lifecycle import read_settings
+from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.rest.calls import OF_PATTERNS, OF_WAITING, Call, Router, Services
 from phantomdb.server.search.shards.executor import ShardCall
 from phantomdb.server.search.values import Json
@@ -26,19 +27,24 @@ def add_routes(router: Router) -> None:
     router.add("DELETE", "/{index}", _delete, *changing)
     router.add("GET", "/_mapping /{index}/_mapping", _get_mapping, *reading)
     router.add("PUT POST", "/{index}/_mapping", _put_mapping, *changing)
-    router.add("GET", "/_settings /{index}/_settings", _get_settings, *reading, "flat_settings")
-    router.add("PUT", "/{index}/_settings", _put_settings, *changing)
+    router.add(
+        "GET",
+        "/_settings /{index}/_settings /_settings/* /{index}/_settings/*",
+        _get_settings,
+        *reading,
+        "flat_settings",
+    )
+    router.add(
+        "PUT", "/_settings /{index}/_settings", _put_settings, *changing, "preserve_existing"
+    )
     paths = "/_refresh /{index}/_refresh /_flush /{index}/_flush"
     router.add("GET POST", paths, _refresh, *OF_PATTERNS, "force", "wait_if_ongoing")
 
 
 async def _create(call: Call) -> Json:
-    body, services = call.json(("settings", "mappings", "aliases")), call.services
-    if body.get("aliases"):
-        raise illegal("aliases are not supported")
-    settings = read_settings(body.get("settings", {}))
+    parts, services = templates.read_parts(call.json()), call.services
     call.begin_writing()
-    await services.lifecycle.create(call.role, call.index, settings, body.get("mappings", {}))
+    await services.lifecycle.create(call.role, call.index, parts)
     index = services.catalog.get(call.index)
     calls = shard_calls(index, {"size": 0})
     await services.executor.run(calls, trio.current_time() + _REFRESH_S)
@@ -49,8 +55,12 @@ async def _create(call: Call) -> Json:
 async def _delete(call: Call) -> Json:
     if "*" in call.index or "_all" in call.index.split(","):
         raise illegal("Wildcard expressions or all indices are not allowed")
+    indexes, names = await call.indexes(), call.index.split(",")
+    for name in names if not call.flag("ignore_unavailable") else ():
+        if name in call.services.catalog.aliases and name not in call.services.catalog.indexes:
+            raise illegal(f"[{name}] is an alias; name the indexes to delete instead")
     call.begin_writing()
-    await call.services.lifecycle.drop(call.role, await call.indexes())
+    await call.services.lifecycle.drop(call.role, [it for it in indexes if it.name in names])
     return _DONE
 
 
@@ -60,17 +70,20 @@ def _mappings(index: Index) -> Json:
 
 def _settings(call: Call, index: Index) -> Json:
     own = {"uuid": str(index.oid), "provided_name": index.name}
-    settings = index.definition.settings | own | {"number_of_shards": str(len(index.groups))}
-    if call.flag("flat_settings"):
-        return {"settings": {f"index.{name}": value for name, value in settings.items()}}
-    return {"settings": {"index": settings}}
+    stored = index.definition.settings | own | {"number_of_shards": str(len(index.groups))}
+    wanted = values.select(call.names(), [f"index.{name}" for name in stored])
+    chosen = {name: it for name, it in stored.items() if f"index.{name}" in wanted}
+    return {"settings": settings.shown(chosen, is_flat=call.flag("flat_settings"))}
 
 
 async def _get(call: Call) -> Json:
     indexes = await call.indexes()
     if call.method == "HEAD" and not indexes:
         call.status = 404
-    return {it.name: {"aliases": {}} | _mappings(it) | _settings(call, it) for it in indexes}
+    return {
+        it.name: {"aliases": it.definition.aliases} | _mappings(it) | _settings(call, it)
+        for it in indexes
+    }
 
 
 async def _get_mapping(call: Call) -> Json:
@@ -78,34 +91,40 @@ async def _get_mapping(call: Call) -> Json:
 
 
 async def _get_settings(call: Call) -> Json:
-    return {it.name: _settings(call, it) for it in await call.indexes()}
+    found = {it.name: _settings(call, it) for it in await call.indexes()}
+    return {name: it for name, it in found.items() if it["settings"]}
 
 
 async def _put_mapping(call: Call) -> Json:
     if not (body := call.json()):
         raise invalid("mapping source is empty")
     call.begin_writing()
-    for index in await call.indexes():
-        await call.services.lifecycle.change(
-            call.role, index.name, lambda it: it.with_mappings(body)
-        )
+    await _change(call, lambda it: it.with_mappings(body))
     return _DONE
 
 
 async def _put_settings(call: Call) -> Json:
     body = call.json()
-    settings = read_settings(body["settings"] if list(body) == ["settings"] else body)
-    indexes = await call.indexes()
-    for index in indexes:
-        for name in ("number_of_shards", "number_of_replicas"):
-            if settings.get(name) not in (None, index.definition.settings.get(name)):
-                raise illegal(f"[index.{name}] of [{values.shown(index.name)}] cannot be changed")
+    given = settings.read_settings(body["settings"] if list(body) == ["settings"] else body)
+
+    def edit(old: Definition) -> Definition:
+        new = given | old.settings if call.flag("preserve_existing") else given
+        for name in settings.DEFAULTS:
+            if new.get(name) not in (None, old.settings.get(name)):
+                raise illegal(f"[index.{name}] cannot be changed")
+        return old.with_settings(new)
+
     call.begin_writing()
-    for index in indexes:
-        await call.services.lifecycle.change(
-            call.role, index.name, lambda it: it.with_settings(settings)
-        )
+    await _change(call, edit)
     return _DONE
+
+
+async def _change(call: Call, edit: Callable[[Definition], Definition]) -> None:
+    """Change all indexes of a request, or none."""
+    names = [it.name for it in await call.indexes()]
+    await call.services.lifecycle.change_all(
+        call.role, lambda newest: {name: edit(newest[name]) for name in names if name in newest}
+    )
 
 
 def _replica_calls(services: Services, index: Index) -> list[ShardCall]:

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from functools import partial
+from http import HTTPStatus
 
 import trio
 
@@ -29,9 +30,11 @@ from phantomdb.server.search.rest.calls import (
     Call,
     Router,
     Services,
+    check_preference,
     lines,
     parse,
 )
+from phantomdb.server.search.shards.executor import HITS_TOO_LARGE
 from phantomdb.server.search.values import Json
 
 SEARCHES_MAX = 256
@@ -42,23 +45,33 @@ _ERRORS_BYTES = 4 << 20
 _ATTEMPTS = 8
 _PAUSE_S = 0.005
 #: Parameters that choose among equal ways to the same result.
-_HINTS = ("preference", "request_cache", "search_type", "max_concurrent_shard_requests")
-_OF_MSEARCH = (*OF_PATTERNS, *_HINTS, "allow_partial_search_results")
+HINTS = ("routing", "preference", "request_cache", "search_type", "max_concurrent_shard_requests")
+_OF_MSEARCH = (*OF_PATTERNS, *HINTS, "allow_partial_search_results")
 
 
 def add_routes(router: Router) -> None:
     """Add this module's routes."""
-    searching = (*OF_PATTERNS, *_HINTS, *request.PARAMETERS, "scroll")
+    searching = (*OF_PATTERNS, *HINTS, *request.PARAMETERS, "scroll")
     router.add("GET POST", "/_search /{index}/_search", _search, *searching)
-    counting = (*OF_PATTERNS, "preference", "min_score", "max_staleness", "timeout")
+    counting = (
+        *OF_PATTERNS,
+        *request.OF_TEXT,
+        "routing",
+        "preference",
+        "min_score",
+        "max_staleness",
+        "timeout",
+    )
     router.add("GET POST", "/_count /{index}/_count", _count, *counting)
     several = (*_OF_MSEARCH, "typed_keys", "rest_total_hits_as_int", "max_concurrent_searches")
     router.add("GET POST", "/_msearch /{index}/_msearch", _msearch, *several)
+    paths = "/_validate/query /{index}/_validate/query"
+    router.add("GET POST", paths, _validate, *OF_PATTERNS, *request.OF_TEXT)
     paths = "/_search/scroll /_search/scroll/*"
     router.add("GET POST", paths, _scroll, "scroll", "scroll_id", "rest_total_hits_as_int")
     router.add("DELETE", paths, _clear_scroll)
     paths = "/{index}/_pit /{index}/_search/point_in_time"
-    router.add("POST", paths, _open_pit, *OF_PATTERNS, "preference", "keep_alive")
+    router.add("POST", paths, _open_pit, *OF_PATTERNS, "routing", "preference", "keep_alive")
     router.add("DELETE", "/_pit /_search/point_in_time", _close_pit)
 
 
@@ -75,7 +88,11 @@ async def _run(
         indexes = await find()
         try:
             await services.access.require(role, "SELECT", indexes)
-            return await services.coordinator.search(search, indexes, began, pin), indexes
+            result = await _fitting(services, search, indexes, began, pin)
+            if result.has_misfits:
+                await catalog.refresh()
+            if not result.has_misfits or all(map(catalog.is_current, indexes)):
+                return result, indexes
         except Outdated:
             await trio.sleep(_PAUSE_S * (2**attempt - 1))
             await catalog.refresh()
@@ -86,9 +103,28 @@ async def _run(
             if error.status not in (400, 403):
                 raise
             await catalog.refresh()
-            if all(catalog.indexes.get(it.name) is it for it in indexes):
+            if all(map(catalog.is_current, indexes)):
                 raise
     raise SearchError(503, "unavailable_shards_exception", "the mapping keeps changing")
+
+
+async def _fitting(
+    services: Services, search: Search, indexes: list[Index], began: float, pin: Pin | None
+) -> Result:
+    """Search, with a shorter page if that of a scroll is too large for a reply."""
+    while search.is_scroll and search.size > 1:
+        budget = current()
+        part = budget and budget.part()
+        try:
+            with Spending(part):
+                return await services.coordinator.search(search, indexes, began, pin)
+        except SearchError as error:
+            if error.kind != HITS_TOO_LARGE:
+                raise
+        if part:
+            part.release(part.charged_bytes)
+        search = replace(search, size=search.size // 2)
+    return await services.coordinator.search(search, indexes, began, pin)
 
 
 async def search_in(services: Services, role: str, search: Search, point: PointInTime) -> Result:
@@ -97,9 +133,13 @@ async def search_in(services: Services, role: str, search: Search, point: PointI
     return (await _run(services, role, search, find, point.pin))[0]
 
 
-async def _run_call(
+async def run_call(
     call: Call, search: Search, pin: Pin | None = None
 ) -> tuple[Result, list[Index]]:
+    """Search the indexes of a call. Patterns skip those that its role cannot read."""
+    given = call.parameters.get("search_type", "query_then_fetch")
+    values.choice(given, "search_type", ["query_then_fetch"])
+
     async def find() -> list[Index]:
         indexes = await call.indexes(is_fresh=False)
         if "*" not in call.index and call.index not in ("", "_all"):
@@ -114,9 +154,6 @@ async def _search(call: Call) -> Json:
 
 
 async def _answer(call: Call, body: object) -> Json:
-    values.choice(
-        call.parameters.get("search_type", "query_then_fetch"), "search_type", ["query_then_fetch"]
-    )
     search = Search.read(body, call.parameters)
     call.allow(search.timeout_s + MERGE_S)
     if "scroll" in call.parameters:
@@ -131,7 +168,7 @@ async def _answer(call: Call, body: object) -> Json:
         )
         result = await search_in(call.services, call.role, replace(search, order=order), point)
         return {"pit_id": given, **result.body}
-    result, _ = await _run_call(call, search)
+    result, _ = await run_call(call, search)
     shards = result.body["_shards"]
     if shards["failed"]:
         text = f"partial results: {shards['failed']} of {shards['total']} shards failed"
@@ -145,6 +182,19 @@ async def _count(call: Call) -> Json:
     return {"count": found["hits"]["total"]["value"], "_shards": found["_shards"]}
 
 
+async def _validate(call: Call) -> Json:
+    """Compile a query, and let the shards run it over no documents."""
+    search = Search.read(call.json(("query",)), call.parameters)
+    query = {"bool": {"filter": [{"match_none": {}}, search.query]}}
+    try:
+        result, _ = await run_call(call, replace(search, query=query, size=0, allows_partial=False))
+    except SearchError as error:
+        if error.status != HTTPStatus.BAD_REQUEST:
+            raise
+        return {"valid": False, "error": error.reason}
+    return {"_shards": result.body["_shards"], "valid": True}
+
+
 def _read_searches(call: Call) -> Iterator[tuple[Call, bytes]]:
     rest = lines(call.body)
     for number, line in enumerate(rest):
@@ -153,8 +203,10 @@ def _read_searches(call: Call) -> Iterator[tuple[Call, bytes]]:
         header = dict(values.members(parse(line or b"{}"), "header", ("index", *_OF_MSEARCH)))
         named = values.one_or_many(header.pop("index", call.index), "index", PATTERNS_MAX)
         index = ",".join(values.text(it, "index") for it in named)
-        header.pop("expand_wildcards", None)
+        if isinstance(states := header.get("expand_wildcards"), list):
+            header["expand_wildcards"] = ",".join(values.text(it, "states") for it in states)
         parameters = call.parameters | {key: values.text(it, key) for key, it in header.items()}
+        check_preference(parameters)
         if not (body := next(rest, b"")):
             raise illegal(f"search {number + 1} has a header but no body")
         yield replace(call, index=index, parameters=parameters, headers=[]), body
@@ -201,14 +253,19 @@ async def _msearch(call: Call) -> Json:
     return {"took": int(1_000 * (trio.current_time() - call.began)), "responses": responses}
 
 
-async def _first_page(call: Call, search: Search) -> Json:
-    if search.skip or search.after or search.pit or not search.size:
-        raise invalid("a scroll takes no [from], [search_after] or [pit], and [size] cannot be 0")
-    cursors, now_ms = call.services.cursors, call.services.now_ms()
+def for_scroll(call: Call, search: Search) -> Search:
+    """Return a search whose pages can follow each other, in a point in time."""
     order = replace(search.order, has_tiebreak=True, shows_tiebreak=search.order.has_tiebreak)
-    search = replace(search, order=order, total_max=values.LONG_MAX, now_ms=now_ms)
+    now_ms = call.services.now_ms()
+    return replace(search, order=order, total_max=values.LONG_MAX, now_ms=now_ms, is_scroll=True)
+
+
+async def _first_page(call: Call, search: Search) -> Json:
+    if search.skip or search.after or search.pit or search.collapse or not search.size:
+        raise invalid("a scroll takes no [from], [search_after], [pit], [collapse] or [size] of 0")
+    cursors, search = call.services.cursors, for_scroll(call, search)
     pin = cursors.new_pin(call.parameters["scroll"])
-    result, indexes = await _run_call(call, search, pin)
+    result, indexes = await run_call(call, search, pin)
     point = PointInTime.opened(pin, indexes, result)
     return {"_scroll_id": cursors.keep_scroll(call.role, search, point, result), **result.body}
 
@@ -233,7 +290,7 @@ async def _clear_scroll(call: Call) -> Json:
 async def _open_pit(call: Call) -> Json:
     call.json(())
     pin = call.services.cursors.new_pin(values.required(call.parameters, "keep_alive", "pit"))
-    result, indexes = await _run_call(call, Search(query={"match_none": {}}, size=0), pin)
+    result, indexes = await run_call(call, Search(query={"match_none": {}}, size=0), pin)
     text = PointInTime.opened(pin, indexes, result).encode()
     # Elasticsearch's clients read `id`, and OpenSearch's `pit_id`.
     shards, now_ms = result.body["_shards"], call.services.now_ms()

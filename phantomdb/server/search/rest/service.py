@@ -30,7 +30,18 @@ from phantomdb.server.search.indexes.catalog import Catalog
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.query.source import SourceFilter
-from phantomdb.server.search.rest import cat, cluster, documents, indices, searches
+from phantomdb.server.search.rest import (
+    absent,
+    aliases,
+    by_query,
+    cat,
+    cluster,
+    documents,
+    fields,
+    indices,
+    searches,
+    templates,
+)
 from phantomdb.server.search.rest.access import Access
 from phantomdb.server.search.rest.calls import Call, Route, Router, Services, read_parameters
 from phantomdb.server.search.shards.executor import QueryExecutor
@@ -48,6 +59,8 @@ _INFLATED_AT_ONCE = 64 << 10
 _TIDY_S = 10.0
 _JSON, _VENDOR_JSON = "application/json", "application/vnd.elasticsearch+json"
 _CHALLENGE = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
+
+_ROUTES = (absent, aliases, by_query, cat, cluster, documents, fields, indices, searches, templates)
 
 #: A status, headers, and plain text or JSON.
 _Reply = tuple[int, list[tuple[str, str]], str | bytes]
@@ -84,7 +97,7 @@ class SearchService:
         self._reactor = node.reactor
         self._large = trio.Semaphore(LARGE_AT_ONCE)
         self._router = Router()
-        for module in (cat, cluster, documents, indices, searches):
+        for module in _ROUTES:
             module.add_routes(self._router)
 
     async def run(self) -> None:

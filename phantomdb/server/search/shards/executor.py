@@ -4,12 +4,14 @@
 - A replica that takes twice the usual 95th percentile is hedged: the next one is asked too, and the
   first answer wins. Early hedges have a budget, so that they cannot multiply an overload.
 - A node that loses to a hedge is asked last for a while.
+- Shards of one index whose first choice is the same other node go there in one request, and that
+  node merges their replies. If it fails or is slow, each shard is asked for by itself.
 
 This module knows nothing of queries, and of replies only their size.
 """
 
 import math
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -40,10 +42,21 @@ _RETRY_PAUSE_S = 0.05
 _HIT_BYTES = 400
 _PARSED_FACTOR = 4
 _UNREADABLE, OUTDATED, _TIMED_OUT = "57P03", "42P01", "57014"
+#: The answer of a node that cannot merge shards, and for how long it is then not asked to.
+_UNSERVED = "0A000"
+_UNSERVED_S = 60.0
+#: The share of the time that the shards of a batch get. The rest is for merging those that answer.
+_BATCH_SHARE = 0.9
+#: The reply of a shard whose documents are counted in that of another.
+_MERGED: Json = {"total": 0, "max_score": None, "hits": []}
+HITS_TOO_LARGE = "hits_too_large_exception"
 
 
 class Shards(Protocol):
     """The nodes, and the way to them."""
+
+    #: This node.
+    own: int
 
     def holders(self, group: int) -> list[int]:
         """Return the nodes with a copy of a group, best first."""
@@ -102,6 +115,7 @@ class QueryExecutor:
         self._hedge_s = 5 * HEDGE_MIN_S
         self._hedges = _HEDGES_MAX
         self._shunned_until: dict[int, float] = {}
+        self._unbatched_until: dict[int, float] = {}
 
     async def run(self, calls: Sequence[ShardCall], deadline: float) -> None:
         """Give each call its outcome by the deadline, on trio's clock. Raises `OverBudget`."""
@@ -110,8 +124,12 @@ class QueryExecutor:
                 await self._run_one(calls[0], deadline)
             elif calls:
                 async with trio.open_nursery() as nursery:
-                    for call in calls:
-                        nursery.start_soon(self._run_one, call, deadline)
+                    for (node, _), batch in self._batches(calls).items():
+                        if node and len(batch) > 1:
+                            nursery.start_soon(self._run_batch, node, batch, deadline)
+                            continue
+                        for call in batch:
+                            nursery.start_soon(self._run_one, call, deadline)
         for call in calls:
             if call.reply is None:
                 self._explain(call)
@@ -142,6 +160,69 @@ class QueryExecutor:
         )
         reason = f"[{call.index}][{call.shard}]: {'; '.join(failures) or call.error.reason}"
         call.error = SearchError(call.error.status, call.error.kind, reason)
+
+    def _batches(self, calls: Sequence[ShardCall]) -> dict[tuple[int, int], list[ShardCall]]:
+        """Group calls by the node to ask first and by table. Node 0 has those that go alone."""
+        shards, now = self._shards, trio.current_time()
+        batches: defaultdict[tuple[int, int], list[ShardCall]] = defaultdict(list)
+        for call in calls:
+            holders = () if call.node or "pin" in call.request else shards.holders(call.group)
+            usable = (it for it in holders if self._shunned_until.get(it, -math.inf) <= now)
+            node = next(usable, 0)
+            is_batched = (
+                node not in (0, shards.own)
+                and self._unbatched_until.get(node, -math.inf) <= now
+                and shards.is_reachable(node)
+                and (call.staleness_ms or shards.has_quorum(call.group))
+            )
+            batches[node if is_batched else 0, call.table].append(call)
+        return batches
+
+    async def _run_batch(self, node: int, calls: list[ShardCall], deadline: float) -> None:
+        ended = trio.Event()
+
+        async def ask() -> None:
+            await self._ask_batch(node, calls, deadline)
+            if all(it.reply is not None for it in calls):
+                nursery.cancel_scope.cancel()
+            ended.set()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(ask)
+            if all(len(self._shards.holders(it.group)) > 1 for it in calls):
+                await self._wait_for_turn(ended)
+            else:
+                await ended.wait()
+            if not ended.is_set():
+                self._shunned_until[node] = trio.current_time() + SHUNNED_S
+            async with trio.open_nursery() as singles:
+                for call in calls:
+                    if call.reply is None:
+                        singles.start_soon(self._run_one, call, deadline)
+            nursery.cancel_scope.cancel()
+
+    async def _ask_batch(self, node: int, calls: list[ShardCall], deadline: float) -> None:
+        """Give a reply to the calls whose shards have answered. The others stay as they are."""
+        began = trio.current_time()
+        body = _body_of(calls[0], _BATCH_SHARE * (deadline - began))
+        for call in calls:
+            call.history[node] = ""
+        try:
+            groups, reply = await self._shards.call(
+                node, "search_all", body | {"groups": [it.group for it in calls]}
+            )
+        except (PhantomError, SearchError) as failure:
+            if isinstance(failure, PhantomError) and failure.sqlstate == _UNSERVED:
+                self._unbatched_until[node] = trio.current_time() + _UNSERVED_S
+            return
+        answered = [it for it in calls if it.group in groups]
+        # If a hedge has answered for one of them, the merged reply would count that shard twice.
+        if answered and all(it.reply is None for it in answered):
+            charge(_size_bytes(reply))
+            for call in answered:
+                call.node, call.error = node, None
+                call.reply = reply if call is answered[0] else _MERGED
+            self._learn(trio.current_time() - began)
 
     async def _run_one(self, call: ShardCall, deadline: float) -> None:
         only, give_up_at = call.node, trio.current_time() + RETRY_S
@@ -210,13 +291,9 @@ class QueryExecutor:
 
     async def _ask(self, call: ShardCall, node: int, deadline: float) -> None:
         began = trio.current_time()
-        request = call.request | {"timeout_ms": max(1, math.ceil(1_000 * (deadline - began)))}
-        body = {"group": call.group, "table": call.table, "version": call.version}
         call.history[node] = ""
         try:
-            reply = await self._shards.call(
-                node, "search", body | {"staleness_ms": call.staleness_ms, "request": request}
-            )
+            reply = await self._shards.call(node, "search", _body_of(call, deadline - began))
         except (PhantomError, SearchError) as failure:
             if not call.is_settled:
                 call.node, call.error = node, _shard_error(failure)
@@ -239,6 +316,16 @@ class QueryExecutor:
             self._hedge_s = max(2 * usual_s, HEDGE_MIN_S)
 
 
+def _body_of(call: ShardCall, timeout_s: float) -> Json:
+    return {
+        "group": call.group,
+        "table": call.table,
+        "version": call.version,
+        "staleness_ms": call.staleness_ms,
+        "request": call.request | {"timeout_ms": max(1, math.ceil(1_000 * timeout_s))},
+    }
+
+
 def _size_bytes(reply: Json) -> int:
     """Estimate the memory of a parsed reply."""
     hits_bytes = sum(_HIT_BYTES + len(hit[-1] or "") for hit in reply.get("hits", ()))
@@ -251,6 +338,8 @@ def _shard_error(failure: PhantomError | SearchError) -> SearchError:
         return SearchError(503, "node_disconnected_exception", error.reason)
     if error.kind == "unavailable_shards_exception":
         return SearchError(503, "no_shard_available_action_exception", error.reason)
+    if error.reason.startswith(("the hits of one shard", "a reply has at most")):
+        return SearchError(400, HITS_TOO_LARGE, error.reason)
     if "buckets" in error.reason and error.kind == "illegal_argument_exception":
         return SearchError(400, "too_many_buckets_exception", error.reason)
     return error

@@ -1,0 +1,143 @@
+"""Aliases: their options, and the actions that change them. Pure.
+
+An index's definition lists its own aliases. So an alias ends with its last index, and one schema
+change moves it from one index to another.
+"""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Self
+
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import SearchError, illegal, invalid, no_index
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.indexes.names import bad_name, check_name
+from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.values import Json
+
+ACTIONS_MAX = 1_000
+#: The aliases of one index, and the bytes of their JSON.
+ALIASES_MAX = 1_000
+ALIASES_BYTES_MAX = 256 << 10
+_ROUTINGS = ("index_routing", "search_routing")
+_FLAGS = ("is_write_index", "is_hidden")
+OPTIONS = ("filter", "routing", *_ROUTINGS, *_FLAGS)
+_TARGETS = ("index", "indices", "alias", "aliases")
+_KEYS = {
+    "add": (*_TARGETS, *OPTIONS),
+    "remove": (*_TARGETS, "must_exist"),
+    "remove_index": _TARGETS[:2],
+}
+
+
+def read_options(given: object) -> Json:
+    """Return the options of an alias, as they are stored and shown."""
+    body = {k: it for k, it in values.members(given, "alias", OPTIONS).items() if it is not None}
+    options: Json = {name: values.boolean(body[name], name) for name in _FLAGS if name in body}
+    for name in _ROUTINGS:
+        if (routing := body.get(name, body.get("routing"))) is not None:
+            options[name] = values.text(routing, name)
+    if body.get("filter"):
+        Compiler("", {}, int).compile(body["filter"])
+        options["filter"] = body["filter"]
+    return options
+
+
+def read_aliases(given: object) -> dict[str, Json]:
+    """Read the `aliases` of a new index or of a template."""
+    named = values.members(given, "aliases")
+    values.array(list(named), "aliases", ALIASES_MAX)
+    return {name: read_options(it) for name, it in named.items()}
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """An `add`, `remove` or `remove_index`, for names and patterns."""
+
+    kind: str
+    indexes: Sequence[str]
+    aliases: Sequence[str] = ()
+    options: Json = field(default_factory=dict)
+    must_exist: bool | None = None
+
+    @classmethod
+    def read(cls, given: object) -> Self:
+        """Read an element of `actions`."""
+        kind, body = values.only_member(given, "actions")
+        body = values.members(body, kind, _KEYS[values.choice(kind, "actions", _KEYS)])
+        indexes, aliases = _names(body, "index", "indices"), _names(body, "alias", "aliases")
+        if not indexes or not (aliases or kind == "remove_index"):
+            raise invalid(f"[{kind}] requires [{'alias' if indexes else 'index'}]")
+        options = read_options({key: body[key] for key in OPTIONS if key in body})
+        must_exist = body.get("must_exist")
+        must_exist = None if must_exist is None else values.boolean(must_exist, "must_exist")
+        return cls(kind, indexes, aliases, options, must_exist)
+
+
+def _names(body: Json, *keys: str) -> list[str]:
+    listed = [values.one_or_many(body[key], key, ALIASES_MAX) for key in keys if key in body]
+    return [values.text(it, keys[0]) for some in listed for it in some]
+
+
+def apply(
+    actions: Sequence[Action], indexes: Mapping[str, Definition]
+) -> dict[str, Definition | None]:
+    """Return the new definition of each index that the actions change; `None` drops it."""
+    changed: dict[str, dict[str, Json]] = {}
+    dropped: set[str] = set()
+    missing: list[str] = []
+    has_effect = False
+    for action in actions:
+        names = [it for pattern in action.indexes for it in values.select([pattern], indexes)]
+        for pattern in action.indexes:
+            if not names or not (pattern in indexes or "*" in pattern or pattern == "_all"):
+                raise no_index(pattern)
+        if action.kind == "remove_index":
+            dropped.update(names)
+            continue
+        owns = [changed.setdefault(name, dict(indexes[name].aliases)) for name in names]
+        if action.kind == "add":
+            for own in owns:
+                own.update(dict.fromkeys(action.aliases, action.options))
+        elif not [own.pop(it) for own in owns for it in values.select(action.aliases, own)]:
+            if action.must_exist:
+                raise _missing(action.aliases)
+            missing += action.aliases if action.must_exist is None else ()
+            continue
+        has_effect = True
+    if missing and not has_effect and not dropped:
+        raise _missing(missing)
+    kept = {name: indexes[name].with_aliases(it) for name, it in changed.items()}
+    check({name: it for name, it in {**indexes, **kept}.items() if name not in dropped}, indexes)
+    return {**kept, **dict.fromkeys(dropped)}
+
+
+def _missing(names: Sequence[str]) -> SearchError:
+    reason = f"aliases [{values.shown(', '.join(names))}] missing"
+    return SearchError(404, "aliases_not_found_exception", reason)
+
+
+def check(after: Mapping[str, Definition], before: Mapping[str, Definition]) -> None:
+    """Raise a 400 unless the aliases that are new or changed in `after` are valid."""
+    writers = Counter(
+        alias for it in after.values() for alias, own in it.aliases.items() if own.get(_FLAGS[0])
+    )
+    for name, definition in after.items():
+        old = before[name].aliases if name in before else {}
+        new = {alias: it for alias, it in definition.aliases.items() if old.get(alias) != it}
+        if new and (
+            len(definition.aliases) > ALIASES_MAX
+            or len(values.dumps(definition.aliases)) > ALIASES_BYTES_MAX
+        ):
+            raise illegal(
+                f"an index has at most {ALIASES_MAX} aliases of {ALIASES_BYTES_MAX} bytes"
+            )
+        for alias, options in new.items():
+            check_name("alias", alias)
+            if alias in after:
+                raise bad_name("alias", alias, "an index exists with the same name as the alias")
+            if writers[alias] > 1:
+                raise illegal(f"alias [{alias}] has more than one write index")
+            if "filter" in options:
+                Compiler(name, definition.fields, int).compile(options["filter"])

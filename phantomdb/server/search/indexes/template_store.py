@@ -1,0 +1,101 @@
+"""Keeps the templates as rows of the table `es_meta.templates`, which the first one creates.
+
+Every role may read them. A change runs as the caller's role, so it needs privileges on the table.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.retries import CONFLICT, backoff
+from phantomdb.base.world import Random
+from phantomdb.core.sql import Statement
+from phantomdb.core.sql.pool import SUPERUSER
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
+from phantomdb.server.search.indexes.templates import Templates
+
+#: Limits on all templates together, which are read whenever an index is created.
+TEMPLATES_MAX = 1_000
+TEMPLATES_BYTES_MAX = 4_000_000
+_SCHEMA = "es_meta"
+_TABLE = f"{_SCHEMA}.templates"
+_CREATE = (
+    f"CREATE SCHEMA IF NOT EXISTS {_SCHEMA}",
+    f"GRANT USAGE ON SCHEMA {_SCHEMA} TO PUBLIC",
+    f"""CREATE TABLE IF NOT EXISTS {_TABLE} (
+        kind text, name text, body text NOT NULL, PRIMARY KEY (kind, name))""",
+)
+_SELECT = f"SELECT kind, name, body FROM {_TABLE}"
+_PUT = f"""INSERT INTO {_TABLE} VALUES ($1, $2, $3)
+    ON CONFLICT (kind, name) DO UPDATE SET body = excluded.body"""
+_DELETE = f"DELETE FROM {_TABLE} WHERE kind = $1 AND name = $2"
+#: The schema or the table does not exist.
+_ABSENT = ("3F000", "42P01")
+
+
+class TemplateStore:
+    """Reads and changes the templates."""
+
+    def __init__(self, sessions: Sessions, random: Random) -> None:
+        self._sessions = sessions
+        self._random = random
+
+    async def load(self) -> Templates:
+        """Return all templates."""
+        try:
+            return _decode((await self._sessions.execute(SUPERUSER, _SELECT)).rows)
+        except PhantomError as error:
+            if error.sqlstate not in _ABSENT:
+                raise
+        return Templates()
+
+    async def change(self, role: str, edit: Callable[[Templates], Templates]) -> None:
+        """Apply `edit` to the newest templates, in a serializable transaction."""
+        pauses, is_absent = backoff(self._random), False
+        for attempt in range(ATTEMPTS + 1):
+            try:
+                if is_absent:
+                    edit(Templates())  # A request that fails must create nothing.
+                    async with self._sessions.session(SUPERUSER) as session:
+                        await session.execute_many([(text, ()) for text in _CREATE])
+                return await self._change(role, edit)
+            except PhantomError as error:
+                is_absent = error.sqlstate in _ABSENT
+                if attempt == ATTEMPTS or not (is_absent or error.sqlstate in CONFLICT):
+                    raise
+            await trio.sleep(next(pauses))
+        return None
+
+    async def _change(self, role: str, edit: Callable[[Templates], Templates]) -> None:
+        async with self._sessions.session(role) as session:
+            await session.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+            old = _decode((await session.execute(_SELECT)).rows)
+            await session.execute_many([*_statements(old, edit(old)), ("COMMIT", ())])
+
+
+def _decode(rows: list[list[Any]]) -> Templates:
+    templates = Templates()
+    for kind, name, body in rows:
+        templates.of[kind][name] = values.loads(body)
+    return templates
+
+
+def _statements(old: Templates, new: Templates) -> list[Statement]:
+    if (
+        sum(map(len, new.of.values())) > TEMPLATES_MAX
+        or len(values.dumps(new.of)) > TEMPLATES_BYTES_MAX
+    ):
+        raise illegal(f"there are at most {TEMPLATES_MAX} templates of {TEMPLATES_BYTES_MAX} bytes")
+    statements: list[Statement] = []
+    for kind, named in new.of.items():
+        statements += [(_DELETE, (kind, name)) for name in old.of[kind].keys() - named.keys()]
+        statements += [
+            (_PUT, (kind, name, values.dumps(it).decode()))
+            for name, it in named.items()
+            if it is not old.of[kind].get(name)
+        ]
+    return statements

@@ -1,0 +1,174 @@
+"""Templates, which give new indexes their settings, mappings and aliases. Pure.
+
+Of the index templates whose patterns match a name, the one with the highest priority applies, on
+top of its components. Only if there is none, all legacy templates that match apply by their order.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any, Self
+
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import SearchError, illegal, invalid, unsupported
+from phantomdb.server.search.indexes.aliases import read_aliases
+from phantomdb.server.search.indexes.mapping import DEPTH_MAX, Definition
+from phantomdb.server.search.indexes.names import NAME_BYTES_MAX, check_name
+from phantomdb.server.search.indexes.settings import DEFAULTS, read_settings
+from phantomdb.server.search.values import Json
+
+INDEX, COMPONENT, LEGACY = "index_template", "component_template", "template"
+PARTS = ("settings", "mappings", "aliases")
+#: The patterns of a template, and its components.
+NAMES_MAX = 100
+_KEYS = {
+    INDEX: ("index_patterns", "template", "composed_of", "priority", "version", "_meta"),
+    COMPONENT: ("template", "version", "_meta"),
+    LEGACY: ("index_patterns", "order", "version", *PARTS),
+}
+
+
+def read_parts(given: object) -> Json:
+    """Read `settings`, `mappings` and `aliases`. The mappings are validated when they are used."""
+    body = values.members(given, "template", PARTS)
+    readers = read_settings, lambda it: values.members(it, "mappings"), read_aliases
+    pairs = zip(PARTS, readers, strict=True)
+    return {key: read(body[key]) for key, read in pairs if body.get(key) is not None}
+
+
+def read_template(kind: str, given: Json) -> Json:
+    """Return a template as it is stored. Each kind keeps its parts under `template`."""
+    if "data_stream" in given:
+        raise unsupported("[data_stream]")
+    body = {k: it for k, it in values.members(given, kind, _KEYS[kind]).items() if it is not None}
+    if kind == LEGACY:
+        body = {"order": 0, "template": {k: body.pop(k) for k in PARTS if k in body}} | body
+    if "template" in body or kind == COMPONENT:
+        body["template"] = read_parts(values.required(body, "template", kind))
+    for key in body.keys() & ("order", "priority", "version"):
+        least = 0 if key == "priority" else values.LONG_MIN
+        body[key] = values.integer(body[key], key, least, values.LONG_MAX)
+    values.members(body.get("_meta", {}), "_meta")
+    for key in {"index_patterns", "composed_of"}.intersection(_KEYS[kind]):
+        listed = values.one_or_many(body.get(key, []), key, NAMES_MAX)
+        body[key] = [values.text(it, key) for it in listed]
+        if any(len(it) > NAME_BYTES_MAX for it in body[key]):
+            raise illegal(f"an element of [{key}] has at most {NAME_BYTES_MAX} characters")
+    if kind != COMPONENT and not body["index_patterns"]:
+        raise invalid("index patterns are missing")
+    return body
+
+
+@dataclass(frozen=True, slots=True)
+class Templates:
+    """All templates, by kind and name."""
+
+    of: dict[str, dict[str, Json]] = field(default_factory=lambda: {it: {} for it in _KEYS})
+
+    def define(self, index: str, own: Json) -> Definition:
+        """Return the definition of a new index, whose request has the parts `own`."""
+        matching = {
+            kind: [
+                it
+                for _, it in sorted(self.of[kind].items())
+                if any(values.is_match(pattern, index) for pattern in it["index_patterns"])
+            ]
+            for kind in (INDEX, LEGACY)
+        }
+        if matching[INDEX]:
+            layers = self._layers(max(matching[INDEX], key=lambda it: it.get("priority", 0)))
+        else:
+            layers = [it["template"] for it in sorted(matching[LEGACY], key=lambda it: it["order"])]
+        return _define(index, [*layers, own])
+
+    def _layers(self, template: Json) -> list[Json]:
+        components = (self.of[COMPONENT][name] for name in template.get("composed_of", ()))
+        return [it.get("template", {}) for it in (*components, template)]
+
+    def with_template(self, kind: str, name: str, template: Json) -> Self:
+        """Return them with one added or replaced. Raises a 400 if no index could be made so."""
+        check_name("template", name)
+        changed = type(self)(self.of | {kind: self.of[kind] | {name: template}})
+        if missing := [
+            it for it in template.get("composed_of", ()) if it not in self.of[COMPONENT]
+        ]:
+            reason = f"index template [{name}] names the missing component templates {missing}"
+            raise SearchError(400, "invalid_index_template_exception", reason)
+        if kind == INDEX:
+            self._check_priority(name, template)
+        users = [self.of[INDEX][it] for it in self._users(name)] if kind == COMPONENT else []
+        for it in (template, *users):
+            for alias in _define("index", changed._layers(it)).aliases:  # noqa: SLF001
+                check_name("alias", alias)
+        return changed
+
+    def _check_priority(self, name: str, template: Json) -> None:
+        priority = template.get("priority", 0)
+        for other, it in self.of[INDEX].items():
+            is_rival = other != name and it.get("priority", 0) == priority
+            if is_rival and any(
+                _overlap(left, right)
+                for left in template["index_patterns"]
+                for right in it["index_patterns"]
+            ):
+                raise illegal(
+                    f"index template [{name}] has patterns that match those of [{other}], "
+                    f"which has the same priority [{priority}]; use a different priority"
+                )
+
+    def _users(self, component: str) -> list[str]:
+        return [name for name, it in self.of[INDEX].items() if component in it["composed_of"]]
+
+    def without(self, kind: str, patterns: list[str]) -> Self:
+        """Return them without those of some names. Raises a 404, or a 400 if one is in use."""
+        names = values.select(patterns, self.of[kind])
+        if not names and patterns != ["*"]:
+            reason = f"{kind} [{values.shown(','.join(patterns))}] missing"
+            error = "resource_not_found" if kind == COMPONENT else "index_template_missing"
+            raise SearchError(404, f"{error}_exception", reason)
+        for name in names if kind == COMPONENT else ():
+            if users := self._users(name):
+                raise illegal(f"component template [{name}] is still used by {users}")
+        kept = {name: it for name, it in self.of[kind].items() if name not in names}
+        return type(self)(self.of | {kind: kept})
+
+
+def _overlap(left: str, right: str) -> bool:
+    """Whether some name matches both patterns."""
+    if "*" not in left or "*" not in right:
+        return values.is_match(left, right) if "*" in left else values.is_match(right, left)
+    # The stars of either absorb the middle parts of the other.
+    ours, theirs = left.split("*"), right.split("*")
+    heads, tails = sorted((ours[0], theirs[0]), key=len), sorted((ours[-1], theirs[-1]), key=len)
+    return heads[1].startswith(heads[0]) and tails[1].endswith(tails[0])
+
+
+def _define(index: str, layers: Iterable[Json]) -> Definition:
+    settings, mappings, aliases = dict(DEFAULTS), Json(), Json()
+    for layer in layers:
+        settings |= layer.get("settings", {})
+        mappings = _overlay(mappings, layer.get("mappings", {}), 0)
+        aliases |= {k.replace("{index}", index): it for k, it in layer.get("aliases", {}).items()}
+    return (
+        Definition.empty({}).with_settings(settings).with_mappings(mappings).with_aliases(aliases)
+    )
+
+
+def _overlay(under: Any, over: Any, depth: int) -> Any:
+    """Merge two mappings: objects are joined, and a field replaces another of its name."""
+    are_objects = all(
+        isinstance(it, dict) and it.get("type", "object") == "object" for it in (under, over)
+    )
+    if not are_objects or depth > DEPTH_MAX:
+        return over
+    merged = under | over
+    if "properties" in under and "properties" in over:
+        old, new = (values.members(it["properties"], "properties") for it in (under, over))
+        merged["properties"] = old | {
+            k: _overlay(old.get(k), it, depth + 1) for k, it in new.items()
+        }
+    if (key := "dynamic_templates") in under and key in over:
+        listed = [it for own in (under, over) for it in values.array(own[key], key, NAMES_MAX)]
+        merged[key] = [
+            {k: it} for k, it in dict(values.only_member(it, key) for it in listed).items()
+        ]
+    return merged

@@ -1,0 +1,132 @@
+"""`fields`, `docvalue_fields` and `stored_fields`: a hit's values, as its mapping reads them.
+
+All three are taken from `_source`. A value that breaks the mapping is left out, as in the index.
+"""
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NamedTuple, Self
+
+from phantomdb.base.budget import charge
+from phantomdb.core.pacing import Pacer
+from phantomdb.server.search import values
+from phantomdb.server.search.dates import DateFormat, date_format
+from phantomdb.server.search.errors import SearchError, misfit
+from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Field
+from phantomdb.server.search.query.sorting import check_has_column
+from phantomdb.server.search.values import Json
+
+KEYS = ("stored_fields", "fields", "docvalue_fields")
+_VALUE_BYTES = 80
+
+
+class Wanted(NamedTuple):
+    """A field's name or a pattern, under one of `KEYS`."""
+
+    key: str
+    pattern: str
+    format: str | None = None
+
+
+class Column(NamedTuple):
+    """A field of one index to show."""
+
+    field: Field
+    format: DateFormat
+    #: Whether its values are shown as the index has them: sorted, and keywords only once.
+    is_sorted: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Fetch:
+    """The fields that a request wants beside `_source`."""
+
+    wanted: tuple[Wanted, ...] = ()
+
+    @classmethod
+    def read(cls, body: Json) -> Self:
+        """Read the `KEYS` of a body."""
+        wanted = []
+        for key in KEYS:
+            for given in values.one_or_many(body.get(key, []), key, FIELDS_MAX):
+                own = given if isinstance(given, dict) else {"field": given}
+                values.members(own, key, ("field", "format"))
+                format_ = values.text(own["format"], "format") if "format" in own else None
+                wanted.append(Wanted(key, values.text(own.get("field"), key), format_))
+        return cls(tuple(wanted))
+
+    def columns(self, fields: Mapping[str, Field]) -> dict[str, Column]:
+        """Return what to show for one index, by name. Raises a 400."""
+        found = {}
+        for key, pattern, format_ in self.wanted:
+            for name in values.select([pattern], fields):
+                field = fields[name]
+                if key == "docvalue_fields":
+                    check_has_column(field)
+                if format_ is not None and field.type != "date":
+                    raise misfit(f"[format] is supported only for dates, but [{name}] is not one")
+                if key != "stored_fields" or field.mapping.get("store"):
+                    dates = field.format if format_ is None else date_format(format_)
+                    found[name] = Column(field, dates, key == "docvalue_fields")
+        return found
+
+
+async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Json:
+    """Return the `fields` of a hit."""
+    by_path: dict[str, list[object]] = {it.field.path: [] for it in columns.values()}
+    with suppress(ValueError, RecursionError):  # Only SQL can store such a document.
+        for path, value in _leaves(json.loads(source), ""):
+            if path in by_path:
+                by_path[path].append(value)
+            await pacer.pause()
+    shown = {}
+    for name, column in columns.items():
+        found = []
+        for given in by_path[column.field.path]:
+            charge(_VALUE_BYTES + (len(given) if isinstance(given, str) else 0))
+            if (value := _indexed(column.field, given)) is not None:
+                found.append(value)
+            await pacer.pause()
+        if column.is_sorted:
+            found = sorted(set(found) if column.field.is_string else found)
+        if found:
+            shown[name] = [_shown(column, it) for it in found]
+    return shown
+
+
+def _leaves(value: object, path: str) -> Iterator[tuple[str, object]]:
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from _leaves(inner, f"{path}.{name}" if path else name)
+    elif isinstance(value, list):
+        for inner in value:
+            yield from _leaves(inner, path)
+    else:
+        yield path, value
+
+
+def _indexed(field: Field, given: object) -> str | int | float | None:
+    value = field.mapping.get("null_value") if given is None else given
+    with suppress(SearchError):
+        converted = field.convert("false" if (field.type, value) == ("boolean", "") else value, int)
+        if not isinstance(converted, str):
+            return converted if field.is_real else int(converted)
+        if len(converted.encode("utf-16-le", "replace")) <= 2 * field.mapping.get(
+            "ignore_above", values.INT_MAX
+        ):
+            return converted
+    return None
+
+
+def _shown(column: Column, value: str | float) -> object:
+    match column.field.type:
+        case "date":
+            return column.format.show(int(value))
+        case "boolean":
+            return bool(value)
+        case "float" if not column.is_sorted:
+            return values.shortest_single(float(value))
+        case _:
+            return value

@@ -1,0 +1,116 @@
+"""Which hits a reply has, and what it shows of each. `top_hits` and `inner_hits` have the same."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, fields
+
+from phantomdb.core.pacing import Pacer
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.query import fetching, source
+from phantomdb.server.search.query.fetching import Fetch
+from phantomdb.server.search.query.sorting import Hit, Order
+from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.values import Json
+
+WINDOW_MAX = 10_000
+#: The same for `top_hits` and `inner_hits`.
+INNER_WINDOW_MAX = 100
+KEYS = (
+    *("from", "size", "sort", "_source", "track_scores", "version", "seq_no_primary_term"),
+    *("explain", *fetching.KEYS),
+)
+#: How many hits are merged or formatted between two pauses.
+HITS_AT_ONCE = 256
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """A range of the hits in some order, and the parts of each."""
+
+    skip: int = 0
+    size: int = 10
+    order: Order = field(default_factory=Order)
+    source: SourceFilter = field(default_factory=SourceFilter)
+    fetch: Fetch = field(default_factory=Fetch)
+    tracks_scores: bool = False
+    shows_id: bool = True
+    shows_version: bool = False
+    shows_seq_no: bool = False
+
+    @property
+    def options(self) -> Json:
+        """The fields of `Page`, by name."""
+        return {it.name: getattr(self, it.name) for it in fields(Page)}
+
+    @property
+    def needs_source(self) -> bool:
+        """Whether shards must send the documents."""
+        return self.source.is_wanted or bool(self.fetch.wanted)
+
+    async def show(
+        self, hits: Sequence[Hit], mappings: Mapping[str, dict[str, Field]], pacer: Pacer
+    ) -> list[Json]:
+        """Return hits as a reply has them. `mappings` has the fields of each index."""
+        order, shown = self.order, []
+        has_scores = self.tracks_scores or any(key.name == "_score" for key in order.keys)
+        columns: dict[str, dict[str, fetching.Column]] = {}
+        for at, hit in enumerate(hits):
+            name = hit.index_name
+            own: Json = {"_index": name, "_id": hit.id, "_score": hit.score if has_scores else None}
+            if not self.shows_id:
+                del own["_id"]
+            if self.shows_version:
+                own["_version"] = hit.version
+            if self.shows_seq_no:
+                own |= {"_seq_no": hit.seq_no, "_primary_term": 1}
+            if hit.source is not None and self.source.is_wanted:
+                own["_source"] = await self.source.apply(hit.source)
+            if hit.source is not None and self.fetch.wanted:
+                if name not in columns:
+                    columns[name] = self.fetch.columns(mappings[name])
+                if columns[name] and (
+                    found := await fetching.fetch(hit.source, columns[name], pacer)
+                ):
+                    own["fields"] = found
+            if order.is_shown:
+                own["sort"] = order.show(hit, mappings[name])
+            shown.append(own)
+            if at % HITS_AT_ONCE == HITS_AT_ONCE - 1 or not self.source.is_whole:
+                await pacer.pause()
+        return shown
+
+
+def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -> Page:
+    """Read the `KEYS` of a body. `size` is the default, and `most` the limit on `from + size`."""
+    skip = values.integer(body.get("from", 0), "from")
+    size = values.integer(body.get("size", size), "size")
+    check_window(skip + size, most)
+    values.choice(body.get("explain", False), "explain", ["false"])
+    shows_id = body.get("stored_fields") not in ("_none_", ["_none_"])
+    names_source = "_source" in body or any(it in parameters for it in source.PARAMETERS)
+    wanted = SourceFilter.read(
+        body.get("_source", names_source or "stored_fields" not in body), parameters
+    )
+    if wanted.is_wanted and not shows_id:
+        raise illegal("[stored_fields] cannot be disabled if [_source] is requested")
+    return Page(
+        skip=skip,
+        size=size,
+        order=Order.read(body["sort"]) if "sort" in body else Order(),
+        source=wanted,
+        fetch=Fetch.read(body),
+        tracks_scores=values.flag(body, "track_scores"),
+        shows_id=shows_id,
+        shows_version=values.flag(body, "version"),
+        shows_seq_no=values.flag(body, "seq_no_primary_term"),
+    )
+
+
+def check_window(end: int, most: int) -> None:
+    """Raise a 400 if a page ends beyond a limit."""
+    if end > most:
+        raise illegal(
+            f"Result window is too large, from + size must be less than or equal to: "
+            f"[{most}] but was [{end}]. Use search_after or a scroll."
+        )

@@ -1,0 +1,120 @@
+"""The leaves of both query string syntaxes: words, phrases, patterns and ranges in some fields.
+
+A leaf is `None` if its text has no terms. Its parent then leaves it out, so that `cat AND the`
+finds cats.
+"""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Self
+
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import unsupported
+from phantomdb.server.search.query.leaves import NONE, Leaves, best, boosted, leniently
+from phantomdb.server.search.values import Json
+
+KINDS = ("best_fields", "most_fields", "phrase")
+#: Options of fuzzy terms and synonyms. Those are refused, so these can change no result.
+UNUSED = (
+    *("fuzzy_transpositions", "fuzzy_prefix_length", "fuzzy_max_expansions", "fuzzy_rewrite"),
+    "auto_generate_synonyms_phrase_query",
+)
+OPTIONS = (
+    *("query", "fields", "default_operator", "analyzer", "lenient", "minimum_should_match"),
+    *("analyze_wildcard", "quote_field_suffix", "boost", *UNUSED),
+)
+_LOWERCASING = ("standard", "simple", "english")
+#: A prefix that the analyzers which do not stem would only turn to lower case.
+_PLAIN_PREFIX = re.compile(r"[^\W_]*\*+")
+
+
+@dataclass(frozen=True, slots=True)
+class Words:
+    """Compiles leaves for the fields in `boosts`, by the `options` of the query."""
+
+    leaves: Leaves
+    options: Json
+    boosts: dict[str, float]
+    #: Whether the fields are all that the index has.
+    is_all: bool
+
+    @classmethod
+    def read(cls, leaves: Leaves, options: Json, fields: object) -> Self:
+        """Validate the options that both syntaxes share."""
+        boosts, is_all = leaves.boosts(fields)
+        given = options.get("default_operator", "or")
+        operator = values.choice(given, "default_operator", ("or", "and"))
+        leaves.analyzer_of("", options)
+        own = {"lenient": is_all} | options | {"operator": operator, "minimum_should_match": None}
+        return cls(leaves, own, boosts, is_all)
+
+    @property
+    def default_occur(self) -> str:
+        """The role of a clause without an operator."""
+        return "must" if self.options["operator"] == "and" else "should"
+
+    @property
+    def is_one_text(self) -> bool:
+        """Whether there is one field, whose analyzer splits words."""
+        names = list(self.boosts)
+        analyzer = self.leaves.analyzer_of(names[0], self.options) if len(names) == 1 else None
+        return analyzer not in (None, "keyword")
+
+    def within(self, pattern: str) -> Self:
+        """Return the same for the fields that the query's text names."""
+        boosts, is_all = self.leaves.boosts([pattern])
+        return replace(self, boosts=boosts, is_all=is_all)
+
+    def match(self, text: str, minimum_should_match: object = None) -> Json | None:
+        """Match words."""
+        kind = "phrase" if self.options.get("type") == "phrase" else "match"
+        return self._text(kind, {"query": text, "minimum_should_match": minimum_should_match})
+
+    def phrase(self, text: str, slop: object) -> Json | None:
+        """Match a quoted text."""
+        suffix = values.text(self.options.get("quote_field_suffix", ""), "quote_field_suffix")
+        boosts = {
+            name + suffix * (name + suffix in self.leaves.fields): it
+            for name, it in self.boosts.items()
+        }
+        analyzer = self.options.get("quote_analyzer", self.options.get("analyzer"))
+        options = {"query": text, "slop": slop, "analyzer": analyzer}
+        return replace(self, boosts=boosts)._text("phrase", options)  # noqa: SLF001
+
+    def _text(self, kind: str, more: Json) -> Json | None:
+        options, leaves = self.options | more, self.leaves
+        if self.boosts and not any(leaves.has_terms(name, options) for name in self.boosts):
+            return None
+        return self._each(lambda name: leaves.text(kind, name, options))
+
+    def pattern(self, pattern: str) -> Json:
+        """Match a wildcard pattern, in lower case where a field's terms are."""
+        analyzes = values.boolean(self.options.get("analyze_wildcard", False), "analyze_wildcard")
+
+        def compile_(name: str) -> Json:
+            analyzer = self.leaves.analyzer_of(name, self.options)
+            is_plain = analyzer != "english" and _PLAIN_PREFIX.fullmatch(pattern)
+            if analyzes and analyzer in _LOWERCASING and pattern != "*" and not is_plain:
+                raise unsupported(f"[analyze_wildcard] for [{values.shown(pattern)}] in [{name}]")
+            own = pattern.lower() if analyzer in _LOWERCASING else pattern
+            return leniently(self.options, self.leaves.wildcard, name, own)
+
+        return self._each(compile_)
+
+    def between(self, bounds: dict[str, str]) -> Json:
+        """Match a range."""
+
+        def compile_(name: str) -> Json:
+            is_lower = self.leaves.analyzer_of(name, self.options) in _LOWERCASING
+            own = {key: it.lower() if is_lower else it for key, it in bounds.items()}
+            return leniently(self.options, self.leaves.between, name, own, self.options)
+
+        return self._each(compile_)
+
+    def _each(self, compile_: Callable[[str], Json]) -> Json:
+        self.leaves.count(max(len(self.boosts), 1))
+        compiled = ((compile_(name), boost) for name, boost in self.boosts.items())
+        queries = [boosted(it, boost) for it, boost in compiled if it is not NONE]
+        tie = self.options.get("tie_breaker", int(self.options.get("type") == "most_fields"))
+        return queries[0] if len(queries) == 1 else best(queries, tie)

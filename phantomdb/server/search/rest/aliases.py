@@ -1,0 +1,63 @@
+"""Routes for aliases."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import invalid
+from phantomdb.server.search.indexes import aliases
+from phantomdb.server.search.indexes.aliases import Action
+from phantomdb.server.search.rest.calls import OF_PATTERNS, OF_WAITING, Call, Router
+from phantomdb.server.search.values import Json
+
+
+def add_routes(router: Router) -> None:
+    """Add this module's routes."""
+    one = "/{index}/_alias/* /{index}/_aliases/*"
+    paths = f"/_alias /_aliases /_alias/* /{{index}}/_alias /{{index}}/_aliases {one}"
+    router.add("GET", paths, _get, *OF_PATTERNS, *OF_WAITING, "local")
+    router.add("POST", "/_aliases", _update, *OF_WAITING)
+    router.add("PUT POST", one, _put, *OF_WAITING)
+    router.add("DELETE", one, _delete, *OF_WAITING)
+
+
+async def _get(call: Call) -> Json:
+    patterns, shown, found = call.names(), {}, set[str]()
+    for index in await call.indexes(default_states="all"):
+        own = index.definition.aliases
+        chosen = {name: own[name] for name in values.select(patterns, own)}
+        found.update(chosen)
+        if chosen or not call.name:
+            shown[index.name] = {"aliases": chosen}
+    named = {it for it in patterns if "*" not in it and it != "_all" and not it.startswith("-")}
+    if missing := sorted(named - found):
+        call.status = 404
+        noun = "aliases" if len(missing) > 1 else "alias"
+        return {"error": f"{noun} [{','.join(missing)}] missing", "status": 404, **shown}
+    if call.method == "HEAD" and not found:
+        call.status = 404
+    return shown
+
+
+async def _update(call: Call) -> Json:
+    given = values.array(call.json(("actions",)).get("actions", []), "actions", aliases.ACTIONS_MAX)
+    if not given:
+        raise invalid("no action specified")
+    return await _apply(call, [Action.read(it) for it in given])
+
+
+async def _put(call: Call) -> Json:
+    options = aliases.read_options(call.json())
+    names = [it.name for it in await call.indexes()] or [call.index]
+    return await _apply(call, [Action("add", names, [call.name], options)])
+
+
+async def _delete(call: Call) -> Json:
+    names = [it.name for it in await call.indexes()] or [call.index]
+    return await _apply(call, [Action("remove", names, call.names())])
+
+
+async def _apply(call: Call, actions: Sequence[Action]) -> Json:
+    call.begin_writing()
+    await call.services.lifecycle.change_all(call.role, partial(aliases.apply, actions))
+    return {"acknowledged": True}

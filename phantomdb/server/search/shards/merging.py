@@ -1,0 +1,113 @@
+"""Merges the replies of several shards of one index into a reply of the same form.
+
+A node does this for its own shards, so that the coordinator gets one reply from it. Only the
+core's request is known here. `rust_core/index/src/search` describes replies and states; a merged
+state may also have:
+
+    buckets   "cutoffs": for each bucket, the sum of the cut-offs of the shards that have sent it
+    distinct  both "hashes" and "registers"
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any
+
+from phantomdb.core.pacing import Pacer
+from phantomdb.server.search.aggregations.metrics import add_exactly, merge_deviations
+from phantomdb.server.search.values import Json
+
+
+async def merge_replies(request: Json, replies: Sequence[Json]) -> Json:
+    """Return the reply that one shard with all the documents would give. `skip` must be 0."""
+    pacer, hits = Pacer(), list[Any]()
+    for reply in replies:
+        hits += reply["hits"]
+        hits = _sorted(hits, request.get("sort", ()))[: request["size"]]
+        await pacer.pause()
+    scores = [it["max_score"] for it in replies if it["max_score"] is not None]
+    return {
+        "total": sum(it["total"] for it in replies),
+        "max_score": max(scores, default=None),
+        "hits": hits,
+        "aggs": await _merge_all(request.get("aggs", ()), [it["aggs"] for it in replies], pacer),
+    }
+
+
+def _sorted(hits: list[Any], keys: Sequence[Json]) -> list[Any]:
+    hits.sort(key=lambda it: it[0])
+    for at, key in reversed(list(enumerate(keys))):
+        present = [it for it in hits if it[2][at] is not None]
+        missing = [it for it in hits if it[2][at] is None]
+        present.sort(key=lambda it, at=at: it[2][at], reverse=key.get("desc", False))  # type: ignore[misc]
+        hits = missing + present if key.get("missing_first") else present + missing
+    return hits
+
+
+async def _merge_all(aggs: Sequence[Json], parts: Sequence[list[Any]], pacer: Pacer) -> list[Any]:
+    if len(parts) == 1:
+        return parts[0]
+    merged = []
+    for agg, states in zip(aggs, zip(*parts, strict=True), strict=True):
+        merge = _METRICS.get(agg["type"])
+        merged.append(merge(states) if merge else await _buckets(agg, states, pacer))
+        await pacer.pause()
+    return merged
+
+
+async def _buckets(agg: Json, states: Sequence[Json], pacer: Pacer) -> Json:
+    found: dict[Any, list[Any]] = {}
+    for state in states:
+        for at, (key, count, children) in enumerate(state["buckets"]):
+            own = found.get(key) or found.setdefault(key, [0, 0, []])
+            own[0] += count
+            own[1] += state["cutoff"]
+            own[2].append(children)
+            if at % 1_024 == 0:
+                await pacer.pause()
+    below = agg.get("aggs")
+    buckets = [
+        [key, count, await _merge_all(below, parts, pacer) if below else []]
+        for key, (count, _, parts) in found.items()
+    ]
+    merged = {name: sum(it[name] for it in states) for name in ("other", "cutoff")}
+    cutoffs = {"cutoffs": [it[1] for it in found.values()]} if merged["cutoff"] else {}
+    return {"buckets": buckets, **merged, **cutoffs}
+
+
+def _moments(states: Sequence[Any]) -> Any:
+    filled = [it for it in states if it[0]]
+    if len(filled) < 2:  # noqa: PLR2004
+        return (filled or states)[0]
+    counts, sums, least, greatest, *more = zip(*filled, strict=True)
+    merged = [sum(counts), add_exactly(sums), min(least), max(greatest)]
+    if more:
+        merged += [add_exactly(more[0]), merge_deviations(filled, merged[1] / merged[0])]
+    return merged
+
+
+def _values(states: Sequence[Json]) -> Json:
+    exact = sorted(value for it in states for value in it.get("values", ()))
+    if not (coarse := [it for it in states if "buckets" in it]):
+        return {"values": exact}
+    counts = Counter(exact)
+    for state in coarse:
+        for value, count in state["buckets"]:
+            counts[value] += count
+    ends = [*exact[:1], *exact[-1:], *(it[end] for it in coarse for end in ("min", "max"))]
+    return {"buckets": list(counts.items()), "min": min(ends), "max": max(ends)}
+
+
+def _distinct(states: Sequence[Json]) -> Json:
+    merged: Json = {"hashes": list({value for it in states for value in it.get("hashes", ())})}
+    if registers := [bytes.fromhex(it["registers"]) for it in states if "registers" in it]:
+        merged["registers"] = bytes(map(max, registers[0], *registers)).hex()
+    return merged
+
+
+_METRICS: dict[str, Any] = {
+    "count": sum,
+    "moments": _moments,
+    "extended": _moments,
+    "values": _values,
+    "distinct": _distinct,
+}
