@@ -1,0 +1,60 @@
+"""Public programs that use Elasticsearch run unchanged. Each script checks its own results."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from kit.search import corpus, load, send
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not shutil.which("npm"), reason="needs Node"),
+]
+SCRIPTS = Path(__file__).parents[1] / "clients" / "search"
+
+
+def run(folder, *command):
+    subprocess.run(command, cwd=folder, check=True, timeout=400)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """Give a copy of the scripts, with the programs installed beside them."""
+    top = shutil.copytree(SCRIPTS, tmp_path_factory.mktemp("programs") / "search")
+    run(top, "npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts")
+    run(top, sys.executable, "-m", "venv", "venv")
+    run(top, "venv/bin/pip", "install", "-q", "--no-compile", "-r", "django-elasticsearch-dsl.txt")
+    return top
+
+
+@pytest.mark.parametrize("script", ["django_rebuild.py", "faceted_search.py", "winston_logs.js"])
+def test_a_program_does_its_job(folder, search_cluster, script):
+    interpreter = "node" if script.endswith(".js") else "venv/bin/python"
+    run(folder, interpreter, script, f"http://{search_cluster.nodes[1].search}")
+
+
+def test_elasticdump_exports_an_index_and_imports_it_elsewhere(
+    folder, search_cluster, search_node, any_node
+):
+    documents, source = corpus(700), search_cluster.nodes[0]
+    load(any_node, documents, shards=3, name="dumped")
+    any_node.indices.put_alias(
+        index="dumped", name="dumped-sold", body={"filter": {"term": {"sold": True}}}
+    )
+    for kind in ("settings", "mapping", "alias", "data"):
+        dump = "node_modules/.bin/elasticdump", "--quiet", f"--type={kind}"
+        run(folder, *dump, f"--input=http://{source.search}/dumped", f"--output={kind}.json")
+        target = f"http://{search_node.search}" + "/dumped" * (kind != "alias")
+        run(folder, *dump, f"--input={kind}.json", f"--output={target}")
+    exported = map(json.loads, (folder / "data.json").read_text().splitlines())
+    assert {it["_id"]: it["_source"] for it in exported} == documents
+    old, new = (send(it.search, "GET", "/dumped")[1]["dumped"] for it in (source, search_node))
+    for it in (old, new):
+        del it["settings"]["index"]["uuid"]
+    assert new == old
+    hits = send(search_node.search, "GET", "/dumped/_search?size=1000")[1]["hits"]["hits"]
+    assert {it["_id"]: it["_source"] for it in hits} == documents
