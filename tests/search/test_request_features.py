@@ -2,6 +2,7 @@
 
 import itertools
 from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kit.cluster import wait_until
@@ -228,6 +229,18 @@ class TestDifferentMappings:
             found.append(page["hits"]["hits"][0]["sort"])
             page = ok(search_node, "GET", f"/_search/scroll/{page['_scroll_id']}")
         assert (found, sorted(it[-1] for it in found)) == (sorted(found), ranks)
+
+
+@pytest.mark.slow
+def test_further_searches_survive_changes_of_the_mapping(search_node, client):
+    index = indexed(client, {"n": LONG}, *({"n": n} for n in range(40)))
+    buckets = {"terms": {"field": "n", "size": 40}, "aggs": {"top": {"top_hits": {}}}}
+    with ThreadPoolExecutor(1) as pool:
+        for at in range(10):
+            search = pool.submit(aggregate, client, index, it=buckets)
+            ok(search_node, "PUT", f"/{index}/_mapping", {"properties": {f"f{at}": LONG}})
+            found = [ids(it["top"]) for it in search.result()["it"]["buckets"]]
+            assert found == [[str(n)] for n in range(40)]
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from functools import partial
 import trio
 
 from phantomdb.server.search.aggregations.base import FollowUp
-from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.query.fetching import Fetch, Wanted
 from phantomdb.server.search.query.leaves import either, negated
@@ -69,25 +69,24 @@ def _job_of(plain: Search, it: FollowUp) -> tuple[Search, Json]:
     own = replace(plain, post_filter=None, scope=it.scope)
     if it.page:
         return replace(own, **it.page.options), it.result
-    everything = replace(own, query={"match_all": {}}, min_score=None, has_plain_total=False)
+    everything = replace(own, query={"match_all": {}}, min_score=None)
     return replace(everything, skip=0, size=0, aggregations=it.aggregations), it.result
 
 
 async def _run_jobs(jobs: Sequence[tuple[Search, Json]], run: Run) -> None:
-    pending, errors = iter(jobs), list[SearchError]()
+    pending, errors = iter(jobs), list[Exception]()
 
     async def work() -> None:
         for search, into in pending:
             try:
                 reply = await run(search)
-            except SearchError as error:
+            except Exception as error:  # noqa: BLE001 - it is raised below, without a group
                 errors.append(error)
                 return nursery.cancel_scope.cancel()
             if "doc_count" in into:
-                into |= {
-                    "doc_count": reply["hits"]["total"]["value"],
-                    **reply.get("aggregations", {}),
-                }
+                total = reply["hits"]["total"]
+                into["doc_count"] = total if search.has_plain_total else total["value"]
+                into.update(reply.get("aggregations", {}))
             else:
                 into["hits"] = reply["hits"]
         return None

@@ -215,8 +215,10 @@ class Order:
 
 
 def _unmapped(name: str, given: object) -> Field:
-    kind = values.choice(given, "unmapped_type", (*INDEXED_TYPES, "string"))
-    return Field(name, -1, "keyword" if kind in ("string", "text") else core_type(kind))
+    kind = core_type(values.text(given, "unmapped_type"))
+    if kind == "text" or kind not in INDEXED_TYPES:
+        kind = "double" if kind.endswith("_float") else "keyword"
+    return Field(name, -1, kind)
 
 
 def _read_key(given: object) -> SortKey:

@@ -184,14 +184,12 @@ def read_parameters(query: str, route: Route) -> dict[str, str]:
     except UnicodeDecodeError:
         raise illegal("the query string is not UTF-8") from None
     for name in parameters.keys() - route.parameters:
-        raise illegal(
-            f"request contains an unknown or unsupported parameter: [{values.shown(name)}]"
-        )
+        raise illegal(f"request contains unrecognized parameter: [{values.shown(name)}]")
     check_preference(parameters)
     return parameters
 
 
 def check_preference(parameters: dict[str, str]) -> None:
     """Refuse a `preference` that would leave shards out. The others choose among equal replicas."""
-    if (given := parameters.get("preference", "")).startswith(("_shards", "_only")):
+    if (given := parameters.get("preference", "")).startswith("_shards"):
         raise unsupported(f"the preference [{values.shown(given)}]")

@@ -121,6 +121,9 @@ async def _fitting(
         except SearchError as error:
             if error.kind != HITS_TOO_LARGE:
                 raise
+        except OverBudget as error:
+            if not error.is_memory or search.aggregations:
+                raise
         if part:
             part.release(part.charged_bytes)
         search = replace(search, size=search.size // 2)

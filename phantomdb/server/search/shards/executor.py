@@ -184,6 +184,8 @@ class QueryExecutor:
         async def ask() -> None:
             await self._ask_batch(node, calls, deadline)
             if all(it.reply is not None for it in calls):
+                if all(it.node == node for it in calls):
+                    self._shunned_until.pop(node, None)
                 nursery.cancel_scope.cancel()
             ended.set()
 
