@@ -20,6 +20,16 @@ from phantomdb.tools.processes import free_ports
 VERSION = "2.19.6"
 ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"
 COPY_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
+#: That archive has no modules. These libraries make the one with `_reindex` and writes by query.
+REINDEX = (
+    f"org.opensearch.plugin:reindex-client:{VERSION}",
+    f"org.opensearch.client:opensearch-rest-client:{VERSION}",
+    f"org.opensearch:opensearch-ssl-config:{VERSION}",
+    "org.apache.httpcomponents:httpcore:4.4.16",
+    "org.apache.httpcomponents:httpcore-nio:4.4.16",
+    "org.apache.httpcomponents:httpclient:4.5.14",
+    "org.apache.httpcomponents:httpasyncclient:4.1.5",
+)
 START_S = 240.0
 #: OpenSearch refuses to run as root.
 USER = "nobody"
@@ -38,15 +48,33 @@ def has_opensearch() -> bool:
     return os.geteuid() == 0 and all(map(shutil.which, ("java", "mvn")))
 
 
-def _archive() -> Path:
-    archive = _CACHE / f"opensearch-{VERSION}.zip"
-    if not archive.exists():
+def _download(artifact: str) -> Path:
+    _, name, version, *packaging = artifact.split(":")
+    file = _CACHE / f"{name}-{version}.{packaging[0] if packaging else 'jar'}"
+    if not file.exists():
         _CACHE.mkdir(parents=True, exist_ok=True)
-        options = f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={_CACHE}"
+        options = f"-Dartifact={artifact}", f"-DoutputDirectory={_CACHE}"
         subprocess.run(
             ["mvn", "-q", "-B", COPY_GOAL, *options], check=True, cwd=_CACHE, timeout=600
         )
-    return archive
+    return file
+
+
+def _add_reindex(home: Path) -> None:
+    module = home / "modules" / "reindex"
+    module.mkdir()
+    for artifact in REINDEX:
+        shutil.copy(_download(artifact), module)
+    properties = {
+        "name": "reindex",
+        "description": "reindex",
+        "classname": "org.opensearch.index.reindex.ReindexPlugin",
+        "version": VERSION,
+        "opensearch.version": VERSION,
+        "java.version": 11,
+    }
+    text = "".join(f"{name}={it}\n" for name, it in properties.items())
+    (module / "plugin-descriptor.properties").write_text(text)
 
 
 @contextmanager
@@ -54,9 +82,10 @@ def opensearch(*java_options: str) -> Iterator[OpenSearchServer]:
     """Run a fresh single node with a heap of 1 GiB."""
     # Under /tmp: its user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-opensearch-") as top:
-        with zipfile.ZipFile(_archive()) as archive:
+        with zipfile.ZipFile(_download(ARTIFACT)) as archive:
             archive.extractall(top)
         [home] = Path(top).iterdir()
+        _add_reindex(home)
         subprocess.run(["chmod", "-R", "u+x", home / "bin"], check=True)
         subprocess.run(["chown", "-R", USER, top], check=True)
         port, transport = free_ports(2, RealWorld.make().random)

@@ -3,6 +3,8 @@
 import base64
 import json
 
+from kit.search import MAPPINGS
+
 TEXT, KEYWORD, LONG = {"type": "text"}, {"type": "keyword"}, {"type": "long"}
 SOLD = {"term": {"sold": True}}
 
@@ -299,6 +301,11 @@ def _actions(*actions):
     return "POST", "/_aliases", {"actions": [{kind: it} for kind, it in actions]}
 
 
+def _reindex(source, dest, **more):
+    body = {"source": {"index": "same"} | source, "dest": {"index": "copy"} | dest, **more}
+    return "POST", "/_reindex?refresh=true", body
+
+
 def _fields(**fields):
     return {"mappings": {"properties": fields}}
 
@@ -410,6 +417,28 @@ SESSIONS = {
             for it in ("/_index_template/new", "/_component_template/base", "/_template/old*")
             for _ in range(2)
         ),
+    ],
+    "writes by query": [
+        (
+            "PUT",
+            "/copy",
+            {
+                "aliases": {"cheap": {"filter": {"range": {"price": {"lt": 10}}}}},
+                "mappings": MAPPINGS,
+            },
+        ),
+        _reindex({"query": SOLD, "size": 40}, {}),
+        _reindex({}, {"op_type": "create"}, conflicts="proceed"),
+        _reindex({"query": {"term": {"n": 3}}, "_source": ["n"]}, {}),
+        _reindex({}, {}, max_docs=7),
+        _reindex({"index": "copy"}, {}),
+        _reindex({"index": "absent"}, {}),
+        ("POST", "/copy/_update_by_query?refresh=true&q=tags:a&scroll_size=50"),
+        ("POST", "/copy/_update_by_query?refresh=true", {"query": {"term": {"n": -1}}}),
+        ("POST", "/cheap/_delete_by_query?refresh=true", {"query": SOLD}),
+        ("POST", "/copy/_delete_by_query?refresh=true&q=*&sort=n:desc&max_docs=30"),
+        ("POST", "/copy/_delete_by_query"),
+        ("POST", "/copy/_search", {"sort": [{"n": "desc"}], "size": 500, "version": True}),
     ],
     "dynamic": [
         (
