@@ -1,11 +1,12 @@
 """Performance validation of a cluster: membership, consensus, transactions, moves, queries, search.
 
 `bench/kit/validation` has the measurements, and `sizes.py` there the variables that size them.
-A target is printed as met or missed, and never asserted.
+A target is printed as met or missed, and never asserted. Two of search are known misses.
 """
 
 import pytest
 from kit.acceptance import SUITE, verdicts
+from kit.targets import known_miss
 from kit.validation import cluster, search, sql
 from kit.validation.sizes import Sizes
 
@@ -22,10 +23,13 @@ def run(benchmark, request, tmp_path):
         targets = SUITE["targets"] | SUITE["full_size_targets"]
         judged = verdicts(request.node.originalname, figures, targets)
         print(f"\n{request.node.name}")
+        lines = []
         for name, value in figures.items():
             target, is_met = judged.get(name, ("", True))
             verdict = target and f"; target {target}: {'met' if is_met else 'MISSED'}"
-            print(f"  {name}: {value:,.3f}{verdict}")
+            lines.append(f"  {name}: {value:,.3f}{verdict}")
+        print(*lines, sep="\n")
+        return lines
 
     return run
 
@@ -66,11 +70,11 @@ class BenchmarkDistributedSearchThroughput:
 
 
 def test_scalability_validation(run):
-    run(search.scalability, SIZES)
+    known_miss(run(search.scalability, SIZES))
 
 
 def test_aggregation_overhead(run):
-    run(search.aggregation_overhead, SIZES)
+    known_miss(run(search.aggregation_overhead, SIZES))
 
 
 def test_aggregation_accuracy(run):

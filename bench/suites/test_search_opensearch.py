@@ -1,7 +1,8 @@
 """Search in one shard on one node, beside OpenSearch 2.19 without its request cache.
 
 `PHANTOMDB_BENCH_DOCUMENTS` is the size, 100,000 by default. `PHANTOMDB_BENCH_S` is how long a cell
-takes, 5 s by default, after a warm-up of the same length. A target is printed, and never asserted.
+takes, 5 s by default, after a warm-up of `PHANTOMDB_BENCH_WARM_S`. Its default of 20 s is for
+OpenSearch's JIT compiler. A target is printed; that of aggregations is a known miss.
 """
 
 import os
@@ -14,12 +15,13 @@ from kit.cpu import used_s
 from kit.opensearch import opensearch
 from kit.search import MAPPINGS, corpus, send
 from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
-from kit.targets import verdict
+from kit.targets import known_miss, verdict
 
 pytestmark = pytest.mark.timeout(1_800)
 
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
+WARM_S = float(os.environ.get("PHANTOMDB_BENCH_WARM_S", "20"))
 NAMES = ("PhantomDB", "OpenSearch")
 
 
@@ -64,7 +66,8 @@ def settle(servers):
 def ratio(servers, name, body, clients):
     runs = []
     for who, server in zip(NAMES, servers, strict=True):
-        hammer([server], "products", body, seconds=SECONDS, clients=clients)
+        warm_s = WARM_S if who == "OpenSearch" else SECONDS
+        hammer([server], "products", body, seconds=warm_s, clients=clients)
         runs.append(hammer([server], "products", body, seconds=SECONDS, clients=clients))
         print(f"{name:15} {who:11}{runs[-1]}")
     return runs[0].rate / runs[1].rate
@@ -77,8 +80,10 @@ def test_filtered_aggregations(benchmark, servers):
     ratios = benchmark.pedantic(measure, rounds=1, iterations=1)
     benchmark.extra_info.update(ratios, median=statistics.median(ratios.values()))
     print(", ".join(f"{kind} {it:.2f}x" for kind, it in ratios.items()))
-    print(verdict("search_opensearch", "aggregations, median", statistics.median(ratios.values())))
+    median = statistics.median(ratios.values())
+    print(judged := verdict("search_opensearch", "aggregations, median", median))
     print(verdict("search_opensearch", "aggregations, least", min(ratios.values())))
+    known_miss([judged])
 
 
 @pytest.mark.parametrize("kind", QUERIES)
