@@ -56,7 +56,7 @@ def assert_whole(db):
 
 
 def test_the_extension_is_recorded_in_its_database(db, port):
-    listed = "SELECT extname, extnamespace::regnamespace::text FROM pg_extension"
+    listed = "SELECT extname, extnamespace::regnamespace::text FROM pg_extension WHERE oid > 16383"
     assert db.execute("CREATE EXTENSION citus").statusmessage == "CREATE EXTENSION"
     db.execute("CREATE EXTENSION IF NOT EXISTS citus WITH SCHEMA pg_catalog")
     assert rows(db, listed) == [("citus", "pg_catalog")]

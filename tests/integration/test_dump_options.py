@@ -68,3 +68,45 @@ def test_the_dump_is_postgresqls(oracle: int, node: NodeProcess) -> None:
         restore(ours, TABLES)
         options = ("--inserts", "--no-comments")  # PostgreSQL's extensions come with comments.
         assert dump(ours, *options) == dump(theirs, *options)
+
+
+HINTED = """
+CREATE TABLE kinds (code numeric PRIMARY KEY WITH (fillfactor = 80))
+    WITH (autovacuum_enabled = off);
+CREATE TABLE things (
+    id int PRIMARY KEY, kind int REFERENCES kinds, note text, maker regprocedure,
+    seen timestamptz DEFAULT clock_timestamp(), code bpchar, CHECK (num_nonnulls(kind, note) > 0)
+);
+CREATE INDEX ON things (normalize(note)) WITH (fillfactor = 60, deduplicate_items = off);
+ALTER TABLE things ALTER note SET STATISTICS 500, ALTER note SET (n_distinct = -0.5),
+    ALTER note SET STORAGE EXTERNAL, ALTER note SET COMPRESSION lz4, CLUSTER ON things_pkey;
+INSERT INTO kinds VALUES (1.0);
+INSERT INTO things VALUES (1, 1, 'a', 'lower(text)', '2020-01-01', 'abc');
+"""
+SAMPLED = """
+CREATE VIEW joined AS
+    SELECT j.note, u.id, s.kind, corr(j.id, j.kind) OVER ()
+    FROM (things JOIN kinds k ON k.code = kind) AS j (id, kind),
+        things a JOIN things b USING (id) AS u,
+        things s TABLESAMPLE BERNOULLI (100) REPEATABLE (1);
+ALTER TABLE things RENAME note TO remark;
+ALTER TABLE things RENAME kind TO sort;
+"""
+
+
+def test_hints_and_converted_keys_are_dumped_as_by_postgresql(
+    node: NodeProcess, oracle: int
+) -> None:
+    with fresh_database(node.pg.port) as ours, fresh_database(oracle) as theirs:
+        for database in (ours, theirs):
+            restore(database, HINTED.replace("normalize(note)", "lower(note)"))
+        assert dump(ours) == dump(theirs)
+
+
+def test_hints_and_views_with_aliases_and_samples_are_restored(node: NodeProcess) -> None:
+    with fresh_database(node.pg.port) as first, fresh_database(node.pg.port, "second") as second:
+        restore(first, HINTED + SAMPLED)
+        dumped = dump(first)
+        restore(second, dumped)
+        assert "SET STATISTICS 500" in dump(second)
+        assert second.psql("-At", "-c", "TABLE joined") == (0, "a|1|1|\n", "")

@@ -31,6 +31,7 @@ from phantomdb.control.catalog.descriptors import (
     Comment,
     Descriptor,
     Enumeration,
+    Hint,
     Namespace,
     SequenceOptions,
     Table,
@@ -368,13 +369,14 @@ def _decode_of_relations(
 def _create_table(fields: list[Any], existing: tuple[Table | None, ...]) -> CreateTable:
     schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
     if_not_exists, *options = fields[8:]
-    prefixes, mapping, comments = options or ((None, None), None, ())
+    prefixes, mapping, comments, *more = options or ((None, None), None, ())
     read = tuple(Column.read(column) for column in columns)
     table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
     table = replace(table, search_mapping=mapping, comments=tuple(map(Comment.read, comments)))
     table = replace(
         table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
     )
+    table = replace(table, hints=tuple(Hint(*hint) for hints in more for hint in hints))
     check_documents(table)
     own = tuple(
         OwnSequence(column, identity, of, SequenceOptions.read(options))

@@ -7,7 +7,7 @@ node may append fields. `object.rs` has the fields that all descriptors share.
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import cbor2
 
@@ -403,6 +403,21 @@ def _fields(rule: Index | Check | ForeignKey | Comment) -> list[Any]:
     return rule.fields()
 
 
+class Hint(NamedTuple):
+    """A storage parameter or the like. `of` is `TABLE_ITSELF`, `PRIMARY_KEY` or an index's OID."""
+
+    of: int
+    column: int
+    name: str
+    value: str
+
+
+#: The objects of hints that have no OID of their own.
+TABLE_ITSELF, PRIMARY_KEY = 0, 1
+#: The position of the hints in a descriptor.
+_HINTS = 22
+
+
 @dataclass(frozen=True, slots=True)
 class Table:
     """A table, or a sequence, which has no columns; column numbers are 1-based."""
@@ -432,6 +447,7 @@ class Table:
     prefixes: tuple[str | None, str | None] = (None, None)
     #: The option `phantom.search_mapping`.
     search_mapping: str | None = None
+    hints: tuple[Hint, ...] = ()
 
     @property
     def sharding(self) -> Sharding | None:
@@ -474,7 +490,8 @@ class Table:
         ]
         rules.append(self.referenced_by)
         has_rules = any(rules)
-        has_generated = any(column.generated for column in self.columns)
+        # Hints follow the fields of the format with generated columns.
+        has_generated = bool(self.hints) or any(column.generated for column in self.columns)
         has_mapping = self.search_mapping is not None or has_generated
         has_prefixes = self.prefixes != (None, None) or has_mapping
         writes_distribution = self.distribution is not None or has_prefixes
@@ -514,6 +531,7 @@ class Table:
                 ),
                 *([self.prefixes] if has_prefixes else []),
                 *([self.search_mapping] if has_mapping else []),
+                *([[list(hint) for hint in self.hints]] if self.hints else []),
             ]
         )
 
@@ -529,6 +547,7 @@ class Table:
         stored: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_RULES else []
         of_rules = [*stored, *defaults[len(stored) :]]
         indexes, checks, foreign_keys, referenced_by, comments, view, access = of_rules
+        has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS
         return cls(
             oid,
             version,
@@ -550,6 +569,7 @@ class Table:
             _read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
             tuple(values[20]) if values[0] >= FORMAT_WITH_PREFIXES else (None, None),
             values[21] if values[0] >= FORMAT_WITH_MAPPING else None,
+            tuple(Hint(*hint) for hint in values[_HINTS]) if has_hints else (),
         )
 
 

@@ -193,6 +193,15 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
     raise UndefinedObject(f"{description} does not exist")
 
 
+def invalidated(table: Table, oid: int) -> Table:
+    """Return `table` with a foreign key marked as NOT VALID."""
+    keys = (
+        replace(it, flags=it.flags | NOT_VALID) if it.oid == oid else it
+        for it in table.foreign_keys
+    )
+    return replace(table, foreign_keys=tuple(keys))
+
+
 def has_unique_key(table: Table, columns: Sequence[int]) -> bool:
     """Return whether some key or unique index keeps these columns unique."""
     unique = [index.columns for index in table.indexes if index.is_unique and index.is_plain]

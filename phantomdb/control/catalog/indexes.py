@@ -23,6 +23,7 @@ from phantomdb.control.catalog.decisions import (
 from phantomdb.control.catalog.descriptors import (
     ForeignKey,
     Formula,
+    Hint,
     Index,
     KeyExpression,
     Table,
@@ -47,6 +48,7 @@ class NewIndex:
     condition: Formula | None = None
     hnsw: tuple[int | None, ...] | None = None
     included: tuple[str, ...] = ()
+    parameters: tuple[tuple[str, str], ...] = ()
 
     #: The OIDs needed: one for the index, and one for its storage.
     OIDS_NEEDED: ClassVar[int] = 2
@@ -54,6 +56,8 @@ class NewIndex:
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewIndex":
         """Decode the fields that `rust_core/sql/src/schema/write.rs` writes."""
+        if isinstance(fields[-1], dict):
+            return replace(cls.read(fields[:-1]), parameters=tuple(fields[-1].items()))
         name, keys, *flags = fields[:5]
         plain = cls(name, tuple((column, of) for column, of in keys), *flags)
         expressions, condition = read_formulas(fields[5:7])
@@ -80,7 +84,8 @@ class NewIndex:
             self.hnsw,
             tuple(self._number(table, name) for name in self.included),
         )
-        return replace(table, indexes=(*table.indexes, index))
+        hints = (Hint(index.oid, 0, *parameter) for parameter in self.parameters)
+        return replace(table, indexes=(*table.indexes, index), hints=(*table.hints, *hints))
 
     def _number(self, table: Table, name: str) -> int:
         """Return a column's number, or 0 for the empty name of an expression."""
@@ -105,7 +110,9 @@ def find_index(table: Table, name: str) -> Index | None:
 
 def without_index(table: Table, index: Index) -> Table:
     """Return a table without one of its indexes."""
-    return replace(table, indexes=tuple(other for other in table.indexes if other != index))
+    indexes = tuple(other for other in table.indexes if other != index)
+    hints = tuple(hint for hint in table.hints if hint.of != index.oid)
+    return replace(table, indexes=indexes, hints=hints)
 
 
 def renamed_index(table: Table, name: str, new: str) -> Table:

@@ -8,6 +8,7 @@ import trio
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import World
 from phantomdb.control.cluster.activity import peers as activity
+from phantomdb.control.cluster.activity.citus import CitusActivity
 from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.analyzer import Analyzer
@@ -175,7 +176,10 @@ class Parts:
             snapshots=self._snapshots,
         )
         functions = ClusterFunctions(
-            self.shards.operations, self._publish, Statements(self._activity)
+            self.shards.operations,
+            self._publish,
+            Statements(self._activity),
+            CitusActivity(self._activity),
         )
         control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)

@@ -23,6 +23,7 @@
 //! vectors   length u32 | as floats, a dimension
 //! lengths   count i64 | months i64 | days i64 | microseconds i128
 //! squares   length u32 | the values, as numerics or floats | their squares, likewise
+//! pairs     for x, y, x*x, y*y and x*y: length u32 | as floats
 //! extremes  nothing, or the value as the one column of a row    (types: codec/row)
 //! booleans  nothing, or u8
 //! bits      nothing, or i64
@@ -42,11 +43,14 @@ mod exact;
 mod lists;
 mod pieces;
 mod registry;
+mod regression;
 mod squares;
 mod states;
 mod sums;
 mod vectors;
 
 pub use exact::ExactSum;
-pub use registry::{AGGREGATES, Aggregate, Function, Spread, aggregate, aggregates_named};
+pub use registry::{
+    AGGREGATES, Aggregate, Function, Regression, Spread, aggregate, aggregates_named,
+};
 pub use states::{Groups, Phase, STATE_FORMAT, States};

@@ -31,6 +31,8 @@ pub enum Function {
     AverageVectors,
     /// A variance or a standard deviation.
     Spread(Spread),
+    /// A statistic of pairs, such as their correlation.
+    Regression(Regression),
     /// The least value.
     Min,
     /// The greatest value.
@@ -64,6 +66,35 @@ pub struct Spread {
     pub is_sample: bool,
     /// Whether it is the standard deviation, not the variance.
     pub is_root: bool,
+}
+
+/// A statistic of pairs (y, x).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Regression {
+    /// `regr_count`
+    Count,
+    /// `regr_sxx`
+    SquaresOfX,
+    /// `regr_syy`
+    SquaresOfY,
+    /// `regr_sxy`
+    Products,
+    /// `regr_avgx`
+    AverageOfX,
+    /// `regr_avgy`
+    AverageOfY,
+    /// `regr_r2`
+    Determination,
+    /// `regr_slope`
+    Slope,
+    /// `regr_intercept`
+    Intercept,
+    /// `covar_pop`
+    PopulationCovariance,
+    /// `covar_samp`
+    SampleCovariance,
+    /// `corr`
+    Correlation,
 }
 
 impl Function {
@@ -108,12 +139,16 @@ const fn row(
 }
 
 use Function as F;
+use Regression as R;
 use TypeId as T;
 
 const VAR_SAMP: F = F::Spread(Spread { is_sample: true, is_root: false });
 const VAR_POP: F = F::Spread(Spread { is_sample: false, is_root: false });
 const STDDEV_SAMP: F = F::Spread(Spread { is_sample: true, is_root: true });
 const STDDEV_POP: F = F::Spread(Spread { is_sample: false, is_root: true });
+
+/// The dependent variable, and the independent one.
+const PAIR: &[T] = &[T::FLOAT8, T::FLOAT8];
 
 /// All aggregates, by OID.
 #[rustfmt::skip] // A line a row.
@@ -210,6 +245,18 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(2728, "stddev_pop", &[T::FLOAT8], (T::FLOAT8, STDDEV_POP)),
     row(2729, "stddev_pop", &[T::NUMERIC], (T::NUMERIC, STDDEV_POP)),
     row(2803, "count", &[], (T::INT8, F::CountRows)),
+    row(2818, "regr_count", PAIR, (T::INT8, F::Regression(R::Count))),
+    row(2819, "regr_sxx", PAIR, (T::FLOAT8, F::Regression(R::SquaresOfX))),
+    row(2820, "regr_syy", PAIR, (T::FLOAT8, F::Regression(R::SquaresOfY))),
+    row(2821, "regr_sxy", PAIR, (T::FLOAT8, F::Regression(R::Products))),
+    row(2822, "regr_avgx", PAIR, (T::FLOAT8, F::Regression(R::AverageOfX))),
+    row(2823, "regr_avgy", PAIR, (T::FLOAT8, F::Regression(R::AverageOfY))),
+    row(2824, "regr_r2", PAIR, (T::FLOAT8, F::Regression(R::Determination))),
+    row(2825, "regr_slope", PAIR, (T::FLOAT8, F::Regression(R::Slope))),
+    row(2826, "regr_intercept", PAIR, (T::FLOAT8, F::Regression(R::Intercept))),
+    row(2827, "covar_pop", PAIR, (T::FLOAT8, F::Regression(R::PopulationCovariance))),
+    row(2828, "covar_samp", PAIR, (T::FLOAT8, F::Regression(R::SampleCovariance))),
+    row(2829, "corr", PAIR, (T::FLOAT8, F::Regression(R::Correlation))),
     row(3175, "json_agg", &[T::ANYELEMENT], (T::JSON, F::JsonArray)),
     row(3197, "json_object_agg", &[T::ANY, T::ANY], (T::JSON, F::JsonObject)),
     row(3267, "jsonb_agg", &[T::ANYELEMENT], (T::JSONB, F::JsonArray)),

@@ -130,7 +130,7 @@ fn add_float([values, squares]: &mut [FloatSum; 2], value: f64) {
 }
 
 /// Adds a product and its rounding error.
-fn add_product(sum: &mut ExactSum, a: f64, b: f64) {
+pub(crate) fn add_product(sum: &mut ExactSum, a: f64, b: f64) {
     let product = a * b;
     sum.add(product);
     sum.add(a.mul_add(b, -product));
@@ -149,24 +149,30 @@ fn terms(sum: &ExactSum) -> Option<Vec<f64>> {
     }
 }
 
-fn float_variance(values: &FloatSum, squares: &ExactSum, freedom: i64) -> Result<f64> {
-    if !values.sum.is_finite() {
+/// `n * sum(x * y) - sum(x) * sum(y)`, rounded once; NaN if a value is not finite.
+pub(crate) fn scaled_comoment((x, y): (&FloatSum, &FloatSum), products: &ExactSum) -> Result<f64> {
+    if !x.sum.is_finite() || !y.sum.is_finite() {
         return Ok(f64::NAN);
     }
     let overflow = || out_of_range("value out of range: overflow");
-    let (sum, squares) = terms(&values.sum).zip(terms(squares)).ok_or_else(overflow)?;
-    let (count, mut numerator) = (values.count as f64, ExactSum::default());
-    for square in squares {
-        add_product(&mut numerator, count, square);
+    let terms_of = |sum| terms(sum).ok_or_else(overflow);
+    let mut numerator = ExactSum::default();
+    for product in terms_of(products)? {
+        add_product(&mut numerator, x.count as f64, product);
     }
-    for a in &sum {
-        for b in &sum {
+    let of_y = terms_of(&y.sum)?;
+    for a in terms_of(&x.sum)? {
+        for b in &of_y {
             add_product(&mut numerator, -a, *b);
         }
     }
-    let numerator = Some(numerator.round()).filter(|it| it.is_finite()).ok_or_else(overflow)?;
+    Some(numerator.round() + 0.0).filter(|it| it.is_finite()).ok_or_else(overflow)
+}
+
+fn float_variance(values: &FloatSum, squares: &ExactSum, freedom: i64) -> Result<f64> {
+    let numerator = scaled_comoment((values, values), squares)?;
     // Squares below the smallest float are not exact, and may leave a little less than 0.
-    Ok(if numerator > 0.0 { numerator / (count * freedom as f64) } else { 0.0 })
+    Ok(if numerator < 0.0 { 0.0 } else { numerator / (values.count as f64 * freedom as f64) })
 }
 
 fn numeric_variance(values: &NumericSum, squares: &Numeric, freedom: i64) -> Result<Numeric> {

@@ -9,6 +9,7 @@ use crate::errors::{add_counts, corrupt, short};
 use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
+use crate::regression::Pairs;
 use crate::squares::Squares;
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
 use crate::vectors::VectorSum;
@@ -45,6 +46,7 @@ enum Vectors {
     Lengths(Vec<LengthSum>),
     Dimensions(Vec<VectorSum>),
     Squares(Vec<Squares>),
+    Pairs(Vec<Pairs>),
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
     Bits(Vec<Option<i64>>),
@@ -79,6 +81,7 @@ impl States {
             Function::SumLengths | Function::AverageLengths => Vectors::Lengths(Vec::new()),
             Function::SumVectors | Function::AverageVectors => Vectors::Dimensions(Vec::new()),
             Function::Spread(_) => Vectors::Squares(Vec::new()),
+            Function::Regression(_) => Vectors::Pairs(Vec::new()),
             Function::Min | Function::Max => Vectors::Extremes(Vec::new()),
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
@@ -121,6 +124,7 @@ impl States {
             Vectors::Lengths(states) => states.len(),
             Vectors::Dimensions(states) => states.len(),
             Vectors::Squares(states) => states.len(),
+            Vectors::Pairs(states) => states.len(),
             Vectors::Extremes(states) => states.len(),
             Vectors::Booleans(states) => states.len(),
             Vectors::Bits(states) => states.len(),
@@ -142,6 +146,7 @@ impl States {
             Vectors::Lengths(states) => states.resize(groups, LengthSum::default()),
             Vectors::Dimensions(states) => states.resize(groups, VectorSum::default()),
             Vectors::Squares(states) => states.resize(groups, Squares::new(self.ty)),
+            Vectors::Pairs(states) => states.resize(groups, Pairs::default()),
             Vectors::Extremes(states) => states.resize(groups, Datum::Null),
             Vectors::Booleans(states) => states.resize(groups, None),
             Vectors::Bits(states) => states.resize(groups, None),
@@ -181,6 +186,14 @@ impl States {
             for (at, row) in selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row)) {
                 self.heap_bytes += states[groups.at(at)]
                     .add(&values[row], function == Function::AverageVectors)?;
+            }
+            return Ok(());
+        }
+        if let (Vectors::Pairs(states), [y, x]) = (&mut self.vectors, arguments) {
+            for (at, row) in selection.iter().enumerate() {
+                if let (Datum::Float8(y), Datum::Float8(x)) = (y.datum(row), x.datum(row)) {
+                    self.heap_bytes += states[groups.at(at)].add(y, x);
+                }
             }
             return Ok(());
         }
@@ -318,6 +331,9 @@ impl States {
                 let is_average = self.aggregate.function == Function::AverageVectors;
                 self.heap_bytes += to[group].merge(&from[other_group], is_average)?;
             }
+            (Vectors::Pairs(to), Vectors::Pairs(from)) => {
+                self.heap_bytes += to[group].merge(&from[other_group])?;
+            }
             (Vectors::Squares(to), Vectors::Squares(from)) => {
                 resizing(&mut to[group], &mut self.heap_bytes, |it| it.merge(&from[other_group]))?;
             }
@@ -356,6 +372,7 @@ impl States {
             }
             Vectors::Numerics(states) => states[group].write(out),
             Vectors::Squares(states) => states[group].write(out),
+            Vectors::Pairs(states) => states[group].write(out),
             Vectors::Floats(states) => states[group].write(out),
             Vectors::Dimensions(states) => states[group].write(out),
             Vectors::Lengths(states) => {
@@ -424,6 +441,7 @@ impl States {
             Vectors::Floats(states) => states[group].finish(average, self.ty),
             Vectors::Lengths(states) => states[group].finish(average),
             Vectors::Dimensions(states) => states[group].finish(average),
+            Vectors::Pairs(states) => states[group].finish(self.aggregate.function),
             Vectors::Squares(states) => match self.aggregate.function {
                 Function::Spread(spread) => states[group].finish(spread),
                 other => unreachable!("{other:?} sums no squares"),
@@ -459,6 +477,7 @@ impl States {
             Vectors::Lengths(_) => size_of::<LengthSum>(),
             Vectors::Dimensions(_) => size_of::<VectorSum>(),
             Vectors::Squares(_) => size_of::<Squares>(),
+            Vectors::Pairs(_) => size_of::<Pairs>(),
             Vectors::Extremes(_) => size_of::<Datum>(),
             Vectors::Booleans(_) => size_of::<Option<bool>>(),
             Vectors::Bits(_) => size_of::<Option<i64>>(),
@@ -497,6 +516,7 @@ impl States {
             }
             Vectors::Numerics(states) => states[0] = NumericSum::read(&mut reader)?,
             Vectors::Squares(states) => states[0].read(&mut reader)?,
+            Vectors::Pairs(states) => states[0] = Pairs::read(&mut reader)?,
             Vectors::Floats(states) => states[0] = FloatSum::read(&mut reader)?,
             Vectors::Dimensions(states) => states[0] = VectorSum::read(&mut reader)?,
             Vectors::Lengths(states) => {

@@ -1,12 +1,14 @@
 //! Foreign keys: where to look up a row's parent, and the errors for violations.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Set, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, Query};
 use phantom_query::catalog::{Deferral, ForeignKey, Table};
-use phantom_types::{Datum, SessionFormat, codec};
+use phantom_query::equality::refers_directly;
+use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, codec};
 
 use crate::errors::shown_values;
+use crate::referring::referenced_key;
 
 /// Locates the parents of a foreign key's rows, by primary key or in a unique index.
 #[derive(Clone, Debug)]
@@ -17,6 +19,8 @@ pub(crate) struct ParentKey {
     pub index: Option<usize>,
     /// The columns of the child that are looked up, in the order of that key.
     columns: Vec<u16>,
+    /// The types of that key.
+    types: Vec<TypeId>,
 }
 
 impl ParentKey {
@@ -29,20 +33,37 @@ impl ParentKey {
                 key.columns.get(at).copied()
             };
             let is_meant = columns.iter().copied().collect::<Set<u16>>() == wanted;
-            if is_meant { columns.iter().map(of).collect::<Option<Vec<u16>>>() } else { None }
+            let types = columns.iter().filter_map(|it| Some(parent.column(*it)?.ty)).collect();
+            let own = columns.iter().map(of).collect::<Option<Vec<u16>>>().filter(|_| is_meant)?;
+            Some((own, types))
         };
-        if let Some(columns) = in_order(&parent.primary_key) {
-            return Some(Self { relation: Arc::clone(parent), index: None, columns });
+        if let Some((columns, types)) = in_order(&parent.primary_key) {
+            return Some(Self { relation: Arc::clone(parent), index: None, columns, types });
         }
         let mut unique =
             parent.indexes.iter().enumerate().filter(|(_, index)| index.keeps_columns());
         unique.find_map(|(at, index)| {
-            let columns = in_order(&index.columns().collect::<Vec<u16>>())?;
-            Some(Self { relation: index.relation(parent).into(), index: Some(at), columns })
+            let (columns, types) = in_order(&index.columns().collect::<Vec<u16>>())?;
+            Some(Self { relation: index.relation(parent).into(), index: Some(at), columns, types })
         })
     }
 
+    /// Whether the values of `child` need no conversion to be looked up.
+    pub fn is_direct(&self, child: &Table) -> bool {
+        let mut pairs = self.columns.iter().zip(&self.types);
+        pairs
+            .all(|(column, ty)| child.column(*column).is_some_and(|it| refers_directly(it.ty, *ty)))
+    }
+
     /// The key of a row's parent; `None` if a referencing column is NULL.
+    ///
+    /// # Errors
+    /// Errors from casts.
+    pub fn converted_key(&self, row: &[Datum], eval: &EvalContext) -> Result<Option<Vec<u8>>> {
+        referenced_key(row, self.columns.iter().copied().zip(self.types.iter().copied()), eval)
+    }
+
+    /// Like `converted_key`, for a foreign key that `is_direct`.
     pub fn key(&self, row: &[Datum]) -> Option<Vec<u8>> {
         let value = |column: &u16| row.get(usize::from(*column) - 1);
         let values: Vec<&Datum> = self.columns.iter().filter_map(value).collect();

@@ -1,6 +1,6 @@
 //! Computes the primary key of a new or updated row.
 
-use phantom_base::{Error, Result};
+use phantom_base::Result;
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, codec};
 
@@ -28,16 +28,4 @@ pub(crate) fn updated_key(table: &Table, key: &[u8], new: &[Datum]) -> Result<Ve
     } else {
         key_of(table, new)
     }
-}
-
-/// Refuses a DO UPDATE that moves a row to another key.
-///
-/// # Errors
-/// `0A000`.
-pub(crate) fn check_same_key(table: &Table, new: &[Datum], key: &[u8]) -> Result<()> {
-    if table.primary_key.is_empty() || key_of(table, new)? == key {
-        return Ok(());
-    }
-    Err(Error::unsupported("ON CONFLICT DO UPDATE of a primary key")
-        .with_hint("Delete the row and insert it under the new key."))
 }

@@ -29,6 +29,7 @@ mod path;
 mod plan;
 pub mod point;
 mod program;
+mod referring;
 mod report;
 mod row_store;
 mod spill;

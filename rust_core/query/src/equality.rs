@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 
 use phantom_base::Set;
-use phantom_types::{TypeId, catalog};
+use phantom_types::TypeId;
+use phantom_types::catalog::{self, CastContext};
 
 use crate::bound::{Expr, ExprKind, Nested, Query, Subquery, SubqueryKind, Target};
 
@@ -61,4 +62,24 @@ fn plain(expr: &Expr) -> &Expr {
         ExprKind::Relabel(of) => plain(of),
         _ => expr,
     }
+}
+
+/// Whether a foreign key compares the encoded values of two types as they are. `char(n)` loses its padding in keys.
+pub fn refers_directly(column: TypeId, referenced: TypeId) -> bool {
+    same_keys(column, referenced) || column == TypeId::BPCHAR && referenced.is_text()
+}
+
+/// Whether a column of one type can reference a key of another: as in PostgreSQL, if their B-tree operators
+/// compare them, or if it casts implicitly.
+pub fn can_refer(column: TypeId, referenced: TypeId) -> bool {
+    let is_moment = |ty| matches!(ty, TypeId::DATE | TypeId::TIMESTAMP | TypeId::TIMESTAMPTZ);
+    let compared = match referenced {
+        ty if ty.is_text() => TypeId::TEXT,
+        ty if ty.is_registered() && !ty.is_enum() => TypeId::OID,
+        ty => ty,
+    };
+    refers_directly(column, referenced)
+        || column == compared
+        || is_moment(column) && is_moment(referenced)
+        || catalog::cast(column, compared).is_some_and(|it| it.context == CastContext::Implicit)
 }

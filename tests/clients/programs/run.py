@@ -1,15 +1,17 @@
-"""Run public programs that keep their state in PostgreSQL: each does its first job.
+"""Run public programs that keep their state in PostgreSQL, or that read its catalogs.
 
     ci/conformance
 
 Each is installed into an environment of its own, with its telemetry off. Its script checks its own
-results, first on PostgreSQL 15 and then through a follower of a cluster of three.
+results, first on PostgreSQL 15 and then through a follower of a cluster of three. Arguments name
+the programs to run, by default all.
 """
 
 import os
 import shutil
 import subprocess
 import sys
+from difflib import unified_diff
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -21,6 +23,8 @@ from kit.databases import fresh_database  # noqa: E402  # As above.
 from kit.servers import postgres  # noqa: E402  # As above.
 
 ENVIRONMENT = os.environ | {
+    # ci/setup puts postgres_exporter beside the interpreter.
+    "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
     "DO_NOT_TRACK": "true",
     "MLFLOW_DISABLE_TELEMETRY": "true",
     "MLFLOW_LOGGING_LEVEL": "WARNING",
@@ -28,38 +32,71 @@ ENVIRONMENT = os.environ | {
     "LANGCHAIN_TRACING_V2": "false",
 }
 RUN_S = 600
+#: The script of each program, which takes the URL of a database. A Python program has `NAME.txt`.
+SCRIPTS = {
+    "sequelize": "sequelize_model.js",
+    "typeorm": "typeorm_model.js",
+    "drizzle": "drizzle_model.js",
+    "active_record": "active_record.rb",
+    "mlflow": "mlflow_store.py",
+    "langgraph": "langgraph_store.py",
+    "multitenant": "multitenant_site.py",
+    "pgcli": "pgcli_session.py",
+    "exporter": "exporter_scrape.py",
+}
+#: These print the schema that they find, which must be the same on both servers.
+COMPARED = {"typeorm", "drizzle", "active_record"}
+#: These need Citus.
+NOT_ON_POSTGRESQL = {"multitenant"}
 
 
-def run(*command: str | Path, folder: Path) -> None:
-    """Run a command, which must succeed."""
-    subprocess.run(command, cwd=folder, env=ENVIRONMENT, check=True, timeout=RUN_S)
+def run(*command: str | Path, folder: Path) -> str:
+    """Run a command, which must succeed, and return its output."""
+    return subprocess.run(
+        command,
+        cwd=folder,
+        env=ENVIRONMENT,
+        check=True,
+        timeout=RUN_S,
+        stdout=subprocess.PIPE,
+        text=True,
+    ).stdout
 
 
-def install(top: Path) -> dict[str, list[str | Path]]:
-    """Install the programs; returns the command of each, which takes the URL of a database."""
-    run("npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts", folder=top)
-    commands: dict[str, list[str | Path]] = {"sequelize": ["node", "sequelize_model.js"]}
-    for name in ("mlflow", "langgraph"):
-        python = top / f"{name}-venv/bin/python"
-        run(sys.executable, "-m", "venv", python.parents[1], folder=top)
-        run(python, "-m", "pip", "install", "-q", "--no-compile", "-r", f"{name}.txt", folder=top)
-        commands[name] = [python, f"{name}_store.py"]
-    return commands
+def install(name: str, top: Path) -> str | Path:
+    """Install a program, unless it is Debian's, and return the interpreter of its script."""
+    if SCRIPTS[name].endswith(".js"):
+        if not (top / "node_modules").exists():
+            run("npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts", folder=top)
+        return "node"
+    if SCRIPTS[name].endswith(".rb"):
+        return "ruby"
+    if not (top / f"{name}.txt").exists():
+        return sys.executable
+    python = top / f"{name}-venv/bin/python"
+    run(sys.executable, "-m", "venv", python.parents[1], folder=top)
+    run(python, "-m", "pip", "install", "-q", "--no-compile", "-r", f"{name}.txt", folder=top)
+    return python
 
 
 def main() -> None:
-    """Install and run all; fails with the first that does."""
+    """Install and run the programs; fails with the first that does."""
     with TemporaryDirectory(prefix="programs-") as directory:
         top = Path(shutil.copytree(HERE, Path(directory, "programs")))
-        commands = install(top)
+        interpreters = {name: install(name, top) for name in sys.argv[1:] or SCRIPTS}
         with postgres() as oracle, running_cluster(top / "cluster") as cluster:
             leader = leader_of(cluster, ROWS_GROUP)
             follower = next(node for node in cluster.nodes if node is not leader)
-            for name, command in commands.items():
-                for server, port in (("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)):
+            for name, interpreter in interpreters.items():
+                printed = []
+                servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]
+                for server, port in servers[name in NOT_ON_POSTGRESQL :]:
                     with fresh_database(port) as database:
-                        run(*command, database.url, folder=top)
+                        output = run(interpreter, SCRIPTS[name], database.url, folder=top)
+                    printed.append(output.splitlines())
                     sys.stdout.write(f"{name} on {server}: passed\n")
+                if name in COMPARED and printed[0] != printed[1]:
+                    sys.exit("\n".join(unified_diff(printed[0], printed[1], lineterm="")))
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from phantomdb.base.errors import NotSupported, PhantomError, Remark
-from phantomdb.control.catalog.alter import rules
+from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
     Altered,
     Others,
@@ -20,6 +20,7 @@ from phantomdb.control.catalog.alter.rules import (
 )
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
+    WARNING,
     Decision,
     DuplicateColumn,
     DuplicateObject,
@@ -46,6 +47,7 @@ from phantomdb.control.catalog.foreign_keys import (
     drop_dependent_defaults,
     drop_dependents,
     has_unique_key,
+    invalidated,
     validated,
     without_keys,
 )
@@ -71,6 +73,9 @@ class TooManyColumns(PhantomError, sqlstate="54011"):
 #: The ALTER TABLE actions that also apply to views and sequences.
 _ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
+#: Those that also apply to indexes.
+_INDEX_ACTIONS = frozenset(("comment", "rename", "set_hint", "set_owner"))
+
 
 def _require_table(name: str, table: Table | None) -> Table:
     """Return `table`. Raises `UndefinedTable` if missing, `WrongObjectType` if not a table."""
@@ -83,7 +88,7 @@ def _require_table(name: str, table: Table | None) -> Table:
 
 def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table:
     """Return the relation that ALTER TABLE names, or its table if that is an index."""
-    if table is not None and table.name != name and kinds <= {"comment", "rename"}:
+    if table is not None and table.name != name and kinds <= _INDEX_ACTIONS:
         return table
     if table is not None and table.name == name:
         if kinds <= _ANY_RELATION_ACTIONS or (
@@ -199,7 +204,27 @@ class AlterTable:
         before = _require_alterable(name, before, kinds)
         if before.name != name and kinds == {"rename"}:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
-        check_names_free(self.names[1:], self.existing[1:])
+        if before.name != name and "set_owner" in kinds:
+            return self._index_with_owner(before, numbers)
+        # The table's own indexes may be dropped first, so the actions check those names.
+        adds_keys = bool(kinds & {"add_index", "add_key", "use_index"})
+        taken = [None if adds_keys and it == before else it for it in self.existing[1:]]
+        check_names_free(self.names[1:], taken)
+        return self._applied(before, numbers)
+
+    def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
+        """Ignore OWNER TO with a warning, since an index belongs to the owner of its table."""
+        owner = (table.access or Access(FIRST_ROLE)).owner
+        others = tuple(it for it in self.actions if it[0] != "set_owner")
+        decision = replace(self, actions=others).decide(numbers)
+        if all(it[1] == owner for it in self.actions if it[0] == "set_owner"):
+            return decision
+        message = f'cannot change owner of index "{self.names[0]}"'
+        hint = "Change the ownership of the index's table, instead."
+        return replace(decision, remarks=(Remark(WARNING, message, hint=hint),))
+
+    def _applied(self, before: Table, numbers: Sequence[int]) -> Decision:
+        """Apply the actions in order."""
         draft = Draft([*self.related, before])
         remarks: list[Remark] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
@@ -209,10 +234,12 @@ class AlterTable:
             if kind == "key_is_used_by":
                 grouping = [it for it in self.related if it.oid in fields[0]]
                 continue
+            if kind == "invalidate":
+                draft.put(invalidated(draft.get(fields[0]) or before, fields[1]))
+                continue
             table, remark = draft.get(before.oid) or before, None
             # The last field of these actions concerns other tables, so it is handled here.
             cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
-            keeps_rows = kind == "set_type" and fields.pop()
             match kind:
                 case "add_index":
                     now = NewIndex.read(fields[0]).added_to(table, unused)
@@ -228,8 +255,6 @@ class AlterTable:
             remarks += [] if remark is None else [remark]
             if now == table:
                 continue
-            if kind == "set_type" and not keeps_rows:
-                _check_no_foreign_key(draft, now, fields[0])
             if kind == "set_type":
                 _check_no_view_reads(self.related, table, fields[0])
             draft.put(now)
@@ -240,7 +265,7 @@ class AlterTable:
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
                 _check_sequences_unused(
-                    draft, self.related, gone, f"column {fields[0]} of table {name}"
+                    draft, self.related, gone, f"column {fields[0]} of table {before.name}"
                 )
         rules.check_documents(draft.get(before.oid) or before, before)
         decision = draft.decision(remarks)
@@ -428,7 +453,7 @@ def without_column(table: Table, at: int) -> Table:
     comments = (it for it in table.comments if (it.oid, it.column) != (table.oid, at + 1))
     table = without_keys(table, [key for key in table.foreign_keys if at + 1 in key.columns])
     kept = replace(table, indexes=tuple(indexes), checks=tuple(checks), comments=tuple(comments))
-    return with_column(kept, at, dropped)
+    return with_column(hints.without_column_hints(kept, at + 1), at, dropped)
 
 
 def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
@@ -441,19 +466,7 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
             detail=f'Column "{name}" is used by generated column "{reader}".',
         )
     new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
-    return with_column(table, at, new), None
-
-
-def _check_no_foreign_key(draft: Draft, table: Table, name: str) -> None:
-    """Refuse to change the type of a column on either side of a foreign key."""
-    number = column_index(table, name) + 1
-    keys = [key for key in table.foreign_keys if number in key.columns]
-    keys += [key for _, key in draft.references(table) if number in key.parent_columns]
-    if keys:
-        raise NotSupported(
-            "SET DATA TYPE of a column of a foreign key is not supported",
-            hint=f'Drop the constraint "{keys[0].name}", and add it again.',
-        )
+    return with_column(hints.without_type_hints(table, at + 1), at, new), None
 
 
 def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
@@ -548,7 +561,10 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "add_identity": rules.add_identity,
     "set_identity": rules.set_identity,
     "drop_identity": rules.drop_identity,
+    "drop_expression": rules.drop_expression,
     "add_key": rules.add_key,
+    "use_index": rules.use_index,
+    "set_hint": hints.set_hint,
     "comment": _comment,
     "add_check": _add_check,
     "drop_constraint": _drop_constraint,

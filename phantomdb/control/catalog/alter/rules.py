@@ -1,19 +1,29 @@
-"""ALTER TABLE actions on column defaults, identity, NOT NULL and the primary key."""
+"""ALTER TABLE actions on column defaults, identity, NOT NULL and keys."""
 
 from dataclasses import replace
 from typing import Any
 
 from phantomdb.base.errors import Refused, Remark
 from phantomdb.control.catalog.decisions import (
+    SUCCESS,
     DuplicateColumn,
     DuplicateObject,
+    DuplicateTable,
     InvalidDefinition,
     InvalidSyntax,
     UndefinedColumn,
+    UndefinedObject,
     skipped,
 )
-from phantomdb.control.catalog.descriptors import SERIAL, Column, SequenceOptions, Table
+from phantomdb.control.catalog.descriptors import (
+    PRIMARY_KEY,
+    SERIAL,
+    Column,
+    SequenceOptions,
+    Table,
+)
 from phantomdb.control.catalog.distribution import tables as distribution
+from phantomdb.control.catalog.indexes import find_index, without_index
 
 #: New descriptors of other tables and sequences, by OID; `None` drops one.
 Others = dict[int, Table | None]
@@ -130,6 +140,8 @@ def add_key(table: Table, name: str, columns: list[str]) -> Altered:
     if has_constraint(table, name):
         message = f'constraint "{name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
+    if name == table.name or find_index(table, name):
+        raise DuplicateTable(f'relation "{name}" already exists')
     key = []
     keyed = table
     for column in columns:
@@ -152,7 +164,49 @@ def without_key(table: Table) -> Table:
             detail="Redis keys or a search index find its rows by that key.",
             hint="RESET the table's phantom options first.",
         )
-    return replace(table, primary_key=(), primary_key_name="")
+    hints = tuple(hint for hint in table.hints if hint.of != PRIMARY_KEY)
+    return replace(table, primary_key=(), primary_key_name="", hints=hints)
+
+
+def use_index(
+    table: Table,
+    index_name: str,
+    name: str,
+    is_primary: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    """ADD CONSTRAINT .. USING INDEX. A primary key, which is added next, replaces its index."""
+    index = find_index(table, index_name)
+    if index is None:
+        raise UndefinedObject(f'index "{index_name}" does not exist')
+    remark = None
+    if name != index_name:
+        if name == table.primary_key_name or find_index(table, name):
+            raise DuplicateTable(f'relation "{name}" already exists')
+        renames = f'will rename index "{index_name}" to "{name}"'
+        remark = Remark(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
+    if is_primary:
+        hints = (it._replace(of=PRIMARY_KEY) if it.of == index.oid else it for it in table.hints)
+        return without_index(replace(table, hints=tuple(hints)), index), remark
+    if has_constraint(table, name):
+        raise DuplicateObject(f'constraint "{name}" for relation "{table.name}" already exists')
+    used = replace(index, name=name, is_constraint=True)
+    indexes = tuple(used if it == index else it for it in table.indexes)
+    return replace(table, indexes=indexes), remark
+
+
+def drop_expression(
+    table: Table,
+    name: str,
+    if_exists: bool,  # noqa: FBT001 - a field of a message
+) -> Altered:
+    """DROP EXPRESSION. The column keeps its values."""
+    at = column_index(table, name)
+    if table.columns[at].generated is not None:
+        return with_column(table, at, replace(table.columns[at], generated=None)), None
+    message = f"{_describe(table, name)} is not a stored generated column"
+    if not if_exists:
+        raise Refused(message)
+    return table, skipped(message)
 
 
 def check_documents(table: Table, before: Table | None = None) -> None:

@@ -32,7 +32,8 @@ class CreateExtension:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new schema. Raises `DuplicateObject`."""
-        if self.existing is None:
+        # The extension plpgsql is recorded by a schema that every database has.
+        if self.existing is None and self.schema != "pg_catalog":
             [oid] = numbers
             return Decision({oid: Namespace(oid, 1, self.schema)})
         message = f'extension "{self.name}" already exists'

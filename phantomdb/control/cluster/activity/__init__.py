@@ -3,6 +3,7 @@
 ```text
 peers       asks all nodes for their shares, and answers them
 statements  adds up `pg_stat_statements`
+citus       gathers `citus_stat_activity`
 sessions    lists the sessions with their lock waits, and cancels one
 ```
 """

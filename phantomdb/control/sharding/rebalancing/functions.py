@@ -20,6 +20,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import AUDIT, SHARD_ID_FACTOR
+from phantomdb.control.cluster.activity.citus import CitusActivity
 from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import check_parameters
 from phantomdb.control.cluster.journal import Journal
@@ -57,14 +58,18 @@ class ClusterFunctions:
     """Answers the sessions' calls."""
 
     def __init__(
-        self, operations: Operations, publish: Callable[[], None], statements: Statements
+        self,
+        operations: Operations,
+        publish: Callable[[], None],
+        statements: Statements,
+        activity: CitusActivity,
     ) -> None:
         """`publish` gives the core the current placements and settings, which sessions show."""
         self._operations = operations
         self._survey = operations.survey
         self._node = operations.survey.node
         self._publish = publish
-        self._statements = statements
+        self._statements, self._activity = statements, activity
         self._functions: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "citus_rebalance_start": self._start,
             "citus_rebalance_status": self._status,
@@ -73,6 +78,7 @@ class ClusterFunctions:
             "rebalance_table_shards": self._rebalance,
             "get_rebalance_table_shards_plan": self._plan,
             "citus_move_shard_placement": self._move,
+            "citus_stat_activity": self._list_sessions,
             "citus_drain_node": self._drain,
             "citus_remove_node": self._drain,
             "pg_reload_conf": self._reload,
@@ -102,6 +108,9 @@ class ClusterFunctions:
 
     async def _reset_statements(self, _call: CallWanted) -> Result:
         return Result(remarks=await self._statements.reset())
+
+    async def _list_sessions(self, call: CallWanted) -> Result:
+        return Result(*await self._activity.rows(call.role))
 
     async def _start(self, call: CallWanted) -> Result:
         rules = Rules(balances=call.arguments.get("drain_only") != "t")

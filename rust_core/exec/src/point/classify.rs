@@ -47,6 +47,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             let table = tables.first()?;
             let fits = insert.rows.len() <= ROWS_MAX
                 && query.from.is_empty()
+                && insert.update.as_ref().is_none_or(|update| update.keeps_key(table))
                 && (insert.update.is_none()
                     || table.indexes.is_empty() && table.foreign_keys.is_empty());
             fits.then(|| made(Some(table), Vec::new()))
@@ -89,7 +90,7 @@ fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
     let keys = tables.first()?.foreign_keys.iter().enumerate();
     let parent = |(foreign_key, key): (usize, &ForeignKey)| {
         let table = tables.iter().find(|table| table.oid == key.parent)?.clone();
-        let place = ParentKey::of(key, &table)?;
+        let place = ParentKey::of(key, &table).filter(|it| it.is_direct(&tables[0]))?;
         let is_deferred = is_deferred(key, &query.switched);
         Some(Parent { foreign_key, table, place, is_deferred })
     };

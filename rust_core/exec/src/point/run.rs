@@ -13,7 +13,7 @@ use crate::check::{check_row, generate};
 use crate::entries::{Entry, KeptIndex};
 use crate::errors::{changed_twice, duplicate_key};
 use crate::foreign::{missing_parent, mixed_nulls};
-use crate::keys::{check_same_key, key_of};
+use crate::keys::key_of;
 use crate::storage::{RowWrite, Seen, StoredRow};
 
 /// The number of copied bytes that cost one step of the meter.
@@ -499,9 +499,7 @@ impl PointRun<'_> {
         {
             return Ok(None);
         }
-        let new = self.completed(updated((&old, &both), &update.assignments, scope)?)?;
-        check_same_key(self.table(), &new, &key_of(self.table(), &old)?)?;
-        Ok(Some(new))
+        self.completed(updated((&old, &both), &update.assignments, scope)?).map(Some)
     }
 
     fn write(&self, key: Vec<u8>, values: &[Datum], seen: Seen) -> Result<RowWrite> {

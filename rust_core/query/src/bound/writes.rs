@@ -77,3 +77,13 @@ impl Query {
         self.for_each_query(&mut |inside| inside.add_read(numbers));
     }
 }
+
+impl super::Upsert {
+    /// Whether it leaves a row under the primary key on which it conflicts.
+    pub fn keeps_key(&self, table: &crate::catalog::Table) -> bool {
+        let mut of_key = self.assignments.iter().filter(|(it, _)| table.primary_key.contains(it));
+        of_key.all(|(column, value)| {
+            matches!(value.kind, super::ExprKind::Column { attnum, .. } if attnum == *column)
+        })
+    }
+}

@@ -3,12 +3,13 @@
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, format};
 
 use super::expr::location_of;
-use super::{Binder, BoundStatement, inner, words};
+use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::parse;
 use crate::statement::{Declared, FetchRows, Utility};
 
@@ -33,7 +34,14 @@ impl Binder<'_> {
             return Err(Error::unsupported(format!("a cursor for {}", words::of(query))));
         };
         let bound = self.select_statement(select)?;
+        let locking = match &bound.0 {
+            Bound::Query(query) if declare.options & HOLD == 0 => {
+                self.locking_cursor(select, query)
+            }
+            _ => None,
+        };
         self.declared = Some(Declared {
+            locking: locking.map(Arc::new),
             name: declare.portalname.clone(),
             is_binary: declare.options & BINARY != 0,
             outlives: declare.options & HOLD != 0,
@@ -126,7 +134,7 @@ pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Result<Utility> {
     Ok(Utility::Fetch(FetchRows { cursor, count, is_move: fetch.ismove }))
 }
 
-fn text_of(statement: &Node) -> Result<String> {
+pub(super) fn text_of(statement: &Node) -> Result<String> {
     let text = statement.deparse(DeparseOptions::default());
     text.map_err(|error| Error::internal(format!("the text of a statement: {error}")))
 }

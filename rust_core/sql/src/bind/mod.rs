@@ -17,6 +17,7 @@ mod expr;
 mod foreign;
 #[cfg(test)]
 mod hostile;
+mod locking_cursor;
 mod names;
 mod query;
 mod relations;

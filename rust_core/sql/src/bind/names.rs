@@ -192,7 +192,7 @@ impl Binder<'_> {
                     "Perhaps you meant to reference the table alias \"{}\".",
                     hidden.name
                 )),
-                None if self.beside.iter().any(|beside| beside == table) => Error::new(
+                None if self.beside.iter().any(|beside| beside == table) || self.is_in_named_join(table) => Error::new(
                     sqlstate::UNDEFINED_TABLE,
                     format!("invalid reference to FROM-clause entry for table \"{table}\""),
                 )
@@ -209,6 +209,13 @@ impl Binder<'_> {
         Ok(item)
     }
 
+    /// Whether the alias of a join hides an item of this name.
+    fn is_in_named_join(&self, name: &str) -> bool {
+        let has_name = |relation| self.ranges.get(relation).is_some_and(|range| range.name == name);
+        self.scopes()
+            .any(|it| it.items.iter().any(|item| item.is_join) && it.relations.iter().any(has_name))
+    }
+
     fn qualified_column(&self, schema: Option<&str>, table: &str, name: &str) -> Result<Expr> {
         let item = self.qualified_item(schema, table)?;
         if let Some(column) = item.column(name)? {
@@ -219,11 +226,31 @@ impl Binder<'_> {
             if SYSTEM_COLUMNS.contains(&name) {
                 return Error::unsupported(format!("system column \"{table}.{name}\""));
             }
+            if OF_ROWS.contains(&name) {
+                return Error::unsupported(format!("a call written as {table}.{name}"))
+                    .with_hint(format!("Write {name}({table})."));
+            }
             let message = format!("column {table}.{name} does not exist");
             Error::new(sqlstate::UNDEFINED_COLUMN, message)
         })
     }
 }
+
+/// The functions of one row, which PostgreSQL also calls as `table.function`.
+const OF_ROWS: [&str; 12] = [
+    "array_agg",
+    "concat",
+    "count",
+    "json_agg",
+    "jsonb_agg",
+    "pg_column_size",
+    "pg_typeof",
+    "quote_literal",
+    "quote_nullable",
+    "row_to_json",
+    "to_json",
+    "to_jsonb",
+];
 
 /// The name of an unnamed result column (PostgreSQL's `FigureColname`).
 pub(super) fn column_name(node: &Node) -> String {

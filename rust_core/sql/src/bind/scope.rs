@@ -62,6 +62,7 @@ impl Range {
 }
 
 /// A named item of FROM.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about one item")]
 #[derive(Clone, Debug)]
 pub(super) struct Item {
     /// The alias, or the table's name; empty without one.
@@ -80,6 +81,8 @@ pub(super) struct Item {
     /// Whether it is a function with one column, so that its name means that value instead of a
     /// row.
     pub is_scalar: bool,
+    /// Whether it is the alias of a join, whose columns belong to other relations.
+    pub is_join: bool,
     /// Its columns.
     pub columns: Vec<Visible>,
 }
@@ -127,6 +130,7 @@ impl Scope {
             witness: None,
             may_lack: false,
             is_scalar: false,
+            is_join: false,
             columns: visible.clone(),
         };
         Self { items: vec![item], visible, relations: vec![relation] }

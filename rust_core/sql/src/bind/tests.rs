@@ -314,7 +314,6 @@ fn what_is_wrong_is_refused_with_postgresqls_code_and_place() {
 fn what_is_absent_is_named() {
     for (text, named) in [
         ("prepare transaction 'x'", "PREPARE TRANSACTION"),
-        ("select * from flights tablesample system (1)", "TABLESAMPLE"),
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
         ("select lower(input => 'a')", "an argument by its name"),

@@ -31,12 +31,23 @@ pub enum DistributionFunction {
     Undistribute,
     /// `alter_distributed_table`
     Alter,
+    /// `citus_add_local_table_to_metadata`. Every node already serves local tables, so it only checks.
+    AddLocal,
+    /// `truncate_local_data_after_distributing_table`. Distributing leaves no local rows, so it only checks.
+    TruncateLocal,
 }
 
 impl DistributionFunction {
     /// The function of this name.
     pub fn named(name: &str) -> Option<Self> {
-        let all = [Self::Distribute, Self::Reference, Self::Undistribute, Self::Alter];
+        let all = [
+            Self::Distribute,
+            Self::Reference,
+            Self::Undistribute,
+            Self::Alter,
+            Self::AddLocal,
+            Self::TruncateLocal,
+        ];
         all.into_iter().find(|function| function.tag().strip_suffix("()") == Some(name))
     }
 
@@ -47,6 +58,8 @@ impl DistributionFunction {
             Self::Reference => "create_reference_table()",
             Self::Undistribute => "undistribute_table()",
             Self::Alter => "alter_distributed_table()",
+            Self::AddLocal => "citus_add_local_table_to_metadata()",
+            Self::TruncateLocal => "truncate_local_data_after_distributing_table()",
         }
     }
 
@@ -61,7 +74,10 @@ impl DistributionFunction {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
-            Self::Undistribute => &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)],
+            Self::TruncateLocal => &[("function_name", TypeId::REGCLASS)],
+            Self::Undistribute | Self::AddLocal => {
+                &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)]
+            }
             Self::Alter => {
                 &[TABLE, COLUMN, COUNT, COLOCATE, ("cascade_to_colocated", TypeId::BOOL)]
             }
@@ -146,7 +162,7 @@ impl DistributionChange {
         let values = self.arguments.iter().map(|argument| scope.value(argument, &NoColumns));
         let values = values.collect::<Result<_>>()?;
         let call = Call { function: self.function, values, context };
-        let table = call.table(call.required("table_name")?)?;
+        let table = call.table(call.required(self.function.parameters()[0].0)?)?;
         let (tables, target) = match self.function {
             DistributionFunction::Distribute => call.distribute(table)?,
             DistributionFunction::Reference => {
@@ -155,6 +171,16 @@ impl DistributionChange {
             }
             DistributionFunction::Undistribute => call.undistribute(table)?,
             DistributionFunction::Alter => call.alter(table)?,
+            DistributionFunction::AddLocal => {
+                refuse_distributed(&table)?;
+                (Vec::new(), Target::Local)
+            }
+            DistributionFunction::TruncateLocal => {
+                if table.distribution == Distribution::Local {
+                    sharding_of(&table, "truncate the local data of")?;
+                }
+                (Vec::new(), Target::Local)
+            }
         };
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
         let steps = moved.flat_map(|(table, _)| copying(table)).collect();
@@ -456,7 +482,7 @@ fn hidden_name(table: &Table) -> String {
     format!("........pg.rows.{}........", table.oid)
 }
 
-/// The steps that copy a table's rows. No value changes, so foreign keys are not checked again.
+/// The steps that copy a table's rows. No value changes, so constraints are not checked again.
 fn copying(table: &Table) -> [Step; 2] {
     let columns = table.columns.iter().filter(|column| column.is_writable());
     let columns = columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
@@ -466,5 +492,5 @@ fn copying(table: &Table) -> [Step; 2] {
         "INSERT INTO {schema}.{name} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"
     );
     let untouched = table.foreign_keys.iter().map(|key| key.oid).collect();
-    [Step { untouched, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]
+    [Step { untouched, is_copy: true, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]
 }

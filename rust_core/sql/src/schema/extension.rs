@@ -36,10 +36,20 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
 ];
 
+/// The procedural language that every PostgreSQL database lists, and that schema files therefore enable. It cannot
+/// be dropped.
+pub const PLPGSQL: Extension = Extension {
+    name: "plpgsql",
+    version: "1.0",
+    comment: "PL/pgSQL procedural language",
+    marker: "pg_catalog",
+    is_in_public: false,
+};
+
 impl Extension {
     /// The extension with this name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        EXTENSIONS.iter().find(|extension| extension.name == name)
+        EXTENSIONS.iter().chain([&PLPGSQL]).find(|extension| extension.name == name)
     }
 
     /// The installed extension that provides the type `vector`.

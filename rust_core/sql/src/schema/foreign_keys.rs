@@ -6,8 +6,8 @@
 use minicbor::Encoder;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Column, Deferral, ForeignKey, Referential, Table};
-use phantom_query::equality::same_keys;
-use phantom_types::{TypeId, is_temporary};
+use phantom_query::equality::can_refer;
+use phantom_types::is_temporary;
 
 use crate::schema::{Action, SchemaChange, Step, TableName, Written, object_name};
 
@@ -122,23 +122,14 @@ impl SchemaChange {
             Self::AlterTable(alter) => {
                 let name = alter.names.first().cloned().unwrap_or_default();
                 let Some(table) = catalog.table(&name.0, &name.1) else { return Ok(resolved) };
-                own = Own::of(table, name);
+                let mut table = Table::clone(table);
                 for action in &alter.actions {
-                    match action {
-                        Action::AddColumn { column, .. } => own.columns.push(column.clone()),
-                        Action::AddIndex(index) => {
-                            own.add_unique(
-                                &index
-                                    .keys
-                                    .iter()
-                                    .map(|key| key.column.as_str())
-                                    .collect::<Vec<_>>(),
-                            );
-                            own.taken.push(index.name.clone());
-                        }
-                        Action::AddForeignKey(key) => resolved.push(own.resolve(key, catalog)?),
-                        _ => {}
+                    if let Action::AddForeignKey(key) = action {
+                        own = Own::of(&table, name.clone());
+                        own.taken.extend(resolved.iter().map(|it: &ResolvedKey| it.name.clone()));
+                        resolved.push(own.resolve(key, catalog)?);
                     }
+                    action.apply(&mut table);
                 }
             }
             _ => {}
@@ -152,6 +143,7 @@ impl Own {
         let unique = table.indexes.iter().filter(|index| index.keeps_columns());
         let constraints = table.indexes.iter().filter(|index| index.is_constraint);
         let keys = table.foreign_keys.iter().map(|key| key.name.clone());
+        let keys = keys.chain(table.checks.iter().map(|check| check.name.clone()));
         let names = [table.primary_key_name.clone()].into_iter();
         let names = names.chain(constraints.map(|index| index.name.clone())).chain(keys);
         Self {
@@ -322,20 +314,16 @@ fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {
 }
 
 /// Checks that values of a column can be looked up in the referenced column.
-fn check_types(
+pub(crate) fn check_types(
     name: &str,
     column: &Column,
     referenced: &Column,
     catalog: &CatalogSnapshot,
 ) -> Result<()> {
-    if same_keys(column.ty, referenced.ty) {
+    if can_refer(column.ty, referenced.ty) {
         return Ok(());
     }
-    let is_number = |ty: TypeId| ty.is_integer() || ty.is_float() || ty == TypeId::NUMERIC;
     let (own, other) = (catalog.type_name(column.ty), catalog.type_name(referenced.ty));
-    if is_number(column.ty) && is_number(referenced.ty) {
-        return Err(Error::unsupported(format!("a foreign key from {own} to {other}")));
-    }
     let message = format!("foreign key constraint \"{name}\" cannot be implemented");
     Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(format!(
         "Key columns \"{}\" and \"{}\" are of incompatible types: {own} and {other}.",

@@ -3,6 +3,7 @@
 //! A change refers to tables by name. The caller adds their descriptors, as its transaction sees
 //! them.
 
+mod alter;
 mod database;
 mod distribution;
 mod enumeration;
@@ -20,17 +21,18 @@ use std::sync::Arc;
 use phantom_base::Error;
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Collation, Column, Comment, Database, Deferral, Formula, Identity,
-    KeyExpression, KeyPrefixes, Sequence, Table, View,
+    CatalogSnapshot, Check, Column, Comment, Database, Formula, Hint, Identity, KeyExpression,
+    KeyPrefixes, Sequence, Table, View,
 };
-use phantom_types::{TypeId, is_temporary};
+use phantom_types::is_temporary;
 
 use foreign_keys::NewForeignKey;
 
+pub use alter::{Action, AlterTable, Hinted, NewType};
 pub use database::{DatabaseAction, DatabaseChange};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use enumeration::{EnumerationAction, EnumerationChange};
-pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension};
+pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
@@ -135,6 +137,8 @@ pub struct NewIndex {
     pub hnsw: Option<phantom_query::catalog::Hnsw>,
     /// The columns of INCLUDE.
     pub included: Vec<String>,
+    /// Its storage parameters.
+    pub parameters: Vec<(String, String)>,
 }
 
 impl NewIndex {
@@ -214,6 +218,10 @@ pub struct CreateTable {
     pub prefixes: KeyPrefixes,
     /// Its option `phantom.search_mapping`.
     pub search_mapping: Option<String>,
+    /// The storage parameters of the table and of its primary key.
+    pub hints: Vec<Hint>,
+    /// Whether its definition is invalid, which IF NOT EXISTS excuses as long as the relation exists.
+    pub is_invalid: bool,
     /// The tables that LIKE copies from.
     pub like: Vec<TableName>,
     /// The comments that LIKE copies. In place of an OID, each has 0 for a column, or the 1-based position of its
@@ -291,158 +299,6 @@ pub struct Truncate {
     pub cascades: bool,
 }
 
-/// ALTER TABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AlterTable {
-    /// The kind of relation that the statement names. ALTER TABLE also accepts views and sequences.
-    pub specified: Kind,
-    /// The table's name, followed by its new name if it gets one.
-    pub names: Vec<TableName>,
-    /// The table at bind time, if it existed.
-    pub bound: Option<Arc<Table>>,
-    /// The actions, in order.
-    pub actions: Vec<Action>,
-    /// The steps that run after the actions.
-    pub steps: Vec<Step>,
-    /// IF EXISTS.
-    pub if_exists: bool,
-}
-
-impl AlterTable {
-    /// An ALTER TABLE with one action, which reads no rows.
-    pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
-        let (actions, steps) = (vec![action], Vec::new());
-        Self { specified: Kind::Table, names, bound, actions, steps, if_exists: false }
-    }
-
-    fn tag(&self) -> &'static str {
-        match self.specified {
-            _ if matches!(&*self.actions, [Action::Comment(_)]) => "COMMENT",
-            Kind::View => "ALTER VIEW",
-            Kind::Sequence => "ALTER SEQUENCE",
-            Kind::Table | Kind::Index => "ALTER TABLE",
-        }
-    }
-}
-
-/// An action of ALTER TABLE.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// RENAME TO.
-    Rename(String),
-    /// SET SCHEMA.
-    SetSchema(String),
-    /// OWNER TO.
-    SetOwner(String),
-    /// SET or RESET of a key prefix: the option's name, and its new value.
-    SetPrefix(&'static str, Option<String>),
-    /// SET or RESET of `phantom.search_mapping`.
-    SetSearchMapping(Option<String>),
-    /// RENAME COLUMN: its name, and the new one.
-    RenameColumn(String, String),
-    /// ADD COLUMN.
-    AddColumn {
-        /// The column.
-        column: Column,
-        /// The column's value in older rows, in binary format; `None` is NULL.
-        missing: Option<Vec<u8>>,
-        /// IF NOT EXISTS.
-        if_not_exists: bool,
-    },
-    /// DROP COLUMN.
-    DropColumn {
-        /// Its name.
-        name: String,
-        /// IF EXISTS.
-        if_exists: bool,
-        /// CASCADE.
-        cascades: bool,
-    },
-    /// SET DEFAULT, or DROP DEFAULT, of a column.
-    SetDefault(String, Option<String>),
-    /// DROP NOT NULL of a column.
-    DropNotNull(String),
-    /// SET NOT NULL of a column.
-    SetNotNull(String),
-    /// SET DATA TYPE of a column.
-    SetType(NewType),
-    /// Starts a rewrite. Holds the name of the hidden table that keeps the old rows meanwhile.
-    MoveRows(String),
-    /// ADD of a UNIQUE constraint.
-    AddIndex(NewIndex),
-    /// SET DEFAULT `nextval(..)` of a sequence that the column owns.
-    SetSequence(String, u32),
-    /// ADD GENERATED .. AS IDENTITY.
-    AddIdentity {
-        /// The column.
-        column: String,
-        /// ALWAYS or BY DEFAULT.
-        identity: Identity,
-        /// The name of the new sequence.
-        name: String,
-        /// The sequence's options.
-        sequence: Sequence,
-        /// Whether the same statement adds the column, so that existing rows get values.
-        fills_rows: bool,
-    },
-    /// SET GENERATED of an identity column; `None` only checks that it is one.
-    SetIdentity(String, Option<Identity>),
-    /// DROP IDENTITY.
-    DropIdentity {
-        /// The column.
-        column: String,
-        /// IF EXISTS.
-        if_exists: bool,
-    },
-    /// The OIDs of the views that rely on the primary key, which a later action drops.
-    KeyIsUsedBy(Vec<u32>),
-    /// ADD PRIMARY KEY, which changes the keys of all rows.
-    AddKey {
-        /// The name of the constraint.
-        name: String,
-        /// Its columns.
-        columns: Vec<String>,
-    },
-    /// COMMENT ON the table or a part of it. A comment without text removes it.
-    Comment(Comment),
-    /// ADD CONSTRAINT .. CHECK. The constraint has no OID yet.
-    AddCheck(Check),
-    /// DROP CONSTRAINT.
-    DropConstraint {
-        /// Its name.
-        name: String,
-        /// IF EXISTS.
-        if_exists: bool,
-        /// CASCADE.
-        cascades: bool,
-    },
-    /// ADD of a FOREIGN KEY.
-    AddForeignKey(NewForeignKey),
-    /// ALTER CONSTRAINT: its name, and when it is checked.
-    AlterConstraint(String, Deferral),
-    /// VALIDATE CONSTRAINT.
-    ValidateConstraint(String),
-    /// RENAME CONSTRAINT: its name, and the new one.
-    RenameConstraint(String, String),
-}
-
-/// A column's new type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewType {
-    /// The column's name.
-    pub column: String,
-    /// The type.
-    pub ty: TypeId,
-    /// Its modifier.
-    pub typmod: i32,
-    /// Its collation.
-    pub collation: Collation,
-    /// The USING expression. Without it, the old values are cast.
-    pub using: Option<String>,
-    /// Whether the stored rows need no rewrite.
-    pub keeps_rows: bool,
-}
-
 /// A statement that is part of a schema change. It runs in the same transaction, and sees the new
 /// descriptors.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -453,12 +309,15 @@ pub struct Step {
     pub refusal: Option<Error>,
     /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
     pub untouched: Vec<u32>,
+    /// Whether it copies a table's rows. It then skips CHECK constraints and foreign keys that are NOT VALID,
+    /// and defers nothing.
+    pub is_copy: bool,
 }
 
 impl Step {
     /// A step that runs like an ordinary statement.
     pub fn of(text: String) -> Self {
-        Self { text, refusal: None, untouched: Vec::new() }
+        Self { text, refusal: None, untouched: Vec::new(), is_copy: false }
     }
 }
 
@@ -558,9 +417,15 @@ impl SchemaChange {
     /// Whether the tables that it was bound to are still the same.
     pub fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         if let Self::CreateTable(CreateTable {
-            name: (schema, name), if_not_exists: true, ..
+            name: (schema, name),
+            if_not_exists: true,
+            is_invalid,
+            ..
         }) = self
         {
+            if *is_invalid {
+                return catalog.holder(schema, name).is_some();
+            }
             // Rows must not be inserted into a table that already existed.
             return self.steps().is_empty() || catalog.table(schema, name).is_none();
         }

@@ -3,10 +3,12 @@
 use std::convert::Infallible;
 
 use minicbor::Encoder;
-use phantom_query::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
+use phantom_query::catalog::{
+    CatalogSnapshot, Hint, Table, more_fields, write_formulas, write_more,
+};
 
 use super::{
-    Action, CreateSequence, CreateTable, CreateView, Drop, NewIndex, NewType, SchemaChange,
+    Action, CreateSequence, CreateTable, CreateView, Drop, Hinted, NewIndex, NewType, SchemaChange,
     TableName, Truncate, object_name,
 };
 
@@ -44,6 +46,8 @@ impl SchemaChange {
                 }
                 out.array(alter.actions.len() as u64)?;
                 let mut names = Names::of(catalog, alter.names.first());
+                names.freed =
+                    alter.bound.as_ref().map(|it| freed(it, &alter.actions)).unwrap_or_default();
                 for action in &alter.actions {
                     action.write(&mut names, out)?;
                 }
@@ -99,6 +103,14 @@ impl Drop {
     }
 }
 
+/// The names of the indexes that the actions drop.
+fn freed(table: &Table, actions: &[Action]) -> Vec<String> {
+    let mut kept = table.clone();
+    actions.iter().filter(|it| it.is_drop()).for_each(|action| action.apply(&mut kept));
+    let dropped = table.indexes.iter().filter(|index| !kept.indexes.contains(index));
+    dropped.map(|index| index.name.clone()).collect()
+}
+
 /// The sequences that columns of these tables own.
 fn owned_by<'a>(
     names: &[TableName],
@@ -136,7 +148,7 @@ impl CreateView {
 impl CreateTable {
     fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let (schema, name) = &self.name;
-        out.array(13)?.str("create_table")?.str(schema)?.str(name)?;
+        out.array(14)?.str("create_table")?.str(schema)?.str(name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
             column.write(out)?;
@@ -165,7 +177,8 @@ impl CreateTable {
         out.bool(self.if_not_exists)?;
         self.prefixes.write(out)?;
         out.encode(&self.search_mapping)?.array(self.comments.len() as u64)?;
-        self.comments.iter().try_for_each(|comment| comment.write(out))
+        self.comments.iter().try_for_each(|comment| comment.write(out))?;
+        Hint::write_all(&self.hints, out)
     }
 }
 
@@ -174,11 +187,18 @@ struct Names<'a> {
     catalog: &'a CatalogSnapshot,
     table: TableName,
     taken: Vec<String>,
+    /// Names of relations that the statement drops first.
+    freed: Vec<String>,
 }
 
 impl<'a> Names<'a> {
     fn of(catalog: &'a CatalogSnapshot, table: Option<&TableName>) -> Self {
-        Self { catalog, table: table.cloned().unwrap_or_default(), taken: Vec::new() }
+        Self {
+            catalog,
+            table: table.cloned().unwrap_or_default(),
+            taken: Vec::new(),
+            freed: Vec::new(),
+        }
     }
 
     /// Writes the sequences that the table's columns own and, if it is itself a sequence, its
@@ -205,7 +225,9 @@ impl<'a> Names<'a> {
             let label = if n == 0 { label.to_owned() } else { format!("{label}{n}") };
             object_name(table, column, &label)
         });
-        let mut free = names.filter(|name| self.catalog.relation_oid(schema, name).is_none());
+        let mut free = names.filter(|name| {
+            self.freed.contains(name) || self.catalog.relation_oid(schema, name).is_none()
+        });
         let free = free.find(|name| !self.taken.contains(name)).expect("some number is free");
         self.taken.push(free.clone());
         free
@@ -215,11 +237,12 @@ impl<'a> Names<'a> {
 impl NewIndex {
     /// Writes [name, [[column, flags]..], unique, constraint, nulls are equal], then any
     /// expressions and predicate as in a descriptor. A column's flags are 1: descending, 2: NULLs
-    /// first.
+    /// first. A map of storage parameters may come last.
     fn write(&self, names: &mut Names<'_>, out: &mut Out<'_>) -> Written {
         let more = more_fields(self.hnsw, &self.included);
         let is_short = self.is_plain() && more == 0;
-        out.array(if is_short { 5 } else { 7 + more })?;
+        let has_parameters = !self.parameters.is_empty();
+        out.array(if is_short { 5 } else { 7 + more } + u64::from(has_parameters))?;
         if self.name.is_empty() {
             let label = if self.is_constraint { "key" } else { "idx" };
             out.str(&names.free(&self.key_names().join("_"), label))?;
@@ -235,7 +258,14 @@ impl NewIndex {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        write_more(self.hnsw, &self.included, out)
+        write_more(self.hnsw, &self.included, out)?;
+        if has_parameters {
+            out.map(self.parameters.len() as u64)?;
+            for (name, value) in &self.parameters {
+                out.str(name)?.str(value)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -276,9 +306,8 @@ impl Action {
             Self::SetDefault(name, default) => drop(out.encode(("set_default", name, default))?),
             Self::DropNotNull(name) => drop(out.array(2)?.str("drop_not_null")?.str(name)?),
             Self::SetNotNull(name) => drop(out.array(2)?.str("set_not_null")?.str(name)?),
-            Self::SetType(NewType { column, ty, typmod, collation, keeps_rows, .. }) => {
-                out.array(6)?.str("set_type")?.str(column)?.u32(ty.0)?.i32(*typmod)?;
-                out.str(collation.name())?.bool(*keeps_rows)?;
+            Self::SetType(NewType { column, ty, typmod, collation, .. }) => {
+                out.encode(("set_type", column, ty.0, typmod, collation.name()))?;
             }
             Self::SetPrefix(name, value) => drop(out.encode(("set_prefix", name, value))?),
             Self::SetSearchMapping(text) => drop(out.encode(("set_search_mapping", text))?),
@@ -312,20 +341,32 @@ impl Action {
             }
             // The resolved foreign key is sent separately from the actions.
             Self::AddForeignKey(_) => drop(out.array(1)?.str("add_foreign_key")?),
-            Self::DropConstraint { name, if_exists, cascades } => {
-                out.array(4)?.str("drop_constraint")?.str(name)?;
-                out.bool(*if_exists)?.bool(*cascades)?;
+            Self::DropExpression { column, if_exists } => {
+                out.encode(("drop_expression", column, if_exists))?;
             }
-            Self::AlterConstraint(..)
-            | Self::ValidateConstraint(_)
-            | Self::RenameConstraint(..) => self.write_constraint(out)?,
+            other => other.write_constraint(out)?,
         }
         Ok(())
     }
 
-    /// Writes an action that alters a constraint without dropping it.
+    /// Writes an action on an existing constraint, or on a hint.
     fn write_constraint(&self, out: &mut Out<'_>) -> Written {
         match self {
+            Self::DropConstraint { name, if_exists, cascades } => {
+                out.encode(("drop_constraint", name, if_exists, cascades))?;
+            }
+            Self::UseIndex { index, name, is_primary } => {
+                out.encode(("use_index", index, name, is_primary))?;
+            }
+            Self::Invalidate(table, key) => drop(out.encode(("invalidate", table, key))?),
+            Self::SetHint(on, name, value) => {
+                let (column, index) = match on {
+                    Hinted::Table => (None, None),
+                    Hinted::Column(column) => (Some(column), None),
+                    Hinted::Index(index) => (None, Some(index)),
+                };
+                out.encode(("set_hint", (column, index), name, value))?;
+            }
             Self::AlterConstraint(name, deferral) => {
                 out.array(3)?.str("alter_constraint")?.str(name)?.u8(deferral.flags())?;
             }

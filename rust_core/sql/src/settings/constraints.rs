@@ -5,6 +5,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
+use crate::schema::Step;
 
 /// A transaction's SET CONSTRAINTS state.
 #[derive(Clone, Debug, Default)]
@@ -15,20 +16,27 @@ pub struct Constraints {
     named: Map<u32, bool>,
     /// The foreign keys that the running statement neither checks nor defers (`Step::untouched`).
     untouched: Vec<u32>,
+    /// Whether the running statement copies a table's rows (`Step::is_copy`).
+    is_copy: bool,
     /// Whether all are skipped, because the statement writes a table whose triggers are disabled.
     checks_none: bool,
 }
 
 impl Constraints {
     fn is_untouched(&self, key: &ForeignKey) -> bool {
-        self.checks_none || self.untouched.contains(&key.oid)
+        self.checks_none || self.untouched.contains(&key.oid) || self.is_copy && key.is_unproven
+    }
+
+    /// Whether the running statement copies a table's rows.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy
     }
 
     /// Whether the running statement defers a foreign key's check to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
         let specified = self.named.get(&key.oid).copied().or(self.all);
         match key.deferral {
-            _ if self.is_untouched(key) => false,
+            _ if self.is_copy || self.is_untouched(key) => false,
             Deferral::Never => false,
             Deferral::Possible => specified.unwrap_or(false),
             Deferral::Initial => specified.unwrap_or(true),
@@ -41,6 +49,7 @@ impl Constraints {
             && self.named.is_empty()
             && self.untouched.is_empty()
             && !self.checks_none
+            && !self.is_copy
         {
             return Vec::new();
         }
@@ -62,6 +71,12 @@ impl Settings {
     /// Sets the foreign keys that the next statement skips.
     pub fn leave_untouched(&mut self, keys: Vec<u32>) {
         self.transaction.constraints.untouched = keys;
+    }
+
+    /// Sets the constraints that a step skips, before it is bound. `None` ends that.
+    pub fn begin_step(&mut self, step: Option<&Step>) {
+        self.leave_untouched(step.map(|step| step.untouched.clone()).unwrap_or_default());
+        self.transaction.constraints.is_copy = step.is_some_and(|step| step.is_copy);
     }
 
     /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.

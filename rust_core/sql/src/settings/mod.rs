@@ -12,6 +12,7 @@ use phantom_query::catalog::Database;
 use phantom_types::{BytesOutput, CatalogView, IntervalOutput, SessionFormat, TimeZone};
 
 mod constraints;
+mod descriptions;
 mod encoding;
 mod freshness;
 mod known;
@@ -22,6 +23,7 @@ mod roles;
 mod value;
 
 pub use constraints::Constraints;
+pub use descriptions::description;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
 use freshness::Reads;

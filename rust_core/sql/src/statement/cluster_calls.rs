@@ -17,8 +17,8 @@ use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, TypeId, format};
 /// The OIDs of the relations that are results of functions.
 pub const RESULTS: RangeInclusive<u32> = 9_320..=9_339;
 
-/// The function whose result can also be read as a view.
-pub const STATEMENTS: &str = "pg_stat_statements";
+/// The functions whose results are gathered from all nodes, and can also be read as views.
+pub const VIEWS: [&str; 2] = ["pg_stat_statements", "citus_stat_activity"];
 
 /// The name and type of a parameter.
 pub type Parameter = (&'static str, TypeId);
@@ -67,7 +67,7 @@ pub static ALTER_SYSTEM: ClusterFunction =
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 13] = [
+static FUNCTIONS: [ClusterFunction; 14] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -79,7 +79,8 @@ static FUNCTIONS: [ClusterFunction; 13] = [
     action("citus_drain_node", &[HOST, PORT, MODE, STRATEGY], 2),
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
-    inquiry(STATEMENTS, &[("showtext", TypeId::BOOL)]),
+    inquiry("citus_stat_activity", &[]),
+    inquiry("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
     action("pg_stat_statements_reset", &[], 0),
 ];
 

@@ -160,6 +160,19 @@ pub struct Declare {
     pub outlives: bool,
     /// The query, as if it stood alone.
     pub query: Arc<Prepared>,
+    /// The queries that run instead, if it locks rows as they are fetched.
+    pub locking: Option<Arc<LockingCursor>>,
+}
+
+/// The queries of a cursor that locks rows as they are fetched.
+#[derive(Debug)]
+pub struct LockingCursor {
+    /// The query without locks. Its last columns are the keys of its rows.
+    pub listing: Arc<Prepared>,
+    /// The query with its locks, for some keys. Its last parameters are an array for each key column.
+    pub locking: Arc<Prepared>,
+    /// The types of those arrays.
+    pub arrays: Vec<TypeId>,
 }
 
 /// A query that is ready to run or send, with its dependencies and any point plan.
@@ -520,9 +533,9 @@ impl Prepared {
 
     /// The DECLARE of a cursor for this query.
     pub(crate) fn declared(self, declared: Declared) -> Self {
-        let Declared { name, is_binary, outlives, query } = declared;
+        let Declared { name, is_binary, outlives, query, locking } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
-        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query }));
+        let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query, locking }));
         Self { body, columns: Vec::new(), ..self }
     }
 
@@ -732,6 +745,7 @@ pub(crate) struct Declared {
     pub name: String,
     pub is_binary: bool,
     pub outlives: bool,
+    pub locking: Option<Arc<LockingCursor>>,
     /// The text of its query alone.
     pub query: String,
 }

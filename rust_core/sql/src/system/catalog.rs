@@ -8,8 +8,8 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::system::{self, STATS};
 use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
 use phantom_types::{
-    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Securable,
-    SequenceBounds, is_temporary, with_type_names,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
+    Securable, SequenceBounds, is_temporary, with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
@@ -26,6 +26,11 @@ pub(super) fn with_names(catalog: &CatalogSnapshot, text: &str) -> String {
 }
 
 impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatalog<C> {
+    fn aggregates(&self) -> Vec<Routine> {
+        let all = phantom_agg::AGGREGATES.iter();
+        all.map(|row| Routine::new(row.oid, row.name, row.args, row.ret)).collect()
+    }
+
     fn schema(&self, name: &str) -> Option<u32> {
         self.0.schema_oid(name).filter(|_| self.0.has_schema(name))
     }

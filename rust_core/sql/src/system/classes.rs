@@ -9,13 +9,14 @@ use phantom_base::{Result, Set};
 use phantom_query::catalog::system::numbers::{BTREE, HEAP, HNSW, constraint_of, index_of};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hnsw, Identity, IndexKey,
+    CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity, IndexKey,
     KeyExpression, Referential, Table, system,
 };
 use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
 use super::catalog::with_names;
 use super::extensions::{hnsw_class, hnsw_clause};
+use super::hints::{of_column, parameters, with_clause};
 use super::sequences;
 use super::types::{collation_of, facts, operator_class};
 
@@ -124,6 +125,11 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
 }
 
 impl ShownIndex<'_> {
+    /// The number by which hints refer to it.
+    fn hinted(&self) -> u32 {
+        if self.is_primary { Hint::PRIMARY_KEY } else { self.oid }
+    }
+
     /// The OID of the constraint that it backs.
     pub fn constraint(&self, table: &Table) -> Option<u32> {
         let of = if self.is_primary { table.oid } else { self.oid };
@@ -194,7 +200,8 @@ impl ShownIndex<'_> {
                 hnsw_clause(hnsw, &keys, self.qualifier)
             );
         }
-        let clauses = self.include_clause() + nulls + &condition;
+        let clauses =
+            self.include_clause() + nulls + &with_clause(table, self.hinted()) + &condition;
         format!("CREATE {unique}INDEX {index} ON {schema}{name} USING btree ({keys}){clauses}")
     }
 }
@@ -293,7 +300,8 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let count = statistics.and_then(|statistics| statistics.rows).map(|rows| rows as f32);
         let options = table.prefixes.options().map(|(name, value)| format!("{name}={value}"));
         let mapping = table.search_mapping.iter().map(|it| format!("phantom.search_mapping={it}"));
-        let options: Vec<String> = options.chain(mapping).collect();
+        let options: Vec<String> =
+            options.chain(mapping).chain(parameters(table, Hint::TABLE, 0)).collect();
         rows.add(&[
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
             ("oid", table.oid.into()),
@@ -317,8 +325,10 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         ])?;
         for index in indexes_of(table) {
             let options = index.hnsw.into_iter().flat_map(Hnsw::options);
-            let options: Vec<String> =
-                options.map(|(name, value)| format!("{name}={value}")).collect();
+            let options: Vec<String> = options
+                .map(|(name, value)| format!("{name}={value}"))
+                .chain(parameters(table, index.hinted(), 0))
+                .collect();
             rows.add(&[
                 ("oid", index.oid.into()),
                 ("relname", index.name.into()),
@@ -341,7 +351,8 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, _| {
-        for (attnum, column) in (1_i64..).zip(columns_of(table)) {
+        for (attnum, column) in (1_u16..).zip(columns_of(table)) {
+            let options: Vec<String> = parameters(table, Hint::TABLE, attnum).collect();
             let identity = match sequences::identity(column) {
                 Some(Identity::Always) => "a",
                 Some(_) => "d",
@@ -354,7 +365,8 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("attidentity", identity.into()),
                 ("attisdropped", column.is_dropped.into()),
             ];
-            attribute(rows, table.oid, attnum, column, more)?;
+            let hints = of_column(table, attnum, &options);
+            attribute(rows, table.oid, attnum.into(), column, more.into_iter().chain(hints))?;
         }
         for index in indexes_of(table) {
             for (attnum, (_, column)) in (1_i64..).zip(index.attributes()) {
@@ -424,6 +436,7 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("indisunique", index.is_unique.into()),
                 ("indnullsnotdistinct", index.nulls_are_equal.into()),
                 ("indisprimary", index.is_primary.into()),
+                ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
                 ("indclass", index.numbers(|_, column| class(column).into())),

@@ -7,11 +7,13 @@ use phantom_query::catalog::{CatalogSnapshot, Hnsw, POSTGRES};
 use phantom_types::vector::distance::Metric;
 use phantom_types::{TypeId, vector};
 
-use crate::schema::{EXTENSIONS, Extension};
+use crate::schema::{EXTENSIONS, Extension, PLPGSQL};
 
 const PG_CATALOG: u32 = 11;
 /// The OID of `pg_extension`.
 const RELATION: u32 = 3079;
+/// The OID of the extension `plpgsql`. It is below those of users, so dumps leave it out.
+const PLPGSQL_OID: u32 = 13_559;
 /// The OID of `bit[]`.
 const BIT_ARRAY: u32 = 1561;
 
@@ -20,10 +22,11 @@ fn schema_oid(catalog: &CatalogSnapshot, extension: &Extension) -> u32 {
 }
 
 pub fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for extension in EXTENSIONS {
-        let Some(marker) = catalog.namespace(extension.marker) else { continue };
+    let installed =
+        EXTENSIONS.iter().filter_map(|it| Some((catalog.namespace(it.marker)?.oid, it)));
+    for (oid, extension) in [(PLPGSQL_OID, &PLPGSQL)].into_iter().chain(installed) {
         rows.add(&[
-            ("oid", marker.oid.into()),
+            ("oid", oid.into()),
             ("extname", extension.name.into()),
             ("extowner", catalog.access_of_schema(extension.marker).owner.into()),
             ("extnamespace", schema_oid(catalog, extension).into()),
@@ -35,7 +38,7 @@ pub fn pg_extension(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    EXTENSIONS.iter().try_for_each(|extension| {
+    EXTENSIONS.iter().chain([&PLPGSQL]).try_for_each(|extension| {
         let installed = catalog.has_schema(extension.marker).then_some(extension.version);
         rows.add(&[
             ("name", extension.name.into()),

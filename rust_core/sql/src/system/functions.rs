@@ -7,12 +7,10 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_types::catalog::{
     FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility,
 };
-use phantom_types::{SCHEMAS, TypeId, support_functions};
+use phantom_types::{SCHEMAS, TypeId, support_routines};
 
 /// `record`, the type of rows of several columns.
 const RECORD: u32 = 2249;
-/// `internal`, the type of arguments that only the system passes.
-const INTERNAL: u32 = 2281;
 
 fn types(of: &[TypeId]) -> Cell<'static> {
     Cell::Numbers(of.iter().map(|ty| ty.0.into()).collect())
@@ -43,14 +41,14 @@ pub fn pg_proc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         ])?;
     }
     // Drivers recognise kinds of types by the names of these.
-    for (name, oid) in support_functions() {
+    for row in support_routines() {
         rows.add(&[
-            ("oid", oid.into()),
-            ("proname", name.into()),
-            ("pronargs", 1.into()),
-            ("prorettype", INTERNAL.into()),
-            ("proargtypes", Cell::Numbers(vec![INTERNAL.into()])),
-            ("prosrc", name.into()),
+            ("oid", row.oid.into()),
+            ("proname", row.name.into()),
+            ("pronargs", row.arguments.len().into()),
+            ("prorettype", row.result.into()),
+            ("proargtypes", Cell::Numbers(row.arguments.into_iter().map(i64::from).collect())),
+            ("prosrc", row.name.into()),
         ])?;
     }
     for row in AGGREGATES {

@@ -6,12 +6,13 @@
 //! sequences   sequences and defaults             functions    functions and operators
 //! statistics  pg_stats                           information  information_schema
 //! extensions  installed and available ones       live         sessions, locks, replicas, shards
+//! hints       storage parameters                 usage        pg_stat_user_tables and the like
 //! ```
 //!
 //! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
 //!   Rows are generated once per query, from its catalog
 //!   snapshot. Only the binder tracks which statement reads which relation.
-//! - A relation without an entry in `MAKERS` is empty, because this release has no such objects.
+//! - A relation that neither `MAKERS` nor `usage` knows is empty, because this release has no such objects.
 //!   Where an empty result would be wrong, the relation is not listed and using it is `0A000`.
 //! - The binder refuses writes to them.
 
@@ -20,6 +21,7 @@ mod classes;
 mod cluster;
 mod extensions;
 mod functions;
+mod hints;
 mod information;
 
 mod live;
@@ -28,6 +30,7 @@ mod statistics;
 #[cfg(test)]
 mod tests;
 mod types;
+mod usage;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
@@ -37,7 +40,7 @@ use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::{CatalogView, Definition, EncodedRows};
 
 pub use catalog::{SystemCatalog, catalog_view};
-pub use live::databases::{DATABASES, Usage, databases};
+pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
 use live::labels;
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
 pub use live::shards;
@@ -67,6 +70,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_db_role_setting", cluster::pg_db_role_setting),
     ("pg_depend", sequences::pg_depend),
     ("pg_description", cluster::pg_description),
+    ("pg_dist_colocation", shards::pg_dist_colocation),
     ("pg_dist_partition", shards::pg_dist_partition),
     ("pg_dist_shard", shards::pg_dist_shard),
     ("pg_enum", types::pg_enum),
@@ -118,8 +122,9 @@ const MAKERS: &[(&str, Maker)] = &[
 pub fn rows(catalog: &CatalogSnapshot, oid: u32) -> Result<EncodedRows> {
     let relation = relation(oid).expect("the binder found it");
     let mut rows = Rows::of(relation);
-    if let Some((_, maker)) = MAKERS.iter().find(|(name, _)| *name == relation.table.name) {
-        maker(catalog, &mut rows)?;
+    match MAKERS.iter().find(|(name, _)| *name == relation.table.name) {
+        Some((_, maker)) => maker(catalog, &mut rows)?,
+        None => usage::add_rows(&relation.table.name, catalog, &mut rows)?,
     }
     Ok(rows.finish())
 }
@@ -183,6 +188,12 @@ pub fn definition(
             index.map(|(_, index)| index.constraint_definition())
         }
         Definition::View(oid) => crate::bind::view_definition(catalog, catalog.table_by_oid(oid)?),
+        Definition::Rule(oid) => {
+            let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;
+            let query = crate::bind::view_definition(catalog, view)?;
+            let name = names.relation_name(view.oid)?;
+            Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
+        }
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;
             index.qualifier = if names.hides_extension() { "public." } else { "" };

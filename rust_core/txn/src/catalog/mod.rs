@@ -112,13 +112,19 @@ impl Sizes for Catalog {
         })
     }
 
-    fn database(&self) -> u64 {
-        let stats = self.engine.get().map(|engine| engine.stats());
-        stats.map_or(0, |stats| stats.table_bytes + stats.memtable_bytes)
+    fn database(&self, oid: u32) -> Option<u64> {
+        self.snapshot().database_by_oid(oid)?;
+        let catalog = self.of_database(Some(oid));
+        let parts = catalog.tables().flat_map(|it| [(it.oid, Part::Own), (it.oid, Part::Indexes)]);
+        Some(parts.filter_map(|(table, part)| self.relation(table, part)).sum())
     }
 }
 
 impl Relations for Catalog {
+    fn aggregates(&self) -> Vec<phantom_types::Routine> {
+        self.relations().aggregates()
+    }
+
     fn schema(&self, name: &str) -> Option<u32> {
         self.relations().schema(name)
     }

@@ -229,6 +229,7 @@ pub(super) fn query_job(
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
     let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
+    let draws = draws.with_clock(context.shared.clock.clone());
     let mut eval = EvalContext { draws, ..eval };
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {

@@ -221,7 +221,8 @@ impl Statement {
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
         let clock_ms = flows.context.replication.clock_now().ms();
         let node = &mut *flows.context.node;
-        let draws = Draws::of(&mut node.random).at(clock_ms);
+        let draws =
+            Draws::of(&mut node.random).at(clock_ms).with_clock(Some(Arc::clone(&node.clock)));
         draws.add(self.values.clone());
         let memory = node.memory.for_fragments();
         let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));

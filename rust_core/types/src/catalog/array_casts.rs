@@ -1,6 +1,6 @@
 //! Kernels that cast arrays, by applying the cast of their element type.
 
-use phantom_base::Result;
+use phantom_base::{Error, Result, sqlstate};
 
 use crate::catalog::CastHow;
 use crate::functions::arrays::build::element_of;
@@ -12,6 +12,20 @@ use crate::{Argument, Column, Datum, EvalContext, Kernel, NO_TYPMOD, Selection, 
 /// `array_cast(array)`: applies an explicit cast to each element.
 pub(super) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
     let whole = given(&arguments[0]);
+    if ty.is_vector() { to_vector(ty, whole, cx) } else { cast(ty, whole, cx) }
+});
+
+/// Casts to `oidvector` or `int2vector`, which have one dimension from 0, and no NULLs.
+fn to_vector(ty: TypeId, whole: &Array, cx: &EvalContext) -> Result<Datum> {
+    if whole.dimensions().len() > 1 || (0..whole.len()).any(|at| whole.elements().is_null(at)) {
+        let message = format!("array is not a valid {}", ty.name());
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let array = element_of(ty).array().expect("oid and int2 have arrays");
+    Ok(made(Array::list(ty, given(&cast(array, whole, cx)?).elements().clone())))
+}
+
+fn cast(ty: TypeId, whole: &Array, cx: &EvalContext) -> Result<Datum> {
     let (from, to) = (whole.elements().ty(), element_of(ty));
     if from == to {
         return Ok(made(whole.relabel(ty)));
@@ -36,7 +50,7 @@ pub(super) const CAST: Kernel = Kernel::typed(|ty, arguments, cx| {
         }
     };
     Array::new(ty, whole.dimensions().to_vec(), elements.relabel(to)).map(made)
-});
+}
 
 /// `array_cast(array, typmod, explicit)`: applies the type modifier to each element.
 pub(super) const LIMIT: Kernel = Kernel::typed(|ty, arguments, cx| {

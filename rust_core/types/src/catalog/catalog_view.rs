@@ -2,13 +2,18 @@
 
 use std::sync::Arc;
 
-use super::{procedure, procedures_named};
+use super::{
+    FIRST_OF_OURS, PROCEDURES, SET_PROCEDURES, is_of_extension, procedure, procedures_named,
+};
 use crate::context::catalog_view::ProcedureNames;
 use crate::vector::SearchSettings;
 use crate::{
-    BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, SessionFormat,
-    TimeZone,
+    BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, Routine,
+    SessionFormat, TimeZone, TypeId,
 };
+
+/// `record`, the type of rows of several columns.
+const RECORD: TypeId = TypeId(2249);
 
 struct BuiltIn;
 
@@ -19,6 +24,22 @@ impl ProcedureNames for BuiltIn {
 
     fn oids(&self, name: &str) -> Vec<u32> {
         procedures_named(name).map(|row| row.oid).collect()
+    }
+
+    fn find(
+        &self,
+        is_wanted: &dyn Fn(u32, &str) -> bool,
+        fits: &dyn Fn(&Routine) -> bool,
+    ) -> Option<Routine> {
+        let is_listed = |oid| oid < FIRST_OF_OURS || is_of_extension(oid);
+        let scalars =
+            PROCEDURES.iter().filter(|row| is_listed(row.oid) && is_wanted(row.oid, row.name));
+        let scalars = scalars.map(|row| Routine::new(row.oid, row.name, row.args, row.ret));
+        let sets = SET_PROCEDURES.iter().filter(|row| is_wanted(row.oid, row.name)).map(|row| {
+            let result = if let [(_, ty)] = row.columns { *ty } else { RECORD };
+            Routine { schema: row.schema(), ..Routine::new(row.oid, row.name, row.args, result) }
+        });
+        scalars.chain(sets).find(fits)
     }
 }
 

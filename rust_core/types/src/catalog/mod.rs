@@ -197,6 +197,13 @@ pub const EXPORT_SNAPSHOT: u32 = 3809;
 /// `phantom.import_snapshot(text)`, which implements SET TRANSACTION SNAPSHOT.
 pub const IMPORT_SNAPSHOT: u32 = 9704;
 
+/// The filter of TABLESAMPLE: the percentage, a seed, then values that identify the row.
+pub const IS_SAMPLED: u32 = 9720;
+/// Packs any values into a `bytea`, so that a scalar subquery can return a row.
+pub const PACK_ROW: u32 = 9721;
+/// A value of a packed row, by its position from 0.
+pub const UNPACK_ROW: u32 = 9722;
+
 /// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
 pub fn is_of_extension(oid: u32) -> bool {
     (9400..9600).contains(&oid)

@@ -6,7 +6,7 @@ pub(crate) mod catalog_view;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use phantom_base::{Map, Random, SecureRandom, Set};
+use phantom_base::{Clock, Map, Random, SecureRandom, Set};
 
 use crate::sequences::{SequenceValues, Sequences, SideEffects};
 use crate::vector::SearchSettings;
@@ -43,6 +43,17 @@ pub struct Draws {
     pub(crate) clock_ms: Option<i64>,
     /// `phantom.row_version()`: set while a point plan returns a stored row.
     pub(crate) row_version: Cell<Option<i64>>,
+    wall_clock: WallClock,
+}
+
+/// The clock of `clock_timestamp()`, if the evaluation has one.
+#[derive(Clone, Default)]
+struct WallClock(Option<Arc<dyn Clock>>);
+
+impl std::fmt::Debug for WallClock {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if self.0.is_some() { "a clock" } else { "no clock" })
+    }
 }
 
 /// The sessions that an evaluation can signal.
@@ -75,6 +86,18 @@ impl Draws {
     #[must_use]
     pub fn at(self, clock_ms: u64) -> Self {
         Self { clock_ms: Some(clock_ms.cast_signed()), ..self }
+    }
+
+    /// Sets the clock of `clock_timestamp()`.
+    #[must_use]
+    pub fn with_clock(self, clock: Option<Arc<dyn Clock>>) -> Self {
+        Self { wall_clock: WallClock(clock), ..self }
+    }
+
+    /// The clock's time in microseconds since 2000-01-01 UTC.
+    pub(crate) fn wall_time(&self) -> Option<i64> {
+        const UNIX_TO_2000_US: i64 = 946_684_800_000_000;
+        Some(i64::try_from(self.wall_clock.0.as_ref()?.wall_ns() / 1_000).ok()? - UNIX_TO_2000_US)
     }
 
     /// Sets the version of the row that is being returned.
@@ -139,7 +162,14 @@ impl Default for Draws {
     fn default() -> Self {
         let random = RefCell::new(SecureRandom::new([0; 32]));
         let (sequences, row_version) = (Sequences::default(), Cell::default());
-        Self { random, sequences, sessions: None, clock_ms: None, row_version }
+        Self {
+            random,
+            sequences,
+            sessions: None,
+            clock_ms: None,
+            row_version,
+            wall_clock: WallClock(None),
+        }
     }
 }
 

@@ -20,10 +20,12 @@ pub(crate) mod like;
 pub(crate) mod names;
 pub(crate) mod numeric;
 pub(crate) mod regex;
+pub(crate) mod rows;
 pub(crate) mod session;
 pub mod sets;
 pub(crate) mod text;
 pub(crate) mod times;
+pub(crate) mod unicode;
 pub(crate) mod vectors;
 
 pub use text::{lower, upper};

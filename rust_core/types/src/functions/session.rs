@@ -7,6 +7,10 @@ use crate::{Datum, EvalContext, Kernel, Notification, SequenceBounds};
 pub(crate) const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
 pub(crate) const STATEMENT_TIMESTAMP: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.statement_time)));
+/// `clock_timestamp()`. The clock of the node that evaluates it may lag behind the gateway's.
+pub(crate) const CLOCK_TIMESTAMP: Kernel = Kernel::scalar(|_, cx| {
+    Ok(Datum::TimestampTz(cx.draws.wall_time().unwrap_or(i64::MIN).max(cx.statement_time)))
+});
 pub(crate) const CURRENT_DATABASE: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::Text(cx.database.clone())));
 pub(crate) const PGSQL_VERSION: Kernel =

@@ -61,6 +61,7 @@ arrays! {
     TIMESTAMPTZ_ARRAY = 1185 of TIMESTAMPTZ, "_timestamptz", "timestamp with time zone[]";
     INTERVAL_ARRAY = 1187 of INTERVAL, "_interval", "interval[]";
     NUMERIC_ARRAY = 1231 of NUMERIC, "_numeric", "numeric[]";
+    REGPROCEDURE_ARRAY = 2207 of REGPROCEDURE, "_regprocedure", "regprocedure[]";
     REGCLASS_ARRAY = 2210 of REGCLASS, "_regclass", "regclass[]";
     REGTYPE_ARRAY = 2211 of REGTYPE, "_regtype", "regtype[]";
     UUID_ARRAY = 2951 of UUID, "_uuid", "uuid[]";

@@ -137,6 +137,8 @@ impl TypeId {
     pub const INTERVAL: Self = Self(1186);
     /// `numeric`
     pub const NUMERIC: Self = Self(1700);
+    /// `regprocedure`: a function with its argument types, by its OID.
+    pub const REGPROCEDURE: Self = Self(2202);
     /// `regclass`: a relation, by its OID.
     pub const REGCLASS: Self = Self(2205);
     /// `regtype`: a type, by its OID.
@@ -196,7 +198,7 @@ impl TypeId {
     };
 
     /// All value types except arrays.
-    pub const PLAIN: [Self; 31] = [
+    pub const PLAIN: [Self; 32] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -228,6 +230,7 @@ impl TypeId {
         Self::VOID,
         Self::PG_LSN,
         Self::VECTOR,
+        Self::REGPROCEDURE,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -262,6 +265,7 @@ impl TypeId {
             Self::JSON => ("json", "json", -1, User, false),
             Self::JSONB => ("jsonb", "jsonb", -1, User, false),
             Self::REGPROC => ("regproc", "regproc", 4, Numeric, false),
+            Self::REGPROCEDURE => ("regprocedure", "regprocedure", 4, Numeric, false),
             Self::REGCLASS => ("regclass", "regclass", 4, Numeric, false),
             Self::REGTYPE => ("regtype", "regtype", 4, Numeric, false),
             Self::REGNAMESPACE => ("regnamespace", "regnamespace", 4, Numeric, false),
@@ -379,7 +383,12 @@ impl TypeId {
     pub fn is_registered(self) -> bool {
         matches!(
             self,
-            Self::REGPROC | Self::REGCLASS | Self::REGTYPE | Self::REGNAMESPACE | Self::REGROLE
+            Self::REGPROC
+                | Self::REGPROCEDURE
+                | Self::REGCLASS
+                | Self::REGTYPE
+                | Self::REGNAMESPACE
+                | Self::REGROLE
         ) || self.is_enum()
     }
 

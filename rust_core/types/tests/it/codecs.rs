@@ -101,11 +101,13 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
             .prop_map(|ty| Datum::Registered(TypeId::REGTYPE, ty.0))
             .boxed(),
         // OIDs that have no name, since function names need not be unique.
-        TypeId::REGPROC | TypeId::REGCLASS | TypeId::REGNAMESPACE | TypeId::REGROLE => {
-            prop_oneof![Just(0), 1_u32 << 20..]
-                .prop_map(move |oid| Datum::Registered(ty, oid))
-                .boxed()
-        }
+        TypeId::REGPROC
+        | TypeId::REGPROCEDURE
+        | TypeId::REGCLASS
+        | TypeId::REGNAMESPACE
+        | TypeId::REGROLE => prop_oneof![Just(0), 1_u32 << 20..]
+            .prop_map(move |oid| Datum::Registered(ty, oid))
+            .boxed(),
         _ if ty.is_array() => array(ty),
         _ => "[a-c\\x01\u{e9}\u{10ffff}]{0,6}".prop_map(|text| Datum::text(&text)).boxed(),
     };

@@ -98,6 +98,7 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         | TypeId::REGCLASS
         | TypeId::REGTYPE
         | TypeId::REGNAMESPACE
+        | TypeId::REGPROCEDURE
         | TypeId::REGROLE
         | MOOD => [0, 23, u32::MAX].map(|oid| Datum::Registered(ty, oid)).into(),
         _ if ty.is_array() => {

@@ -227,7 +227,8 @@ impl PgSession {
             return;
         };
         let statement = portal.statement.clone();
-        if portal.rest.is_some() {
+        let is_blocked = portal.starts_query() && self.portal_before(&statement).is_some();
+        if portal.rest.is_some() && !is_blocked {
             let formats = portal.result_formats.clone();
             self.go_on_fetching(for_execute(name, rows_max, formats));
         } else if let Some(error) = self.refusal(&statement) {

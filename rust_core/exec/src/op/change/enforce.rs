@@ -122,7 +122,7 @@ impl Enforce {
                 if key.refuses_nulls(&values) {
                     return Err(mixed_nulls(&self.parts.table, key));
                 }
-                if let Some(under) = place.key(&values)
+                if let Some(under) = place.converted_key(&values, cx.eval)?
                     && cx.storage.get(&place.relation, &under)?.is_none()
                 {
                     let table = &self.parts.table;

@@ -15,7 +15,7 @@ use crate::check::{check_row, generate};
 use crate::entries::{EarlierWrites, Entry, EntryWrites, Holder, Indexes, names_no_row};
 use crate::errors::{changed_twice, duplicate_key};
 use crate::key_table::KeyTable;
-use crate::keys::{check_same_key, key_of, updated_key};
+use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
 use crate::op::SubqueryValues;
 use crate::op::derived::values;
@@ -79,6 +79,8 @@ pub(crate) struct InsertRows {
     /// The number of rows received so far.
     rows: usize,
     keys: KeyTable,
+    /// The keys from which DO UPDATE has moved rows.
+    vacated: KeyTable,
     writes: Vec<RowWrite>,
     /// The old keys of rows that DO UPDATE has moved to another shard, by their new ones.
     came_from: Map<TableKey, Arc<[u8]>>,
@@ -114,6 +116,7 @@ impl InsertRows {
             parts,
             rows: 0,
             keys: KeyTable::default(),
+            vacated: KeyTable::default(),
             writes: Vec::new(),
             came_from: Map::new(),
             found: None,
@@ -168,6 +171,11 @@ impl InsertRows {
         entries: &[Option<Entry>],
         cx: &StepContext<'_>,
     ) -> Result<Vec<KeyConflict>> {
+        if self.vacated.find(key).is_some() {
+            return Err(Error::unsupported(
+                "reusing a key that DO UPDATE has changed in the same statement",
+            ));
+        }
         let mut found = Vec::new();
         let earlier = self.parts.earlier.has_row(&self.parts.table, key);
         if self.keys.find(key).is_some() || earlier == Some(true) {
@@ -300,8 +308,10 @@ impl InsertRows {
         }
         generate(&self.parts.generated, &mut new, cx.eval)?;
         check_row(&self.parts.table, &self.parts.checks, &new, cx.eval)?;
-        check_same_key(&self.parts.table, &new, &key)?;
         let new_key = updated_key(&self.parts.table, &key, &new)?;
+        if new_key != key && !self.find_conflict(&new_key, &[], cx)?.is_empty() {
+            return Err(duplicate_key(&self.parts.table, &new, &cx.eval.format));
+        }
         self.move_entries((&old, &key), (&new, &new_key), cx)?;
         let mut seen = Seen::Version(version);
         if new_key != key {
@@ -311,8 +321,8 @@ impl InsertRows {
                     key.as_slice().into(),
                 );
             }
-            self.keys.insert(&key);
-            self.written_bytes += RowWrite::OWN_BYTES + key.len();
+            self.vacated.insert(&key);
+            self.written_bytes += RowWrite::OWN_BYTES + 2 * key.len();
             self.writes.push(RowWrite { table: self.parts.table.clone(), key, row: None, seen });
             seen = Seen::Nothing;
         }

@@ -9,6 +9,7 @@
 pub(super) mod builds;
 mod calls;
 mod distribution;
+mod key_casts;
 pub mod routes;
 mod rows;
 pub mod schema;

@@ -190,8 +190,8 @@ impl Sessions {
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
         let Some(change) = running.procedure.change_mut() else { return };
-        if let Err(refused) = require_features(needs(&objects), services.leaders.common_features())
-        {
+        let needed = needs(&objects) | super::key_casts::needs(&change.catalog, &objects);
+        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return self.fail_running(services, id, refused.to_client_error());
         }
         change.notices = notices;
@@ -354,7 +354,7 @@ fn needs(objects: &OwnObjects) -> u64 {
             let has_vectors = table.columns.iter().any(|it| it.ty.has_vectors());
             let of_vectors = if has_vectors { phantom_replication::features::VECTORS } else { 0 };
             let includes = table.indexes.iter().any(|index| !index.included.is_empty());
-            let of_options = if includes || table.has_generated() {
+            let of_options = if includes || table.has_generated() || !table.hints.is_empty() {
                 phantom_replication::features::APPLICATION_SQL
             } else {
                 0

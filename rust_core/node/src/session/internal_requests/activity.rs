@@ -69,7 +69,7 @@ impl Sessions {
                 self.live.values().filter(|session| !session.pg.role().is_empty()).collect();
             shown.sort_unstable_by_key(|session| session.pg.identity().pid);
             let shown = shown.into_iter().map(|session| session.activity(is_open(session)));
-            names = names.with_rows(system::ACTIVITY, system::activity(shown)?);
+            names = names.with_rows(system::ACTIVITY, system::activity(&catalog, shown)?);
         }
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
         for table in &planned.tables {
@@ -77,6 +77,9 @@ impl Sessions {
                 system::REPLICATION => system::replication(others)?,
                 system::SLOTS => system::slots(others)?,
                 system::DATABASES => system::databases(&catalog, &self.all_usage(), self.started)?,
+                system::ARCHIVER | system::BACKGROUND_WRITER => {
+                    system::idle_process(table.oid, self.started)?
+                }
                 _ => continue,
             };
             names = names.with_rows(table.oid, rows);
@@ -90,7 +93,8 @@ impl Sessions {
                 .then(|| open.map(|session| session.pg.identity().pid).collect());
             Arc::new(Reach { own, live, blocking: blocking(locks), permitted })
         });
-        eval.draws = Draws::of(&mut self.random).at(self.clock_ms).reaching(reach);
+        let draws = Draws::of(&mut self.random).at(self.clock_ms);
+        eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
         Ok(eval)
     }
 

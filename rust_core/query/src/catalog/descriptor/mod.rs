@@ -4,6 +4,7 @@
 //! node may append fields, which an older one skips. Python reads the same bytes
 //! (`phantomdb/control/catalog/descriptors.py`).
 
+mod hints;
 mod hnsw;
 mod prefixes;
 
@@ -19,6 +20,7 @@ use phantom_types::{Datum, KEPT_SCHEMA, NO_TYPMOD, TypeId, format};
 use super::{
     Access, Check, Collation, Comment, Distribution, ForeignKey, Formula, Index, Sequence, View,
 };
+pub use hints::Hint;
 pub use hnsw::Hnsw;
 pub use prefixes::KeyPrefixes;
 
@@ -36,7 +38,7 @@ const FORMAT_DISTRIBUTED: u32 = 4;
 const FORMAT_WITH_PREFIXES: u32 = 5;
 /// The format of a table with a search mapping.
 const FORMAT_WITH_MAPPING: u32 = 6;
-/// The format of a table with generated columns. Its mapping may be null.
+/// The format of a table with generated columns or hints. Its mapping may be null. Releases without hints skip them.
 const FORMAT_WITH_GENERATED: u32 = 7;
 
 /// The kind tag of a table's descriptor.
@@ -280,6 +282,8 @@ pub struct Table {
     pub prefixes: KeyPrefixes,
     /// The option `phantom.search_mapping`: JSON that defines the search index of its rows.
     pub search_mapping: Option<Arc<str>>,
+    /// The hints on the table, its columns and its indexes.
+    pub hints: Vec<Hint>,
 }
 
 impl Table {
@@ -342,7 +346,8 @@ impl Table {
             (_, Some(_)) => VIEW,
             _ => TABLE,
         };
-        let says_mapping = self.search_mapping.is_some() || self.has_generated();
+        let says_hints = !self.hints.is_empty();
+        let says_mapping = self.search_mapping.is_some() || self.has_generated() || says_hints;
         let says_prefixes = says_mapping || !self.prefixes.is_empty();
         let says_distribution = says_prefixes || self.distribution != Distribution::Local;
         let says_access = says_distribution || self.access != Access::default();
@@ -351,10 +356,10 @@ impl Table {
         let says_all = has_rules || says_comments;
         let more =
             [says_comments, says_view, says_access, says_distribution, says_prefixes, says_mapping];
-        let appended: u64 = more.into_iter().map(u64::from).sum();
+        let appended: u64 = more.into_iter().chain([says_hints]).map(u64::from).sum();
         let fields = if says_all { 16 + appended } else { 11 + u64::from(self.sequence.is_some()) };
         let format = match () {
-            () if self.has_generated() => FORMAT_WITH_GENERATED,
+            () if self.has_generated() || says_hints => FORMAT_WITH_GENERATED,
             () if says_mapping => FORMAT_WITH_MAPPING,
             () if says_prefixes => FORMAT_WITH_PREFIXES,
             () if says_distribution => FORMAT_DISTRIBUTED,
@@ -401,10 +406,19 @@ impl Table {
         } else if says_distribution {
             out.null()?;
         }
-        if says_prefixes {
-            self.prefixes.write(out)?;
+        if says_prefixes { self.write_options(says_mapping, out) } else { Ok(()) }
+    }
+
+    fn write_options(
+        &self,
+        says_mapping: bool,
+        out: &mut Encoder<&mut Vec<u8>>,
+    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
+        self.prefixes.write(out)?;
+        if says_mapping {
+            out.encode(self.search_mapping.as_deref())?;
         }
-        if says_mapping { out.encode(self.search_mapping.as_deref()).map(drop) } else { Ok(()) }
+        if self.hints.is_empty() { Ok(()) } else { Hint::write_all(&self.hints, out) }
     }
 
     /// Whether it has a generated column.
@@ -556,7 +570,11 @@ impl Table {
         }
         table.read_more(input, fields, is_view)?;
         let known = if says_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
-        let known = known + table.read_placement(input, format)?;
+        let mut known = known + table.read_placement(input, format)?;
+        if format >= FORMAT_WITH_GENERATED && fields > known {
+            table.hints = Hint::read_all(input)?;
+            known += 1;
+        }
         skip(input, fields, known)?;
         Ok(Ok(table))
     }

@@ -57,6 +57,7 @@ impl Cell<'_> {
                     Datum::Interval(Interval { months: 0, days: 0, micros: number })
                 }
                 TypeId::TIMESTAMPTZ => Datum::TimestampTz(number),
+                TypeId::FLOAT8 => Datum::Float8(i32::try_from(number).expect(FITS).into()),
                 TypeId::FLOAT4 => Datum::Float4(i16::try_from(number).expect(FITS).into()),
                 _ => Datum::Registered(ty, u32::try_from(number).expect(FITS)),
             },

@@ -1,4 +1,4 @@
-//! Binds ALTER TABLE, its RENAME forms, and TRUNCATE.
+//! Binds the commands of ALTER TABLE, its RENAME forms, and TRUNCATE.
 //!
 //! None of these touches rows here. An added column reads as one constant in all older rows. A
 //! dropped column keeps its position, but is hidden.
@@ -8,22 +8,17 @@ use std::sync::Arc;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableType, ConstrType, DropBehavior, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::format;
 
-use super::check::{table_after, validating};
 use super::column::Constraints;
-use super::key::key_of_rows;
-use super::table_options;
+use super::{hints, table_options};
 use crate::bind::{Binder, inner, names, words};
 use crate::schema::{
-    Action, AlterTable, EnumerationAction, Kind, SchemaChange, TableName, Truncate, object_name,
+    Action, AlterTable, EnumerationAction, Hinted, Kind, SchemaChange, TableName, Truncate,
 };
 use crate::statement::{Body, Utility};
-
-/// An added column, its value in older rows, its constraints, and its own sequence.
-type Added = (Column, Option<Vec<u8>>, Constraints, Option<(Identity, Sequence)>);
 
 /// The relation kind for ALTER's object type, if it is a supported one.
 pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
@@ -72,51 +67,6 @@ impl Binder<'_> {
         Ok(are_enabled.map_or(nothing, |are_enabled| {
             Body::Utility(Utility::Triggers { table: table.oid, are_enabled })
         }))
-    }
-
-    pub(in crate::bind) fn alter_table(
-        &mut self,
-        alter: &protobuf::AlterTableStmt,
-    ) -> Result<Body> {
-        let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
-        let Some(specified) = altered_kind(alter.objtype()) else {
-            let kind = words::object(alter.objtype());
-            return Err(Error::unsupported(format!("ALTER {kind}")));
-        };
-        let name = self.changed_name(range)?;
-        self.check_kind(&name, specified)?;
-        let mut actions = Vec::with_capacity(alter.cmds.len());
-        let (mut checks, mut steps) = (Vec::new(), Vec::new());
-        for command in &alter.cmds {
-            match inner(Some(command)) {
-                Some(Node::AlterTableCmd(command))
-                    if command.subtype() == AlterTableType::AtSetIdentity =>
-                {
-                    actions.push(self.set_identity(command, &name, &mut steps)?);
-                }
-                Some(Node::AlterTableCmd(command)) => {
-                    actions.extend(self.actions(command, (&name, &actions), &mut checks)?);
-                }
-                other => return Err(Error::unsupported(words::of(other))),
-            }
-        }
-        let bound = self.context.catalog.table(&name.0, &name.1).cloned();
-        let if_exists = alter.missing_ok;
-        // As in PostgreSQL, constraints are dropped first, wherever they appear in the statement.
-        actions.sort_by_key(|action| !matches!(action, Action::DropConstraint { .. }));
-        steps.extend(self.rewriting(&name, &mut actions)?);
-        steps.extend(self.filling(&name, &actions));
-        steps.extend(validating(bound.as_ref(), &actions));
-        steps.extend(self.add_checks(&name, &mut actions, (&checks, if_exists))?);
-        let new = actions.iter().filter_map(|action| match action {
-            Action::AddIndex(index) if !index.name.is_empty() => {
-                Some((name.0.clone(), index.name.clone()))
-            }
-            _ => None,
-        });
-        let names = [name.clone()].into_iter().chain(new).collect();
-        let alter = AlterTable { specified, names, bound, actions, steps, if_exists };
-        Ok(Body::Schema(SchemaChange::AlterTable(alter)))
     }
 
     pub(in crate::bind) fn rename(&mut self, rename: &protobuf::RenameStmt) -> Result<Body> {
@@ -207,194 +157,188 @@ impl Binder<'_> {
         Ok(self.whole_name(&range.schemaname, &range.relname))
     }
 
-    /// The actions of one command, given the actions `before` it. CHECK constraints are collected
-    /// in `checks`, and bound once all columns are known.
-    fn actions(
+    /// The actions of one command. `table` is the draft after the commands of earlier passes. CHECK constraints
+    /// are collected in `checks`, and bound once all columns are known.
+    pub(super) fn actions(
         &mut self,
         command: &protobuf::AlterTableCmd,
-        (of, before): (&TableName, &[Action]),
+        table: &Table,
         checks: &mut Vec<protobuf::Constraint>,
     ) -> Result<Vec<Action>> {
+        use AlterTableType as At;
         match (command.subtype(), inner(command.def.as_deref())) {
-            (AlterTableType::AtAddColumn, Some(Node::ColumnDef(definition))) => {
-                let (column, missing, found, sequence) =
-                    self.added_column(definition, of, before)?;
-                let table = self.context.catalog.table(&of.0, &of.1);
-                let is_there = table.is_some_and(|table| table.attnum(&column.name).is_some());
-                let if_not_exists = command.missing_ok;
-                // A column that is skipped because it exists adds no constraints.
-                checks.extend(found.checks.into_iter().filter(|_| !is_there));
-                let drawn = sequence.map(|(identity, sequence)| {
-                    let column = column.name.clone();
-                    let name = object_name(&of.1, &column, "seq");
-                    Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
-                });
-                let indexes = found.keys.into_iter().map(|key| {
-                    if key.is_primary {
-                        key_of_rows(&of.1, &key.name, key.columns)
-                    } else {
-                        Action::AddIndex(key.into_index())
+            (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
+                self.add_column(definition, command.missing_ok, table, checks)
+            }
+            (At::AtAddConstraint, Some(Node::Constraint(constraint))) => match constraint.contype()
+            {
+                _ if !constraint.indexname.is_empty() => self.key_using_index(constraint, table),
+                ConstrType::ConstrUnique
+                | ConstrType::ConstrForeign
+                | ConstrType::ConstrPrimary => {
+                    let mut found = Constraints::default();
+                    self.table_constraint(constraint, &mut found)?;
+                    for key in found.keys.iter().filter(|key| !key.is_primary) {
+                        self.key_columns(&table.columns, key).map_err(without_place)?;
                     }
-                });
-                let keys = found.foreign_keys.into_iter().map(Action::AddForeignKey);
-                let more = drawn.into_iter().chain(indexes).chain(keys);
-                let more = more.filter(|_| !(is_there && if_not_exists));
-                let add = Action::AddColumn { column, missing, if_not_exists };
-                Ok([add].into_iter().chain(more).collect())
-            }
-            (AlterTableType::AtAddConstraint, Some(Node::Constraint(constraint)))
-                if matches!(
-                    constraint.contype(),
-                    ConstrType::ConstrUnique | ConstrType::ConstrForeign
-                ) =>
-            {
-                let mut found = Constraints::default();
-                self.table_constraint(constraint, &mut found)?;
-                if let Some(key) = found.foreign_keys.pop() {
-                    return Ok(vec![Action::AddForeignKey(key)]);
+                    Ok(self.key_actions(found, table))
                 }
-                let key = found.keys.pop().expect("it is one of them");
-                if let Some(table) = self.context.catalog.table(&of.0, &of.1) {
-                    self.key_columns(&columns_after(table, before), &key).map_err(without_place)?;
+                _ => {
+                    checks.push(self.added_constraint(constraint)?);
+                    Ok(Vec::new())
                 }
-                Ok(vec![Action::AddIndex(key.into_index())])
+            },
+            (At::AtAddIdentity, Some(Node::Constraint(constraint))) => {
+                Ok(vec![self.added_identity(constraint, table, command.name.clone())?])
             }
-            (AlterTableType::AtAddConstraint, Some(Node::Constraint(constraint)))
-                if constraint.contype() == ConstrType::ConstrPrimary =>
-            {
-                Ok(vec![self.added_key(constraint, of)?])
-            }
-            (AlterTableType::AtAddIdentity, Some(Node::Constraint(constraint))) => {
-                Ok(vec![self.added_identity(constraint, of, command.name.clone())?])
-            }
-            (AlterTableType::AtChangeOwner, _) => {
+            (At::AtChangeOwner, _) => {
                 self.known_role(command.newowner.as_ref())?;
                 let owner = command.newowner.as_ref().map(|role| self.role_name(role));
                 Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
             }
-            (AlterTableType::AtAddConstraint, Some(Node::Constraint(constraint))) => {
-                checks.push(self.added_constraint(constraint)?);
-                Ok(Vec::new())
+            (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
+                let of = (table.schema.clone(), table.name.clone());
+                Ok(vec![Action::SetType(self.new_type(definition, &command.name, &of)?)])
             }
-            (AlterTableType::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
-                Ok(vec![Action::SetType(self.new_type(definition, &command.name, of)?)])
+            (At::AtSetRelOptions | At::AtResetRelOptions, _) if table.view.is_some() => {
+                Err(Error::unsupported("options of a view"))
             }
-            (
-                kind @ (AlterTableType::AtSetRelOptions | AlterTableType::AtResetRelOptions),
-                Some(Node::List(list)),
-            ) => table_options::actions(&list.items, kind == AlterTableType::AtSetRelOptions),
-            (AlterTableType::AtSetLogged | AlterTableType::AtSetUnLogged, _) => Ok(Vec::new()),
-            _ => Ok(vec![self.action(command, of, before)?]),
+            (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
+                let has_values = kind == At::AtSetRelOptions;
+                let own = table_options::actions(&list.items, has_values)?;
+                Ok([own, hints::actions(&Hinted::Table, &list.items, has_values)?].concat())
+            }
+            (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => {
+                hints::actions(
+                    &Hinted::Column(command.name.clone()),
+                    &list.items,
+                    kind == At::AtSetOptions,
+                )
+            }
+            (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
+            (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
+            _ => Ok(vec![self.action(command, table)?]),
         }
     }
 
-    fn action(
-        &mut self,
-        command: &protobuf::AlterTableCmd,
-        of: &TableName,
-        before: &[Action],
-    ) -> Result<Action> {
+    fn action(&mut self, command: &protobuf::AlterTableCmd, table: &Table) -> Result<Action> {
+        use AlterTableType as At;
         let name = || command.name.clone();
+        let (if_exists, cascades) =
+            (command.missing_ok, command.behavior() == DropBehavior::DropCascade);
         Ok(match command.subtype() {
-            AlterTableType::AtDropColumn => {
-                let cascades = command.behavior() == DropBehavior::DropCascade;
-                Action::DropColumn { name: name(), if_exists: command.missing_ok, cascades }
-            }
-            AlterTableType::AtColumnDefault => {
-                let table = self.context.catalog.table(&of.0, &of.1);
-                let column = table.and_then(|table| {
-                    columns_after(table, before)
-                        .into_iter()
-                        .find(|it| it.name == command.name && !it.is_dropped)
-                });
-                if let (Some(value), Some(column)) = (inner(command.def.as_deref()), &column)
-                    && let Some(sequence) = self.own_sequence(value, column, of)?
-                {
+            At::AtDropColumn => Action::DropColumn { name: name(), if_exists, cascades },
+            At::AtColumnDefault => {
+                let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
+                // The catalog reports a missing column when the change runs.
+                let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {
+                    return Ok(Action::SetDefault(name(), None));
+                };
+                let of = (table.schema.clone(), table.name.clone());
+                if let Some(sequence) = self.own_sequence(value, column, &of)? {
                     return Ok(Action::SetSequence(name(), sequence));
                 }
-                let default = match (inner(command.def.as_deref()), column) {
-                    (Some(value), Some(column)) => {
-                        self.default_text(value, &column).map_err(|error| error.with_position(0))?
-                    }
-                    // The catalog reports the missing column when the change runs.
-                    _ => None,
-                };
+                let default = self.default_text(value, column).map_err(|it| it.with_position(0))?;
                 Action::SetDefault(name(), default)
             }
-            AlterTableType::AtDropIdentity => {
-                Action::DropIdentity { column: name(), if_exists: command.missing_ok }
-            }
-            AlterTableType::AtDropNotNull => Action::DropNotNull(name()),
-            AlterTableType::AtSetNotNull => Action::SetNotNull(name()),
-            AlterTableType::AtAlterConstraint => match inner(command.def.as_deref()) {
+            At::AtDropIdentity => Action::DropIdentity { column: name(), if_exists },
+            At::AtDropExpression => Action::DropExpression { column: name(), if_exists },
+            At::AtDropNotNull => Action::DropNotNull(name()),
+            At::AtSetNotNull => Action::SetNotNull(name()),
+            At::AtAlterConstraint => match inner(command.def.as_deref()) {
                 Some(Node::AtalterConstraint(alter)) if alter.alter_deferrability => {
                     let deferral = Deferral::of(alter.deferrable, alter.initdeferred);
                     Action::AlterConstraint(alter.conname.clone(), deferral)
                 }
                 _ => return Err(Error::unsupported("ALTER CONSTRAINT of this form")),
             },
-            AlterTableType::AtValidateConstraint => Action::ValidateConstraint(name()),
-            AlterTableType::AtDropConstraint => {
-                let cascades = command.behavior() == DropBehavior::DropCascade;
-                Action::DropConstraint { name: name(), if_exists: command.missing_ok, cascades }
+            At::AtValidateConstraint => Action::ValidateConstraint(name()),
+            At::AtDropConstraint => Action::DropConstraint { name: name(), if_exists, cascades },
+            At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
+                self.column_hint(command, table)?
             }
-            other => {
-                let what = other.as_str_name().trim_start_matches("AT_");
-                return Err(Error::unsupported(format!("ALTER TABLE .. {}", spaced(what))));
-            }
+            At::AtClusterOn => Action::SetHint(
+                Hinted::Index(name()),
+                Hint::CLUSTER.to_owned(),
+                Some("t".to_owned()),
+            ),
+            At::AtDropCluster => Action::SetHint(Hinted::Table, Hint::CLUSTER.to_owned(), None),
+            other => return Err(absent_command("TABLE", other)),
         })
     }
 
-    /// Binds ADD COLUMN, and computes the column's value in existing rows.
-    fn added_column(
+    /// Binds ADD COLUMN with its constraints.
+    fn add_column(
         &mut self,
         definition: &protobuf::ColumnDef,
-        (schema, table): &TableName,
-        before: &[Action],
-    ) -> Result<Added> {
+        if_not_exists: bool,
+        table: &Table,
+        checks: &mut Vec<protobuf::Constraint>,
+    ) -> Result<Vec<Action>> {
         let mut found = Constraints::default();
-        let defined = self.column_definition(definition, table, &mut found)?;
-        let (mut column, sequence) = (defined.column, defined.sequence);
-        if let (Some(node), Some(old)) =
-            (&defined.generation, self.context.catalog.table(schema, table))
-        {
-            let mut new = table_after(old, before);
+        let defined = self.column_definition(definition, &table.name, &mut found)?;
+        let mut column = defined.column;
+        if table.attnum(&column.name).is_some() {
+            // The column is refused or skipped, and adds no constraints.
+            let column = Column::new(&column.name, column.ty);
+            return Ok(vec![Action::AddColumn { column, missing: None, if_not_exists }]);
+        }
+        if let Some(node) = defined.generation.as_ref() {
+            let mut new = table.clone();
             new.columns.push(column.clone());
             let formula = self.generation(&Arc::new(new), &column, node);
             column.generated = Some(formula.map_err(|error| error.with_position(0))?);
         }
-        let Some(ColumnDefault::Expression(text)) = &column.default else {
-            return Ok((column, None, found, sequence));
-        };
-        let value = self.default_of_text(text, &column)?;
+        checks.append(&mut found.checks);
+        let drawn = defined.sequence.map(|(identity, sequence)| {
+            let (column, name) = (column.name.clone(), self.free_name(table, &column.name, "seq"));
+            Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
+        });
+        let missing = self.missing_value(&column)?;
+        let add = Action::AddColumn { column, missing, if_not_exists };
+        Ok([add].into_iter().chain(drawn).chain(self.key_actions(found, table)).collect())
+    }
+
+    /// An added column's value in existing rows; `None` if it is NULL, or differs by row.
+    fn missing_value(&mut self, column: &Column) -> Result<Option<Vec<u8>>> {
+        let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(None) };
+        let value = self.default_of_text(text, column)?;
         if value.draws() {
-            // Each row gets its own value when the table is rewritten.
-            return Ok((column, None, found, sequence));
+            return Ok(None);
         }
         let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns)?;
-        if value.is_null() {
-            if column.not_null {
-                let message = format!(
-                    "column \"{}\" of relation \"{table}\" contains null values",
-                    column.name
-                );
-                return Err(Error::new(sqlstate::NOT_NULL_VIOLATION, message));
+        Ok((!value.is_null()).then(|| {
+            let mut missing = Vec::new();
+            format::write_binary(&value, &mut missing);
+            missing
+        }))
+    }
+
+    /// The actions that add keys and foreign keys.
+    fn key_actions(&mut self, found: Constraints, table: &Table) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for key in found.keys {
+            if !key.is_primary {
+                actions.push(Action::AddIndex(key.into_index()));
+                continue;
             }
-            return Ok((column, None, found, sequence));
+            let name =
+                if key.name.is_empty() { self.free_name(table, "", "pkey") } else { key.name };
+            actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
+            let hint = |(parameter, value)| {
+                Action::SetHint(Hinted::Index(name.clone()), parameter, Some(value))
+            };
+            actions.extend(key.parameters.into_iter().map(hint));
         }
-        let mut missing = Vec::new();
-        format::write_binary(&value, &mut missing);
-        Ok((column, Some(missing), found, sequence))
+        actions.extend(found.foreign_keys.into_iter().map(Action::AddForeignKey));
+        actions
     }
 }
 
-/// The columns of a table, followed by those that `actions` add.
-fn columns_after(table: &Table, actions: &[Action]) -> Vec<Column> {
-    let added = actions.iter().filter_map(|action| match action {
-        Action::AddColumn { column, .. } => Some(column),
-        _ => None,
-    });
-    table.columns.iter().chain(added).cloned().collect()
+/// The error for an unsupported command of ALTER TABLE or ALTER INDEX.
+pub(super) fn absent_command(kind: &str, command: AlterTableType) -> Error {
+    let what = spaced(command.as_str_name().trim_start_matches("AT_"));
+    Error::unsupported(format!("ALTER {kind} .. {what}"))
 }
 
 /// Converts a name such as `SetNotNull` to its SQL words, `SET NOT NULL`.

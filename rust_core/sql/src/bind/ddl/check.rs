@@ -15,7 +15,7 @@ use crate::bind::expr::location_of;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, words};
 use crate::parse;
-use crate::schema::{Action, Step, TableName, object_name};
+use crate::schema::{Action, Step, object_name};
 
 pub(in crate::bind) const WHERE: &str = "check constraints";
 
@@ -45,14 +45,20 @@ impl Binder<'_> {
                     [only] => table.column(*only).map_or("", |column| &column.name),
                     _ => "",
                 };
-                let schema =
-                    || self.context.catalog.tables().filter(|it| it.schema == table.schema);
+                let schema = || {
+                    self.context
+                        .catalog
+                        .tables()
+                        .filter(|it| it.schema == table.schema && it.oid != table.oid)
+                };
                 let names = (0..).map(|n| match n {
                     0 => object_name(&table.name, column, "check"),
                     n => object_name(&table.name, column, &format!("check{n}")),
                 });
                 let mut free = names.filter(|name| {
-                    !is_taken(name) && !schema().any(|table| table.has_constraint(name))
+                    !is_taken(name)
+                        && !table.has_constraint(name)
+                        && !schema().any(|table| table.has_constraint(name))
                 });
                 check.name = free.next().expect("some number is free");
             } else if is_taken(&check.name) {
@@ -137,6 +143,10 @@ impl Binder<'_> {
 
     /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
     pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
+        if self.context.settings.constraints().is_copy() {
+            self.is_single_use = true;
+            return Ok(Vec::new());
+        }
         let mut checks: Vec<&Check> = table.checks.iter().collect();
         checks.sort_by(|one, other| one.name.cmp(&other.name));
         let mut conditions = Vec::with_capacity(checks.len());
@@ -169,71 +179,41 @@ impl Binder<'_> {
         Err(self.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
     }
 
-    /// Appends CHECK constraints to the actions of ALTER TABLE, bound against the table as the
-    /// other actions leave it. Returns the steps that look for violating rows.
-    pub(super) fn add_checks(
+    /// The steps that look for rows violating the CHECK constraints of an altered table: those that are new,
+    /// validated, or read a column whose type changes.
+    ///
+    /// # Errors
+    /// For a condition that does not fit the new types.
+    pub(super) fn validating(
         &mut self,
-        (schema, name): &TableName,
-        actions: &mut Vec<Action>,
-        (constraints, if_exists): (&[protobuf::Constraint], bool),
+        table: &Arc<Table>,
+        actions: &[Action],
     ) -> Result<Vec<Step>> {
-        if constraints.is_empty() {
-            return Ok(Vec::new());
+        let (mut retyped, mut validated) = (Vec::new(), Vec::new());
+        for action in actions {
+            match action {
+                Action::SetType(new) if !new.keeps_rows => {
+                    retyped.extend(table.attnum(&new.column));
+                }
+                Action::ValidateConstraint(name) => validated.push(name),
+                _ => {}
+            }
         }
-        let Some(table) = self.context.catalog.table(schema, name) else {
-            let message = format!("relation \"{name}\" does not exist");
-            let missing = Error::new(sqlstate::UNDEFINED_TABLE, message);
-            return if if_exists { Ok(Vec::new()) } else { Err(missing) };
-        };
-        let table = table_after(table, actions);
-        // PostgreSQL reports these errors without a position.
-        let checks = self.new_checks(&table, constraints).map_err(|it| it.with_position(0))?;
-        let proven = checks.iter().filter(|check| !check.is_unproven);
-        let steps = proven.map(|check| probe(&table, check)).collect();
-        actions.extend(checks.into_iter().map(Action::AddCheck));
+        let mut steps = Vec::new();
+        for check in &table.checks {
+            let is_affected = check.columns().iter().any(|column| retyped.contains(column));
+            if is_affected {
+                self.bound_check(table, check)?;
+            }
+            let is_due = if check.is_unproven {
+                validated.contains(&&check.name)
+            } else {
+                is_affected || check.oid == 0
+            };
+            steps.extend(is_due.then(|| probe(table, check)));
+        }
         Ok(steps)
     }
-}
-
-/// The table with the columns and CHECK constraints that it has after `actions`.
-pub(super) fn table_after(table: &Table, actions: &[Action]) -> Table {
-    let mut table = table.clone();
-    for action in actions {
-        match action {
-            Action::AddColumn { column, .. } if table.attnum(&column.name).is_none() => {
-                table.columns.push(column.clone());
-            }
-            Action::DropColumn { name, .. } => {
-                let mut columns = table.columns.iter_mut();
-                if let Some(column) = columns.find(|column| column.name == *name) {
-                    column.is_dropped = true;
-                }
-            }
-            Action::SetType(new) => {
-                for column in table.columns.iter_mut().filter(|it| it.name == new.column) {
-                    (column.ty, column.typmod, column.collation) =
-                        (new.ty, new.typmod, new.collation);
-                }
-            }
-            Action::DropConstraint { name, .. } => {
-                table.checks.retain(|check| check.name != *name);
-            }
-            _ => {}
-        }
-    }
-    table
-}
-
-/// The steps that look for rows violating the CHECK constraints that ALTER TABLE validates.
-pub(super) fn validating(table: Option<&Arc<Table>>, actions: &[Action]) -> Vec<Step> {
-    let Some(table) = table else { return Vec::new() };
-    let is_validated = |check: &&Check| {
-        let mut actions = actions.iter();
-        check.is_unproven
-            && actions
-                .any(|it| matches!(it, Action::ValidateConstraint(name) if *name == check.name))
-    };
-    table.checks.iter().filter(is_validated).map(|check| probe(table, check)).collect()
 }
 
 /// Parses a stored expression.

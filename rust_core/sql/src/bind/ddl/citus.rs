@@ -52,11 +52,41 @@ pub(in crate::bind) fn lone_call(select: &SelectStmt) -> Option<(&protobuf::Func
     (*select == alone).then_some((call, column))
 }
 
+/// `SELECT * FROM f(..)` and nothing else: the call, and the result's name.
+fn call_in_from(select: &SelectStmt) -> Option<(&protobuf::FuncCall, &str)> {
+    let ([target], [item]) = (select.target_list.as_slice(), select.from_clause.as_slice()) else {
+        return None;
+    };
+    let (Node::ResTarget(target), Node::RangeFunction(range)) =
+        (inner(Some(target))?, inner(Some(item))?)
+    else {
+        return None;
+    };
+    let ([function], Node::ColumnRef(column)) =
+        (range.functions.as_slice(), inner(target.val.as_deref())?)
+    else {
+        return None;
+    };
+    let Node::List(list) = inner(Some(function))? else { return None };
+    let call = plain_call(inner(list.items.first()))?;
+    let name = name_of(call).filter(|name| DistributionFunction::named(name).is_some())?;
+    let alone = SelectStmt {
+        target_list: select.target_list.clone(),
+        from_clause: select.from_clause.clone(),
+        limit_option: select.limit_option,
+        op: select.op,
+        ..SelectStmt::default()
+    };
+    let is_all = strings_of(&column.fields).is_empty() && !range.ordinality;
+    let name = range.alias.as_ref().map_or(name, |alias| &alias.aliasname);
+    (is_all && *select == alone).then_some((call, name))
+}
+
 /// A SELECT of one distribution function and nothing else: the function, its call, and the result's name.
 pub(in crate::bind) fn distribution_call(
     select: &SelectStmt,
 ) -> Option<(DistributionFunction, &protobuf::FuncCall, &str)> {
-    let (call, column) = lone_call(select)?;
+    let (call, column) = lone_call(select).or_else(|| call_in_from(select))?;
     Some((DistributionFunction::named(name_of(call)?)?, call, column))
 }
 

@@ -26,6 +26,8 @@ pub(in crate::bind) struct Key {
     pub nulls_are_equal: bool,
     /// The columns of INCLUDE.
     pub included: Vec<String>,
+    /// The storage parameters of its index.
+    pub parameters: Vec<(String, String)>,
 }
 
 /// The constraints of a table, collected in the order of the statement.
@@ -49,6 +51,7 @@ impl Key {
             is_primary: constraint.contype() == ConstrType::ConstrPrimary,
             nulls_are_equal: constraint.nulls_not_distinct,
             included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
+            parameters: super::hints::of_new_index(&constraint.options)?,
         })
     }
 }

@@ -7,6 +7,7 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 use phantom_query::catalog::{Comment, Table};
 
+use crate::bind::names::refuse_system_catalog;
 use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{Action, AlterTable, EnumerationAction, SchemaChange};
 use crate::statement::Body;
@@ -96,6 +97,11 @@ impl Binder<'_> {
 
     /// Looks a possibly qualified name up with `find`, along the search path if it has no schema.
     fn found<T>(&self, names: &[&str], find: impl Fn(&str, &str) -> Option<T>) -> Result<T> {
+        match *names {
+            [name] => refuse_system_catalog("pg_catalog", name)?,
+            [.., schema, name] => refuse_system_catalog(schema, name)?,
+            [] => {}
+        }
         let found = match *names {
             [name] => self.along_path(name, |schema| find(schema, name)),
             [.., schema, name] => find(self.schema_meant(schema), name),

@@ -6,8 +6,8 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::catalog::{self, is_of_extension};
 
 use crate::bind::{Binder, inner, string_of, strings_of};
-use crate::schema::{EXTENSIONS, Extension, NamespaceChange, SchemaChange};
-use crate::statement::Body;
+use crate::schema::{EXTENSIONS, Extension, NamespaceChange, PLPGSQL, SchemaChange};
+use crate::statement::{Body, Utility};
 
 fn known(command: &str, name: &str) -> Result<&'static Extension> {
     Extension::named(name).ok_or_else(|| {
@@ -78,12 +78,23 @@ pub(in crate::bind) fn drop(drop: &protobuf::DropStmt) -> Result<Body> {
             .with_hint("Drop each with a statement of its own."));
     };
     let extension = known("DROP", name)?;
+    if *extension == PLPGSQL {
+        return Err(Error::unsupported("DROP EXTENSION plpgsql"));
+    }
     Ok(change(NamespaceChange::DropExtension { extension, if_exists: drop.missing_ok }))
 }
 
 impl Binder<'_> {
     /// COMMENT ON EXTENSION, which dumps contain. The comment is kept with the schema that records the extension.
     pub(super) fn comment_on_extension(&self, name: &str, text: Option<String>) -> Result<Body> {
+        if name == PLPGSQL.name {
+            // Older dumps repeat its comment.
+            let same =
+                (text.as_deref() == Some(PLPGSQL.comment)).then_some(Utility::Maintain("COMMENT"));
+            return same
+                .map(Body::Utility)
+                .ok_or_else(|| Error::unsupported("another comment on plpgsql"));
+        }
         let installed =
             Extension::named(name).filter(|it| self.context.catalog.has_schema(it.marker));
         let message = || format!("extension \"{name}\" does not exist");

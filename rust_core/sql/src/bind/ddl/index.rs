@@ -15,7 +15,7 @@ use phantom_types::{Datum, TypeId};
 
 use super::check::parsed;
 use super::column::Key;
-use super::table::{check_order, check_width, is_of_storage};
+use super::table::{check_order, check_width};
 use crate::bind::expr::{fold, location_of};
 use crate::bind::names::key_name;
 use crate::bind::{Binder, inner, strings_of, words};
@@ -40,6 +40,7 @@ impl Key {
             is_constraint: true,
             nulls_are_equal: self.nulls_are_equal,
             included: self.included,
+            parameters: self.parameters,
             ..NewIndex::default()
         }
     }
@@ -64,7 +65,6 @@ impl Binder<'_> {
                 return Err(self.absent_method(&create.access_method));
             }
             _ if !create.table_space.is_empty() => "TABLESPACE",
-            _ if !create.options.iter().all(is_of_storage) => "WITH options of an index",
             _ => "",
         };
         if !absent.is_empty() {
@@ -77,6 +77,7 @@ impl Binder<'_> {
             name: create.idxname.clone(),
             is_unique: create.unique,
             nulls_are_equal: create.nulls_not_distinct,
+            parameters: super::hints::of_new_index(&create.options)?,
             ..NewIndex::default()
         };
         let mut formulas = IndexFormulas::default();

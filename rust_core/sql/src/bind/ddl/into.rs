@@ -89,6 +89,8 @@ impl Binder<'_> {
             search_mapping: None,
             like: Vec::new(),
             comments: Vec::new(),
+            hints: super::hints::of_new_table(&like.options)?,
+            is_invalid: false,
             name,
             columns: made,
             primary_key: Vec::new(),

@@ -6,22 +6,27 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{Column, Identity, NEXTVAL};
+use phantom_query::catalog::{Column, Identity, NEXTVAL, Table};
 use phantom_types::{Datum, TEMPORARY, is_temporary};
 
-use crate::bind::{Binder, strings_of};
+use crate::bind::Binder;
 use crate::schema::{Action, TableName, object_name};
 
-/// The action that adds a primary key. Without a name, one is derived from the table's.
-pub(super) fn key_of_rows(table: &str, name: &str, columns: Vec<String>) -> Action {
-    let name = match name {
-        "" => object_name(table, "", "pkey"),
-        name => name.to_owned(),
-    };
-    Action::AddKey { name, columns }
-}
-
 impl Binder<'_> {
+    /// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
+    pub(super) fn free_name(&mut self, draft: &Table, column: &str, label: &str) -> String {
+        self.is_single_use = true;
+        let is_taken = |name: &String| match self.context.catalog.holder(&draft.schema, name) {
+            Some(holder) if holder.oid == draft.oid => {
+                draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
+            }
+            holder => holder.is_some(),
+        };
+        let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
+        let mut names = labels.map(|label| object_name(&draft.name, column, &label));
+        names.find(|name| !is_taken(name)).expect("some number is free")
+    }
+
     /// The table that a foreign key refers to. A bare name may mean the table that is being created.
     pub(super) fn parent_name(&self, range: &protobuf::RangeVar) -> Result<TableName> {
         let found = self.changed_name(range)?;
@@ -39,36 +44,83 @@ impl Binder<'_> {
         Ok(self.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
     }
 
-    /// ADD PRIMARY KEY.
-    pub(super) fn added_key(
+    /// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
+    pub(super) fn key_using_index(
         &self,
         constraint: &protobuf::Constraint,
-        (_, table): &TableName,
-    ) -> Result<Action> {
-        if !constraint.indexname.is_empty() {
-            return Err(self.unsupported(constraint.location, "ADD PRIMARY KEY USING INDEX"));
-        }
+        table: &Table,
+    ) -> Result<Vec<Action>> {
         super::table::refuse_key_options(constraint)?;
-        let columns = strings_of(&constraint.keys).into_iter().map(str::to_owned).collect();
-        Ok(key_of_rows(table, &constraint.conname, columns))
+        let (wanted, location) = (&constraint.indexname, constraint.location);
+        let refuse = |code, message: String| Err(self.error(code, location, message));
+        let found = table.indexes.iter().find(|index| index.name == *wanted);
+        let Some(index) = found.filter(|index| !index.is_constraint) else {
+            let holder = self.context.catalog.holder(&table.schema, wanted);
+            let (code, why) = match holder {
+                _ if found.is_some() || *wanted == table.primary_key_name => (
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    "is already associated with a constraint".to_owned(),
+                ),
+                Some(other) if other.name == *wanted => {
+                    return refuse(
+                        sqlstate::WRONG_OBJECT_TYPE,
+                        format!("\"{wanted}\" is not an index"),
+                    );
+                }
+                Some(other) if other.oid != table.oid => (
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!("does not belong to table \"{}\"", table.name),
+                ),
+                _ => (sqlstate::UNDEFINED_OBJECT, "does not exist".to_owned()),
+            };
+            return refuse(code, format!("index \"{wanted}\" {why}"));
+        };
+        let unsorted = index.keys.iter().position(|key| key.descending || key.nulls_first);
+        let flaw = match unsorted {
+            _ if !index.is_unique => Some(format!("\"{wanted}\" is not a unique index")),
+            _ if !index.expressions.is_empty() => {
+                Some(format!("index \"{wanted}\" contains expressions"))
+            }
+            _ if index.condition.is_some() => Some(format!("\"{wanted}\" is a partial index")),
+            Some(at) => Some(format!(
+                "index \"{wanted}\" column number {} does not have default sorting behavior",
+                at + 1
+            )),
+            None => None,
+        };
+        if let Some(message) = flaw {
+            let detail = "Cannot create a primary key or unique constraint using such an index.";
+            return Err(self
+                .error(sqlstate::WRONG_OBJECT_TYPE, location, message)
+                .with_detail(detail));
+        }
+        let name = if constraint.conname.is_empty() { wanted } else { &constraint.conname };
+        let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
+        if is_primary && !index.included.is_empty() {
+            return Err(self.unsupported(location, "INCLUDE of a primary key"));
+        }
+        let columns = index.columns().filter_map(|it| Some(table.column(it)?.name.clone()));
+        let key =
+            is_primary.then(|| Action::AddKey { name: name.clone(), columns: columns.collect() });
+        let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
+        Ok([uses].into_iter().chain(key).collect())
     }
 
     /// ADD GENERATED .. AS IDENTITY.
     pub(super) fn added_identity(
         &mut self,
         constraint: &protobuf::Constraint,
-        (schema, table): &TableName,
+        draft: &Table,
         column: String,
     ) -> Result<Action> {
-        let known = self.context.catalog.table(schema, table);
-        let known = known.and_then(|table| table.column(table.attnum(&column)?)).cloned();
+        let known = draft.attnum(&column).and_then(|it| draft.column(it));
         let identity = match constraint.generated_when.as_str() {
             "a" => Identity::Always,
             _ => Identity::ByDefault,
         };
-        let ty = known.as_ref().map(|known| known.ty);
+        let ty = known.map(|known| known.ty);
         let (sequence, name) = self.identity_options(&constraint.options, ty)?;
-        let name = name.unwrap_or_else(|| object_name(table, &column, "seq"));
+        let name = name.unwrap_or_else(|| self.free_name(draft, &column, "seq"));
         Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
     }
 

@@ -118,6 +118,11 @@ impl Like {
             ..expression.clone()
         });
         NewIndex {
+            parameters: self
+                .source
+                .parameters(index.oid, 0)
+                .map(|it| (it.name.clone(), it.value.clone()))
+                .collect(),
             name: String::new(),
             keys: keys.collect(),
             is_unique: index.is_unique,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{Collation, Column, ColumnDefault, Table};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
@@ -16,6 +16,7 @@ use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::collation::is_collatable;
 use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner};
+use crate::schema::foreign_keys::check_types;
 use crate::schema::{Action, NewType, Step, TableName};
 
 impl Binder<'_> {
@@ -90,10 +91,18 @@ impl Binder<'_> {
     /// # Errors
     /// `42804` for a DEFAULT that cannot be cast to the new type.
     pub(super) fn retyping(&mut self, table: &Arc<Table>, actions: &[Action]) -> Result<Vec<Step>> {
-        let mut steps = Vec::new();
+        let (mut steps, mut changed) = (Vec::new(), Vec::new());
         for action in actions {
             let Action::SetType(new) = action else { continue };
-            self.check_default(table, new, actions)?;
+            let Some(old) = table.attnum(&new.column).and_then(|it| table.column(it)) else {
+                continue;
+            };
+            if changed.contains(&&new.column) {
+                let message = format!("cannot alter type of column \"{}\" twice", new.column);
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            changed.extend(((old.ty, old.typmod) != (new.ty, new.typmod)).then_some(&new.column));
+            self.check_default(old, new)?;
             self.check_generated_type(table, new)?;
             if let Some(sequence) = self.identity_sequence(table, &new.column) {
                 let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
@@ -107,11 +116,7 @@ impl Binder<'_> {
     }
 
     /// Checks that a column's DEFAULT, which has the old type, can be cast to the new one.
-    fn check_default(&mut self, table: &Table, new: &NewType, actions: &[Action]) -> Result<()> {
-        let column = table.attnum(&new.column).and_then(|attnum| table.column(attnum));
-        let is_other =
-            |it: &Action| matches!(it, Action::SetDefault(name, _) if *name == new.column);
-        let Some(column) = column.filter(|_| !actions.iter().any(is_other)) else { return Ok(()) };
+    fn check_default(&mut self, column: &Column, new: &NewType) -> Result<()> {
         let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(()) };
         if !can_coerce(column.ty, new.ty, Context::Assignment) {
             let (name, to) = (&new.column, self.called(new.ty));
@@ -123,29 +128,87 @@ impl Binder<'_> {
         self.default_of_text(text, &column).map(drop)
     }
 
-    /// The steps that look for NULL in columns that become NOT NULL.
-    pub(super) fn filling(&self, (schema, name): &TableName, actions: &[Action]) -> Vec<Step> {
-        let Some(table) = self.context.catalog.table(schema, name) else { return Vec::new() };
-        let step = |action: &Action| {
-            let known = |column| table.attnum(column).and_then(|attnum| table.column(attnum));
-            let column = match action {
-                Action::SetNotNull(column) if !known(column).is_some_and(|it| it.not_null) => {
-                    column
-                }
-                Action::AddColumn { column, missing: None, .. }
-                    if column.not_null && known(&column.name).is_none() =>
-                {
-                    &column.name
-                }
-                _ => return None,
-            };
-            let refusal = Some(null_values(table, column));
-            let (schema, name, column) = (quoted(schema), quoted(name), quoted(column));
-            let text = format!("SELECT 1 FROM {schema}.{name} WHERE {column} IS NULL LIMIT 1");
-            Some(Step { refusal, ..Step::of(text) })
+    /// Checks the foreign keys on columns whose types change. Returns the actions and steps that validate those
+    /// keys again whose values may change. `kept` is the table after the statement's drops.
+    ///
+    /// # Errors
+    /// `42804` for types that a foreign key cannot compare.
+    pub(super) fn retyped_keys(
+        &mut self,
+        (kept, after): (&Table, &Table),
+        actions: &[Action],
+    ) -> Result<Vec<(Action, Step)>> {
+        let (mut retyped, mut changed) = (Vec::new(), Vec::new());
+        for action in actions {
+            let Action::SetType(new) = action else { continue };
+            let Some(attnum) = kept.attnum(&new.column) else { continue };
+            let is_integer =
+                new.ty.is_integer() && kept.column(attnum).is_some_and(|it| it.ty.is_integer());
+            retyped.push(attnum);
+            changed.extend(
+                (!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum),
+            );
+        }
+        let catalog = self.context.catalog;
+        let table = |oid| {
+            if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|it| &**it) }
         };
-        actions.iter().filter_map(step).collect()
+        let children =
+            kept.referenced_by.iter().filter(|oid| **oid != kept.oid).filter_map(|oid| table(*oid));
+        let mut again = Vec::new();
+        for child in [after].into_iter().chain(children) {
+            for key in &child.foreign_keys {
+                let own = key.columns.iter().filter(|_| child.oid == kept.oid);
+                let referenced = key.parent_columns.iter().filter(|_| key.parent == kept.oid);
+                let used: Vec<u16> = own.chain(referenced).copied().collect();
+                let is_dropped = key.parent == kept.oid && !is_unique(kept, &key.parent_columns);
+                let parent =
+                    table(key.parent).filter(|_| used.iter().any(|it| retyped.contains(it)));
+                let Some(parent) = parent.filter(|_| !is_dropped) else { continue };
+                self.is_single_use = true;
+                for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
+                    if let Some((column, referenced)) =
+                        child.column(*column).zip(parent.column(*referenced))
+                    {
+                        check_types(&key.name, column, referenced, catalog)?;
+                    }
+                }
+                if !key.is_unproven && used.iter().any(|it| changed.contains(it)) {
+                    let (schema, name, constraint) =
+                        (quoted(&child.schema), quoted(&child.name), quoted(&key.name));
+                    let text =
+                        format!("ALTER TABLE {schema}.{name} VALIDATE CONSTRAINT {constraint}");
+                    again.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
+                }
+            }
+        }
+        Ok(again)
     }
+}
+
+/// Whether the primary key or a unique index has exactly these columns.
+fn is_unique(table: &Table, columns: &[u16]) -> bool {
+    let wanted: Set<u16> = columns.iter().copied().collect();
+    let mut indexes = table.indexes.iter().filter(|index| index.keeps_columns());
+    table.primary_key.iter().copied().collect::<Set<u16>>() == wanted
+        || indexes.any(|index| index.columns().collect::<Set<u16>>() == wanted)
+}
+
+/// The steps that look for NULL in columns that become NOT NULL. `table` lacks the dropped and added columns.
+pub(super) fn filling(table: &Table, actions: &[Action]) -> Vec<Step> {
+    let step = |action: &Action| {
+        let known = |column| table.attnum(column).and_then(|attnum| table.column(attnum));
+        let column = match action {
+            Action::SetNotNull(column) if !known(column).is_some_and(|it| it.not_null) => column,
+            Action::AddColumn { column, missing: None, .. } if column.not_null => &column.name,
+            _ => return None,
+        };
+        let refusal = Some(null_values(table, column));
+        let (schema, name, column) = (quoted(&table.schema), quoted(&table.name), quoted(column));
+        let text = format!("SELECT 1 FROM {schema}.{name} WHERE {column} IS NULL LIMIT 1");
+        Some(Step { refusal, ..Step::of(text) })
+    };
+    actions.iter().filter_map(step).collect()
 }
 
 /// Whether every stored value of a column is valid in the new type without conversion.

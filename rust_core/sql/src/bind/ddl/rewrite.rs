@@ -4,13 +4,13 @@
 //! The table gets empty storage, and its old rows form a hidden table until a step has copied them. One copy
 //! serves all commands of a statement.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 use phantom_query::catalog::{Column, ColumnDefault, Comment, Table};
 use phantom_types::quoted;
 
 use crate::bind::{Binder, grouping_keys};
-use crate::schema::{Action, NewType, Step, TableName, object_name};
+use crate::schema::{Action, Step, object_name};
 
 /// The name of the hidden table that holds the old rows. It is unlikely to collide with a user's.
 pub(super) fn name_of_rows(table: &str) -> String {
@@ -21,26 +21,23 @@ impl Binder<'_> {
     /// Adds what a rewrite needs to `actions`, if they need one, and returns its steps.
     pub(super) fn rewriting(
         &mut self,
-        (schema, name): &TableName,
+        (table, after): (&Table, &Table),
         actions: &mut Vec<Action>,
     ) -> Result<Vec<Step>> {
-        let Some(table) = self.context.catalog.table(schema, name).cloned() else {
-            return Ok(Vec::new());
-        };
-        let mut steps = self.retyping(&table, actions)?;
-        let drops_key = self.note_dropped_key(&table, actions);
+        let drops_key = self.note_dropped_key(table, actions);
         let moves = |action: &Action| match action {
             Action::AddKey { .. } => true,
             Action::SetType(new) => !new.keeps_rows,
             _ => false,
         };
-        if !drops_key && !actions.iter().any(moves) && !self.draws_for_rows(&table, actions)? {
-            return Ok(steps);
+        if !drops_key && !actions.iter().any(moves) && !self.draws_for_rows(actions)? {
+            return Ok(Vec::new());
         }
-        let old = name_of_rows(name);
-        let rows = format!("{}.{}", quoted(schema), quoted(&old));
-        steps.extend(null_probes(&table, &rows, actions));
-        steps.push(copy(&table, &rows, actions));
+        let old = name_of_rows(&table.name);
+        let rows = format!("{}.{}", quoted(&table.schema), quoted(&old));
+        let values = new_values(table, after, actions);
+        let mut steps = null_probes(table, &rows, &values, actions);
+        steps.push(copy(table, &rows, &values, actions));
         steps.push(Step::of(format!("DROP TABLE {rows}")));
         actions.insert(0, Action::MoveRows(old));
         Ok(steps)
@@ -74,18 +71,13 @@ impl Binder<'_> {
     }
 
     /// Whether the actions add a column whose value must be computed for each row.
-    fn draws_for_rows(&mut self, table: &Table, actions: &[Action]) -> Result<bool> {
+    fn draws_for_rows(&mut self, actions: &[Action]) -> Result<bool> {
         for action in actions {
             match action {
                 Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
-                Action::AddColumn { column, .. }
-                    if column.generated.is_some() && table.attnum(&column.name).is_none() =>
-                {
-                    return Ok(true);
-                }
+                Action::AddColumn { column, .. } if column.generated.is_some() => return Ok(true),
                 Action::AddColumn { column, missing: None, .. } => {
                     if let Some(ColumnDefault::Expression(text)) = &column.default
-                        && table.attnum(&column.name).is_none()
                         && self.default_of_text(text, column)?.draws()
                     {
                         return Ok(true);
@@ -98,46 +90,57 @@ impl Binder<'_> {
     }
 }
 
-/// The columns whose values are copied from the old rows.
-fn copied_columns<'t>(table: &'t Table, actions: &'t [Action]) -> impl Iterator<Item = &'t Column> {
-    let is_left_out = |column: &Column| {
-        let drops =
-            |it: &Action| matches!(it, Action::DropColumn { name, .. } if *name == column.name);
-        !column.is_writable() || actions.iter().any(drops)
-    };
-    table.columns.iter().filter(move |column| !is_left_out(column))
-}
-
-/// The expression that computes a column's new value from the old row.
-fn new_value(column: &Column, actions: &[Action]) -> String {
-    let using = actions.iter().find_map(|action| match action {
-        Action::SetType(NewType { column: name, using, .. }) if *name == column.name => {
-            using.as_ref()
+/// The columns that the copy writes, each with the expression that computes its value from an old row.
+fn new_values<'t>(
+    table: &Table,
+    after: &'t Table,
+    actions: &[Action],
+) -> Vec<(&'t Column, String)> {
+    let (mut usings, mut drawn) = (Map::new(), Set::new());
+    for action in actions {
+        match action {
+            Action::SetType(new) => drop(usings.insert(&new.column, new.using.as_ref())),
+            Action::AddIdentity { column, fills_rows: true, .. } => drop(drawn.insert(column)),
+            _ => {}
         }
-        _ => None,
-    });
-    using.map_or_else(|| quoted(&column.name), |using| format!("({using})"))
+    }
+    let value = |(at, column): (usize, &'t Column)| {
+        let value = match (at < table.columns.len(), &column.default) {
+            (true, _) => match usings.get(&column.name) {
+                Some(Some(using)) => format!("({using})"),
+                _ => quoted(&column.name),
+            },
+            _ if drawn.contains(&column.name) => return None,
+            // The draft has the default of ADD COLUMN, not one that a later action sets.
+            (false, Some(ColumnDefault::Expression(text))) => format!("({text})"),
+            (false, _) => "NULL".to_owned(),
+        };
+        Some((column, value))
+    };
+    after.columns.iter().enumerate().filter(|(_, it)| it.is_writable()).filter_map(value).collect()
 }
 
-/// The steps that look for NULL in the columns that become NOT NULL.
-fn null_probes(table: &Table, rows: &str, actions: &[Action]) -> Vec<Step> {
-    let requires = |column: &&Column| {
+/// The steps that look for NULL in the old columns that become NOT NULL.
+fn null_probes(
+    table: &Table,
+    rows: &str,
+    values: &[(&Column, String)],
+    actions: &[Action],
+) -> Vec<Step> {
+    let requires = |column: &Column| {
         actions.iter().any(|action| match action {
             Action::AddKey { columns, .. } => columns.contains(&column.name),
             Action::SetNotNull(name) => *name == column.name,
             _ => false,
         })
     };
-    let probe = |column: &Column| {
-        let (value, name) = (new_value(column, actions), quoted(&table.name));
+    let probe = |(column, value): &(&Column, String)| {
+        let name = quoted(&table.name);
         let text = format!("SELECT 1 FROM {rows} AS {name} WHERE {value} IS NULL LIMIT 1");
         Step { refusal: Some(null_values(table, &column.name)), ..Step::of(text) }
     };
-    copied_columns(table, actions)
-        .filter(|column| !column.not_null)
-        .filter(requires)
-        .map(probe)
-        .collect()
+    let is_old = |column: &Column| table.attnum(&column.name).is_some();
+    values.iter().filter(|(it, _)| !it.not_null && requires(it) && is_old(it)).map(probe).collect()
 }
 
 /// The error for NULL in a column that is to be NOT NULL.
@@ -149,28 +152,19 @@ pub(super) fn null_values(table: &Table, column: &str) -> Error {
 }
 
 /// The step that copies the old rows.
-fn copy(table: &Table, rows: &str, actions: &[Action]) -> Step {
-    let columns =
-        copied_columns(table, actions).map(|it| (quoted(&it.name), new_value(it, actions)));
-    let (names, values): (Vec<String>, Vec<String>) = columns.unzip();
+fn copy(table: &Table, rows: &str, values: &[(&Column, String)], actions: &[Action]) -> Step {
+    let columns = values.iter().map(|(column, value)| (quoted(&column.name), value.as_str()));
+    let (names, values): (Vec<String>, Vec<&str>) = columns.unzip();
     let names = if names.is_empty() { String::new() } else { format!("({})", names.join(", ")) };
     let (schema, name, values) = (quoted(&table.schema), quoted(&table.name), values.join(", "));
     let text = format!(
         "INSERT INTO {schema}.{name} {names} OVERRIDING SYSTEM VALUE SELECT {values} FROM {rows} AS {name}"
     );
-    let refusal = actions.iter().find_map(|action| {
-        let Action::AddKey { name: key, .. } = action else { return None };
-        let error = Error::new(
-            sqlstate::UNIQUE_VIOLATION,
-            format!("could not create unique index \"{key}\""),
-        );
-        Some(error.with_table(&table.schema, &table.name).with_constraint(key))
-    });
-    Step { text, refusal, untouched: untouched_keys(table, actions) }
+    Step { untouched: untouched_keys(table, actions), is_copy: true, ..Step::of(text) }
 }
 
-/// The table's foreign keys, except those that the statement validates. No value of their columns changes: that is
-/// refused.
+/// The table's foreign keys, except those that the statement validates. A later step validates those whose values
+/// change.
 fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
     let is_validated = |key: &str| {
         actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))

@@ -4,11 +4,11 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Column, Deferral, Identity, Referential, Sequence};
+use phantom_query::catalog::{Column, Deferral, Hint, Identity, Referential, Sequence};
 use phantom_types::TypeId;
 
 use super::column::{Constraints, Key};
-use super::table_options;
+use super::{hints, table_options};
 use crate::bind::temporary::on_commit;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
 use crate::parse;
@@ -45,11 +45,20 @@ impl Binder<'_> {
             on_commit,
             prefixes,
             search_mapping,
+            hints: hints::of_new_table(&create.options)?,
+            is_invalid: false,
             like: Vec::new(),
             comments: Vec::new(),
             position: parse::position_of(self.text, range.location),
         };
-        self.table_elements(&mut table, &create.table_elts)?;
+        let empty = table.if_not_exists.then(|| table.clone());
+        if let Err(error) = self.table_elements(&mut table, &create.table_elts) {
+            // PostgreSQL skips an existing relation before it reads the definition.
+            let empty =
+                empty.filter(|it| self.context.catalog.holder(&it.name.0, &it.name.1).is_some());
+            table = CreateTable { is_invalid: true, ..empty.ok_or(error)? };
+            self.is_single_use = true;
+        }
         Ok(Body::Schema(SchemaChange::CreateTable(table)))
     }
 
@@ -233,7 +242,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn primary_key(&self, table: &mut CreateTable, keys: Vec<Key>) -> Result<()> {
+    fn primary_key(&mut self, table: &mut CreateTable, keys: Vec<Key>) -> Result<()> {
         let mut keys = keys.into_iter();
         let Some(key) = keys.next() else { return Ok(()) };
         if let Some(Key { location, .. }) = keys.next() {
@@ -245,8 +254,12 @@ impl Binder<'_> {
             table.primary_key.push(u16::try_from(at + 1).expect("COLUMNS_MAX fits"));
             table.columns.get_mut(at).expect("found above").not_null = true;
         }
-        table.primary_key_name =
-            if key.name.is_empty() { object_name(&table.name.1, "", "pkey") } else { key.name };
+        table.hints.extend(hints::on(Hint::PRIMARY_KEY, key.parameters));
+        table.primary_key_name = if key.name.is_empty() {
+            self.free_name(&table.described(), "", "pkey")
+        } else {
+            key.name
+        };
         Ok(())
     }
 
@@ -345,20 +358,11 @@ pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()>
         _ if create.partspec.is_some() => "PARTITION BY",
         _ if !create.inh_relations.is_empty() => "INHERITS",
         _ if create.of_typename.is_some() => "CREATE TABLE OF",
-        _ if !create.options.iter().all(|it| is_of_storage(it) || table_options::is_own(it)) => {
-            "WITH options of a table"
-        }
         _ if !create.tablespacename.is_empty() => "TABLESPACE",
         _ if !create.access_method.is_empty() => "USING an access method",
         _ => return Ok(()),
     };
     Err(Error::unsupported(absent))
-}
-
-/// Whether an option tunes PostgreSQL's heap pages or autovacuum, which do not exist here.
-pub(super) fn is_of_storage(option: &protobuf::Node) -> bool {
-    matches!(inner(Some(option)), Some(Node::DefElem(option))
-        if option.defname == "fillfactor" || option.defname.starts_with("autovacuum_"))
 }
 
 pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()> {
@@ -372,7 +376,6 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
     }
     let absent = match constraint {
         _ if is_primary && !constraint.including.is_empty() => "INCLUDE",
-        _ if !constraint.options.is_empty() => "WITH",
         _ if constraint.without_overlaps => "WITHOUT OVERLAPS",
         _ => return Ok(()),
     };

@@ -5,7 +5,6 @@ use pg_query::protobuf::{self, DefElem};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::KeyPrefixes;
 
-use super::table::is_of_storage;
 use crate::bind::{inner, strings_of};
 use crate::schema::Action;
 
@@ -69,10 +68,6 @@ pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<(KeyPrefixes, O
 
 /// The actions of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise.
 pub(super) fn actions(options: &[protobuf::Node], has_values: bool) -> Result<Vec<Action>> {
-    if !options.iter().any(is_own) || !options.iter().all(|it| is_own(it) || is_of_storage(it)) {
-        let verb = if has_values { "SET" } else { "RESET" };
-        return Err(Error::unsupported(format!("ALTER TABLE .. {verb} of storage parameters")));
-    }
     let action = |(at, value): (usize, _)| match KeyPrefixes::NAMES.get(at) {
         Some(name) => Action::SetPrefix(name, value),
         None => Action::SetSearchMapping(value),

@@ -9,6 +9,7 @@ use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, 
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
 use crate::bind::ddl::generated;
+use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
 use crate::bind::{Binder, inner, words};
 
@@ -47,10 +48,23 @@ impl Binder<'_> {
         table: &Table,
     ) -> Result<Vec<(u16, Expr)>> {
         let mut values = Vec::with_capacity(list.len());
+        let mut row = Vec::new().into_iter();
         for item in list {
             let Some(Node::ResTarget(target)) = inner(Some(item)) else {
                 return Err(Error::unsupported(words::of(inner(Some(item)))));
             };
+            if let Some(Node::MultiAssignRef(part)) = inner(target.val.as_deref())
+                && let Some(Node::SubLink(link)) = inner(part.source.as_deref())
+                && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
+            {
+                if part.colno == 1 {
+                    self.no_aggregates_in = Some("UPDATE");
+                    row = self.row_of_query(link, part.ncolumns)?.into_iter();
+                    self.no_aggregates_in = None;
+                }
+                values.push((target, row.next()));
+                continue;
+            }
             let value = match inner(target.val.as_deref()) {
                 Some(Node::MultiAssignRef(part)) => Some(self.part_of_row(part, target.location)?),
                 other => other,
@@ -97,7 +111,10 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<&'n Node> {
         let Some(Node::RowExpr(row)) = inner(part.source.as_deref()) else {
-            return Err(self.unsupported(location, "SET of several columns from a query"));
+            let message =
+                "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+            let location = inner(part.source.as_deref()).map_or(location, location_of);
+            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         };
         let columns = usize::try_from(part.ncolumns).unwrap_or(0);
         let at = usize::try_from(part.colno - 1).unwrap_or(0);

@@ -1,5 +1,6 @@
 //! INSERT: the columns that it names, and where its rows come from.
 
+use pg_query::NodeRef;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, OverridingKind, SetOperation};
 use phantom_base::sync::Arc;
@@ -15,12 +16,30 @@ use crate::bind::ddl::generated;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
+use crate::bind::query::rows::set_named;
 use crate::bind::query::set;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, words};
 
 /// The rows that INSERT writes, and the FROM items that they read if they come from a query.
 type Inserted = (Vec<Vec<Expr>>, Vec<JoinTree>);
+
+/// The values of VALUES, if it has one row and that calls a set-returning function.
+fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
+    let [row] = select.values_lists.as_slice() else { return None };
+    let Node::List(row) = inner(Some(row))? else { return None };
+    let has_set = |value: &protobuf::Node| match &value.node {
+        None
+        | Some(Node::AConst(_) | Node::ParamRef(_) | Node::SetToDefault(_) | Node::SubLink(_)) => {
+            false
+        }
+        Some(value) => value
+            .nodes()
+            .iter()
+            .any(|(node, ..)| matches!(node, NodeRef::FuncCall(call) if set_named(call).is_some())),
+    };
+    row.items.iter().any(has_set).then_some(&row.items)
+}
 
 impl Binder<'_> {
     pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
@@ -32,8 +51,12 @@ impl Binder<'_> {
         let (rows, from) = match inner(insert.select_stmt.as_deref()) {
             None => (vec![self.default_row(&table, &[])?], Vec::new()),
             Some(Node::SelectStmt(select)) if is_written(select) => {
-                let rows = self.insert_rows(select, &wanted, &table, insert)?;
-                self.without_queries(rows, &table)
+                if let Some(values) = row_with_sets(select) {
+                    self.insert_sets(values, &wanted, &table, insert)?
+                } else {
+                    let rows = self.insert_rows(select, &wanted, &table, insert)?;
+                    self.without_queries(rows, &table)
+                }
             }
             Some(node) => self.insert_found(node, &wanted, &table, insert)?,
         };
@@ -173,6 +196,38 @@ impl Binder<'_> {
             *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
         }
         Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
+    }
+
+    /// Binds one row of VALUES with set-returning functions, as a SELECT of the values other than DEFAULT.
+    fn insert_sets(
+        &mut self,
+        values: &[protobuf::Node],
+        wanted: &[u16],
+        table: &Arc<Table>,
+        insert: &protobuf::InsertStmt,
+    ) -> Result<Inserted> {
+        self.check_width(&set::places(values), wanted.len(), insert)?;
+        let target = |(value, attnum): (&protobuf::Node, &u16)| {
+            let location = inner(Some(value)).map_or(-1, location_of);
+            let target = protobuf::ResTarget {
+                val: Some(Box::new(value.clone())),
+                location,
+                ..Default::default()
+            };
+            (protobuf::Node { node: Some(Node::ResTarget(Box::new(target))) }, *attnum)
+        };
+        let given = values
+            .iter()
+            .zip(wanted)
+            .filter(|(it, _)| !matches!(it.node, Some(Node::SetToDefault(_))));
+        let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
+        let select = protobuf::SelectStmt {
+            target_list,
+            op: SetOperation::SetopNone.into(),
+            limit_option: protobuf::LimitOption::Default.into(),
+            ..Default::default()
+        };
+        self.insert_found(&Node::SelectStmt(Box::new(select)), &wanted, table, insert)
     }
 
     /// Returns VALUES rows unchanged, unless they contain subqueries. Then each row becomes a

@@ -63,7 +63,7 @@ fn method(from: TypeId, to: TypeId, context: Context) -> Option<Method> {
         return (row.context <= context).then_some(method);
     }
     if let (Some(from), Some(to_element)) = (from.element(), to.element())
-        && !to.is_vector()
+        && (!to.is_vector() || context == Context::Explicit)
         && (from == to_element || method(from, to_element, context).is_some())
     {
         return Some(Method::Call(ARRAY_CAST));

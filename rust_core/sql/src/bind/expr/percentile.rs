@@ -1,4 +1,4 @@
-//! `percentile_cont` and `percentile_disc`, the supported aggregates WITHIN GROUP.
+//! `percentile_cont`, `percentile_disc` and `mode`, the supported aggregates WITHIN GROUP.
 //!
 //! A call becomes a function of its fraction and of `array_agg(value ORDER BY value)` without NULLs.
 //! Several percentiles of one value therefore share one sort.
@@ -18,10 +18,10 @@ use crate::bind::{Binder, foreign, inner};
 /// The OID of `array_agg(anynonarray)`.
 const ARRAY_AGG: u32 = 2335;
 /// PostgreSQL's other aggregates WITHIN GROUP.
-const ABSENT: [&str; 5] = ["mode", "rank", "dense_rank", "percent_rank", "cume_dist"];
+const ABSENT: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
 pub(super) fn is_percentile(name: &str) -> bool {
-    matches!(name, "percentile_cont" | "percentile_disc")
+    matches!(name, "percentile_cont" | "percentile_disc" | "mode")
 }
 
 impl Binder<'_> {
@@ -60,14 +60,14 @@ impl Binder<'_> {
                 format!("WITHIN GROUP specified, but {name} is not an aggregate function");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
         }
-        let signatures: Vec<Vec<TypeId>> = foreign::overloads(name);
+        let signatures =
+            if name == "mode" { vec![vec![TypeId::ANYELEMENT]] } else { foreign::overloads(name) };
         let chosen = choose(&types, &signatures);
         let Some(wanted) = chosen.and_then(|at| signatures.get(at)) else {
             let why = Unresolved::of(chosen, &types, &signatures);
             return Err(self.no_function(name, name, (&types, why), location));
         };
-        let (Ok([fraction, value]), [by]) = (<[Expr; 2]>::try_from(arguments), order.as_slice())
-        else {
+        let (Some(value), [by]) = (arguments.pop(), order.as_slice()) else {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
         };
@@ -75,18 +75,23 @@ impl Binder<'_> {
             let message = format!("OVER is not supported for ordered-set aggregate {name}");
             return wrong(self, sqlstate::FEATURE_NOT_SUPPORTED, message);
         }
-        let fraction = self.coerce(fraction, wanted[0], NO_TYPMOD, Context::Implicit, location)?;
-        let value = match wanted[1] {
+        let fraction = arguments
+            .pop()
+            .map(|it| self.coerce(it, wanted[0], NO_TYPMOD, Context::Implicit, location));
+        let fraction = fraction.transpose()?;
+        let value = match wanted[wanted.len() - 1] {
             TypeId::ANYELEMENT => self.settle(value, location)?,
             ty => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
         };
         let ty = value.ty;
         let values = self.sorted_values(value, filter, by)?;
-        let ty = if fraction.ty.is_array() { values.ty } else { ty };
+        let first = fraction.as_ref().map_or(TypeId::ANYARRAY, |fraction| fraction.ty);
+        let ty = if first == TypeId::FLOAT8_ARRAY { values.ty } else { ty };
         let name = format!("{name} of an array");
-        let procedure = catalog::procedures_named(&name).find(|it| it.args[0] == fraction.ty);
-        let procedure = procedure.expect("each takes a fraction or an array of them").oid;
-        Ok(Expr { kind: ExprKind::Call(procedure, vec![fraction, values]), ty, typmod: NO_TYPMOD })
+        let procedure = catalog::procedures_named(&name).find(|it| it.args[0] == first);
+        let procedure = procedure.expect("each takes a fraction, an array of them, or none").oid;
+        let arguments = fraction.into_iter().chain([values]).collect();
+        Ok(Expr { kind: ExprKind::Call(procedure, arguments), ty, typmod: NO_TYPMOD })
     }
 
     /// The aggregate that lists the values that are not NULL, in order.

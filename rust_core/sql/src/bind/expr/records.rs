@@ -12,6 +12,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::Context;
 use super::location_of;
+use crate::bind::ddl::citus::name_of;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, strings_of};
@@ -51,6 +52,9 @@ impl Binder<'_> {
         {
             return self.coerce(object, ty, NO_TYPMOD, Context::Explicit, call.location);
         }
+        if let Some(objects) = self.rows_as_objects(call, node) {
+            return self.function_call(&objects);
+        }
         if strings_of(&call.funcname).last() == Some(&"count")
             && !call.agg_distinct
             && let Some(presence) = self.presence_of_row(inner(Some(node)))?
@@ -58,6 +62,31 @@ impl Binder<'_> {
             return Ok(presence);
         }
         self.child(Some(node))
+    }
+
+    /// Rewrites `array_agg(row)` as `array_agg(row_to_json(row))`, if `call` converts that argument to JSON.
+    fn rows_as_objects(
+        &self,
+        call: &protobuf::FuncCall,
+        argument: &protobuf::Node,
+    ) -> Option<protobuf::FuncCall> {
+        let Node::FuncCall(gathering) = inner(Some(argument))? else { return None };
+        let (name, inner_name) = (name_of(call)?, name_of(gathering)?);
+        let converts = name == "array_to_json" || made_of_rows(name).is_some();
+        if !converts || inner_name != "array_agg" || !self.is_row(inner(gathering.args.first())) {
+            return None;
+        }
+        let node = |node| protobuf::Node { node: Some(node) };
+        let object = protobuf::FuncCall {
+            funcname: vec![node(Node::String(protobuf::String { sval: "row_to_json".to_owned() }))],
+            args: gathering.args.clone(),
+            location: gathering.location,
+            ..protobuf::FuncCall::default()
+        };
+        Some(protobuf::FuncCall {
+            args: vec![node(Node::FuncCall(Box::new(object)))],
+            ..(**gathering).clone()
+        })
     }
 
     /// Binds `t`, `t.*` or `ROW(..)` as a `json` object; `None` for other expressions.

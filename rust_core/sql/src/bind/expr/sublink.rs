@@ -11,9 +11,10 @@ use phantom_query::bound::{
     DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Subquery, SubqueryKind, Target,
 };
 use phantom_query::catalog::Collation;
-use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, catalog};
 
 use crate::bind::query::nested::Selected;
+use crate::bind::query::set::places;
 use crate::bind::scope::{Range, RangeColumn};
 use crate::bind::{Binder, inner, strings_of};
 use crate::parse;
@@ -68,6 +69,45 @@ impl Binder<'_> {
         let array = self.subquery(SubqueryKind::Scalar, Nested::of(query), (ty, typmod));
         let empty = Expr::constant(Datum::Array(Arc::new(Array::empty(ty))), ty);
         Ok(Expr { kind: ExprKind::Coalesce(vec![array, empty]), ty, typmod })
+    }
+
+    /// Binds the query of `SET (a, b) = (SELECT ..)`, and returns a value and its position for each of `width` columns. They all
+    /// read one subquery that packs its row, so the query runs once.
+    pub(in crate::bind) fn row_of_query(
+        &mut self,
+        link: &protobuf::SubLink,
+        width: i32,
+    ) -> Result<Vec<(Expr, i32)>> {
+        let node = inner(link.subselect.as_deref()).expect("the grammar gives a query");
+        let Selected { query, columns } = self.inner_select(node, true)?;
+        if usize::try_from(width) != Ok(columns.len()) {
+            let message = "number of columns does not match number of values";
+            return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
+        }
+        let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
+        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let values: Vec<Expr> =
+            (1..).zip(&derived.types).map(|(at, _)| range.column(derived.relation, at)).collect();
+        let types = derived.types.clone();
+        let expr = Expr {
+            kind: ExprKind::Call(catalog::PACK_ROW, values),
+            ty: TypeId::BYTEA,
+            typmod: NO_TYPMOD,
+        };
+        let target = Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
+        let nested =
+            Nested::of(Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]));
+        let row = self.subquery(SubqueryKind::Scalar, nested, (TypeId::BYTEA, NO_TYPMOD));
+        let value = |(at, ty)| {
+            let arguments = vec![self.copy(&row)?, Expr::constant(Datum::Int4(at), TypeId::INT4)];
+            Ok(Expr { kind: ExprKind::Call(catalog::UNPACK_ROW, arguments), ty, typmod: NO_TYPMOD })
+        };
+        let values: Vec<Expr> = (0..).zip(types).map(value).collect::<Result<_>>()?;
+        let places = match node {
+            Node::SelectStmt(it) if it.target_list.len() == values.len() => places(&it.target_list),
+            _ => vec![link.location; values.len()],
+        };
+        Ok(values.into_iter().zip(places).collect())
     }
 
     fn subquery(

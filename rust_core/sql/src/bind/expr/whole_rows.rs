@@ -90,7 +90,7 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn is_row(&self, node: Option<&Node>) -> bool {
+    pub(super) fn is_row(&self, node: Option<&Node>) -> bool {
         matches!(node, Some(Node::RowExpr(_))) || self.whole_row(node).is_some()
     }
 

@@ -207,7 +207,7 @@ mod tests {
         }
         // The lists are PostgreSQL's: they lack unnamed functions, our own and those of Citus.
         let is_other = |name: &str| {
-            ["phantom_", "phantom.", "citus_", "get_shard_id_"]
+            ["phantom_", "phantom.", "citus_", "get_shard_id_", "column_"]
                 .iter()
                 .any(|it| name.starts_with(it))
         };

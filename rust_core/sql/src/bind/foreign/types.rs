@@ -88,7 +88,6 @@ pub(super) const TYPES: &[Foreign] = &[
     foreign("regdictionary", 3769, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
     foreign("regoper", 2203, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
     foreign("regoperator", 2204, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
-    foreign("regprocedure", 2202, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
     foreign("table_am_handler", 269, ('P', false), &[]),
     foreign("tid", 27, ('U', false), &[]),
     foreign("timetz", 1266, ('D', false), &[T::TIME]),

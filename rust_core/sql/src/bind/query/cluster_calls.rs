@@ -13,7 +13,7 @@ use crate::bind::utility::bind_set;
 use crate::bind::{Binder, Bound, BoundStatement};
 use crate::statement::Utility;
 use crate::statement::cluster_calls::{
-    ALTER_SYSTEM, ClusterCall, ClusterFunction, RESULTS, STATEMENTS, functions_named,
+    ALTER_SYSTEM, ClusterCall, ClusterFunction, RESULTS, VIEWS, functions_named,
 };
 
 fn node(node: Node) -> protobuf::Node {
@@ -61,14 +61,14 @@ impl Binder<'_> {
         Ok(true)
     }
 
-    /// Records a call of `pg_stat_statements`, if `table` is that view.
-    pub(in crate::bind) fn note_statements_view(&mut self, table: &Table) -> Result<()> {
-        let is_view = table.name == STATEMENTS && RESULTS.contains(&table.oid);
-        let Some(function) = functions_named(STATEMENTS).find(|_| is_view) else { return Ok(()) };
+    /// Records a call of the function behind `table`, if that is one of `VIEWS`.
+    pub(in crate::bind) fn note_gathered_view(&mut self, table: &Table) -> Result<()> {
+        let is_view = RESULTS.contains(&table.oid) && VIEWS.contains(&&*table.name);
+        let Some(function) = functions_named(&table.name).find(|_| is_view) else { return Ok(()) };
         let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
         let other = self.cluster_call.get_or_insert(call).function;
         if other != function {
-            return Err(Error::unsupported(format!("{STATEMENTS} beside {}", other.shown())));
+            return Err(Error::unsupported(format!("{} beside {}", table.name, other.shown())));
         }
         Ok(())
     }

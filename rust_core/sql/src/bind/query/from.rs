@@ -11,7 +11,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::nested::rename;
 use super::rows::looks_back;
 use crate::bind::expr::coerce::Context;
-use crate::bind::scope::{Range, RangeColumn, Scope, Visible};
+use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, words};
 
 /// The maximum number of tables in a query. Range table indexes have 16 bits.
@@ -59,6 +59,10 @@ impl Binder<'_> {
                 Some(relation) => relation,
                 None => self.range_function(range)?,
             },
+            Some(Node::RangeTableSample(sample)) => {
+                let whole = self.bind_from_item(inner(sample.relation.as_deref()))?;
+                return self.sampled(sample, whole);
+            }
             Some(Node::JoinExpr(join)) => return self.join(join),
             absent => return Err(Error::unsupported(words::of(absent))),
         };
@@ -100,7 +104,7 @@ impl Binder<'_> {
         let table = self.look_up(range)?;
         self.reads(range, &table);
         self.add_relation(&table)?;
-        self.note_statements_view(&table)?;
+        self.note_gathered_view(&table)?;
         Ok(table)
     }
 
@@ -199,9 +203,6 @@ impl Binder<'_> {
             absent => return Err(Error::unsupported(words::join(absent))),
         };
         let is_right = join.jointype() == JoinType::JoinRight;
-        if join.alias.is_some() || join.join_using_alias.is_some() {
-            return Err(Error::unsupported("an alias of a join"));
-        }
         let (left, left_scope) =
             self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
         let before = self.siblings.as_ref().map_or(0, Vec::len);
@@ -235,7 +236,50 @@ impl Binder<'_> {
         // A right join becomes a left join with swapped sides. The scope keeps the written order.
         let (left, right) = if is_right { (right, left) } else { (left, right) };
         let tree = JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on };
-        Ok((tree, scope))
+        Ok((tree, self.with_aliases(join, merged.len(), scope)?))
+    }
+
+    /// Applies `USING (..) AS name`, which names the first `merged` columns, and the alias of the whole join,
+    /// which hides the names inside it.
+    fn with_aliases(
+        &mut self,
+        join: &protobuf::JoinExpr,
+        merged: usize,
+        mut scope: Scope,
+    ) -> Result<Scope> {
+        let item = |alias: &protobuf::Alias, columns: &[Visible]| Item {
+            name: alias.aliasname.clone(),
+            aliased: true,
+            table: None,
+            schema: None,
+            witness: None,
+            may_lack: false,
+            is_scalar: false,
+            is_join: true,
+            columns: columns.to_vec(),
+        };
+        if let Some(alias) = &join.join_using_alias {
+            let items = vec![item(alias, scope.visible.get(..merged).unwrap_or_default())];
+            scope = scope.beside(Scope { items, ..Scope::default() })?;
+        }
+        let Some(alias) = &join.alias else { return Ok(scope) };
+        self.note(|notes| notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())));
+        let (name, count, given) = (&alias.aliasname, scope.visible.len(), alias.colnames.len());
+        if given > count {
+            let message = format!(
+                "join expression \"{name}\" has {count} columns available but {given} columns specified"
+            );
+            return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        for (column, new) in
+            scope.visible.iter_mut().zip(alias.colnames.iter().filter_map(string_of))
+        {
+            new.clone_into(&mut column.name);
+        }
+        scope.items = vec![item(alias, &scope.visible)];
+        self.note_item(None, &scope);
+        self.beside.push(name.clone());
+        Ok(scope)
     }
 
     /// Binds one side of a join. `may_lack` marks the nullable side of an outer join.

@@ -10,6 +10,7 @@ pub(super) mod nested;
 mod postponed;
 pub(super) mod recursive;
 pub(super) mod rows;
+mod sample;
 pub(super) mod select;
 pub(super) mod set;
 mod shown;

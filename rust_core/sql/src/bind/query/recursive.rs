@@ -7,7 +7,7 @@
 
 use pg_query::NodeRef;
 use pg_query::protobuf::{self, SetOperation as Operation};
-use phantom_base::{Result, Set, SqlState, sqlstate};
+use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::{Common, Recursion};
 use phantom_types::{NO_TYPMOD, TypeId};
 
@@ -256,4 +256,17 @@ fn names_in(common: &protobuf::CommonTableExpr) -> Set<&str> {
         _ => None,
     });
     names.collect()
+}
+
+impl Binder<'_> {
+    /// Rewords the error of a write in WITH RECURSIVE that has failed because it reads itself.
+    pub(super) fn if_recursive(&self, common: &protobuf::CommonTableExpr, error: Error) -> Error {
+        let name = &common.ctename;
+        if error.message != format!("relation \"{name}\" does not exist") {
+            return error;
+        }
+        let message =
+            format!("recursive query \"{name}\" must not contain data-modifying statements");
+        self.error(INVALID_RECURSION, common.location, message)
+    }
 }

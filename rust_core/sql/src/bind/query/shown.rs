@@ -9,7 +9,7 @@ use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId};
 
 use crate::bind::Binder;
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::settings::facts;
+use crate::settings::{description, facts};
 use crate::statement::RAW;
 
 const COLUMNS: [(&str, TypeId); 17] = [
@@ -55,7 +55,7 @@ impl Binder<'_> {
                 Datum::Null,
                 maybe(of.unit),
                 Datum::Null,
-                Datum::Null,
+                text(description(of.name)),
                 Datum::Null,
                 text(context),
                 text(of.ty),

@@ -71,7 +71,9 @@ impl Binder<'_> {
         if clause.recursive {
             for common in self.in_order_of_names(queries)? {
                 if write_of(common).is_some() {
-                    with.push(self.common_query(common)?);
+                    with.push(
+                        self.common_query(common).map_err(|it| self.if_recursive(common, it))?,
+                    );
                 } else {
                     self.maybe_recursive(common, &mut with)?;
                 }

@@ -11,6 +11,21 @@ use phantom_types::EncodedRows;
 /// The OID of `pg_stat_database`.
 pub const DATABASES: u32 = 12_266;
 
+/// The OID of `pg_stat_archiver`.
+pub const ARCHIVER: u32 = 12_285;
+/// The OID of `pg_stat_bgwriter`.
+pub const BACKGROUND_WRITER: u32 = 12_289;
+
+/// The one row of the view of a background process that does not exist here, and so has done nothing `since`.
+///
+/// # Errors
+/// None: the row is short.
+pub fn idle_process(view: u32, since: Option<i64>) -> Result<EncodedRows> {
+    let mut rows = Rows::of(relation(view).expect("it is in the list"));
+    rows.add(&[("stats_reset", since.into())])?;
+    Ok(rows.finish())
+}
+
 /// Activity counters for a set of sessions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {

@@ -7,9 +7,9 @@ pub mod replicas;
 pub mod shards;
 
 use phantom_base::Result;
-use phantom_query::catalog::Table;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::system::{LOCKS, relation};
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::EncodedRows;
 
 use crate::statement::internal_requests::AdvisoryKey;
@@ -102,6 +102,7 @@ pub struct Activity<'a> {
 pub fn is_live(table: &Table) -> bool {
     [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
         .contains(&table.oid)
+        || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
         || shards::LIVE.contains(&table.oid)
 }
 
@@ -109,12 +110,17 @@ pub fn is_live(table: &Table) -> bool {
 ///
 /// # Errors
 /// `54000` for a row that is too long.
-pub fn activity<'a>(sessions: impl Iterator<Item = Activity<'a>>) -> Result<EncodedRows> {
+pub fn activity<'a>(
+    catalog: &CatalogSnapshot,
+    sessions: impl Iterator<Item = Activity<'a>>,
+) -> Result<EncodedRows> {
     let mut rows = Rows::of(relation(ACTIVITY).expect("it is in the list"));
     for session in sessions {
         rows.add(&[
+            ("datid", catalog.database_named(session.database).map(|it| it.oid).into()),
             ("datname", session.database.into()),
             ("pid", i32::try_from(session.pid).unwrap_or_default().into()),
+            ("usesysid", catalog.role(session.role).map(|it| it.oid).into()),
             ("usename", session.role.into()),
             ("application_name", (&session.application).into()),
             ("client_addr", session.address.into()),

@@ -1,6 +1,6 @@
 //! Citus's relations: distributed tables, their shards, and the nodes that hold them.
 //!
-//! `pg_dist_partition` and `pg_dist_shard` come from the catalog alone. The others are live:
+//! `pg_dist_partition`, `pg_dist_colocation` and `pg_dist_shard` come from the catalog alone. The others are live:
 //! they show nodes, leaders or sizes. Sizes are those of the answering node's replica, or else of the leader's.
 
 use std::ops::RangeInclusive;
@@ -108,6 +108,25 @@ pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Opti
         _ => return Ok(None),
     };
     Ok(Some(Shard { table, set }.id()))
+}
+
+pub(in crate::system) fn pg_dist_colocation(
+    catalog: &CatalogSnapshot,
+    rows: &mut Rows,
+) -> Result<()> {
+    let by_id: Map<i64, &Table> =
+        tables(catalog).map(|table| (colocation_id(table), table)).collect();
+    by_id.into_iter().try_for_each(|(id, table)| {
+        let column = table.sharding().and_then(|sharding| table.column(sharding.column));
+        let collation = column.map(|it| crate::system::types::collation_of(it.ty, it.collation));
+        rows.add(&[
+            ("colocationid", id.into()),
+            ("shardcount", table.sets().len().into()),
+            ("replicationfactor", if table.is_distributed() { 1 } else { -1 }.into()),
+            ("distributioncolumntype", column.map_or(0, |column| column.ty.0).into()),
+            ("distributioncolumncollation", collation.unwrap_or_default().into()),
+        ])
+    })
 }
 
 pub(in crate::system) fn pg_dist_partition(

@@ -62,4 +62,5 @@ pub(super) const ROWS: &[Operator] = &[
     infix(2975, (T::UUID, ">", T::UUID, T::BOOL), 2958, (2974, 2976)),
     infix(2976, (T::UUID, "<=", T::UUID, T::BOOL), 2955, (2977, 2975)),
     infix(2977, (T::UUID, ">=", T::UUID, T::BOOL), 2957, (2976, 2974)),
+    infix(3877, (T::TEXT, "^@", T::TEXT, T::BOOL), 3696, (0, 0)),
 ];

@@ -67,6 +67,7 @@ pub(super) const ROWS: &[Procedure] = &[
     loose(9601, "percentile_cont of an array", (&[T::FLOAT8_ARRAY, T::ANYARRAY], T::ANYARRAY), (Immutable, percentile::CONTINUOUS)),
     loose(9602, "percentile_disc of an array", (&[T::FLOAT8, T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::DISCRETE)),
     loose(9603, "percentile_disc of an array", (&[T::FLOAT8_ARRAY, T::ANYARRAY], T::ANYARRAY), (Immutable, percentile::DISCRETE)),
+    loose(9604, "mode of an array", (&[T::ANYARRAY], T::ANYELEMENT), (Immutable, percentile::MODE)),
     variadic(loose(crate::catalog::ASSIGN_ELEMENT, "", (&[T::ANYARRAY, T::ANYELEMENT, T::INT4], T::ANYARRAY), (Immutable, arrays::assign::ELEMENT)), T::INT4),
     variadic(loose(crate::catalog::ASSIGN_SLICE, "", (&[T::ANYARRAY, T::ANYARRAY, T::INT4], T::ANYARRAY), (Immutable, arrays::assign::SLICE)), T::INT4),
 ];

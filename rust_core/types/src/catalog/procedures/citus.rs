@@ -1,6 +1,6 @@
 //! Citus's scalar functions.
 
-use super::{Procedure, Volatility, immutable, loose, volatile};
+use super::{Procedure, Volatility, immutable, loose, stable, volatile};
 use crate::TypeId as T;
 use crate::functions::names::{citus, system};
 
@@ -16,4 +16,6 @@ pub(super) const ROWS: &[Procedure] = &[
     loose(9204, SHARD_ID, (&[T::REGCLASS], T::INT8), (Volatility::Stable, citus::SHARD_ID)),
     loose(9205, SHARD_ID, (&[T::REGCLASS, T::TEXT], T::INT8), (Volatility::Stable, citus::SHARD_ID)),
     loose(9206, SHARD_ID, (&[T::REGCLASS, T::ANY], T::INT8), (Volatility::Stable, citus::SHARD_ID)),
+    stable(9207, "column_to_column_name", &[T::REGCLASS, T::TEXT], T::TEXT, citus::COLUMN_NAME),
+    stable(9208, "column_name_to_column", &[T::REGCLASS, T::TEXT], T::TEXT, citus::COLUMN_NAME),
 ];

@@ -9,6 +9,7 @@ mod logs;
 mod names;
 mod numbers;
 mod patterns;
+mod rows;
 mod system;
 mod texts;
 mod times;
@@ -31,6 +32,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
         names::ROWS,
         numbers::ROWS,
         patterns::ROWS,
+        rows::ROWS,
         system::ROWS,
         texts::ROWS,
         times::ROWS,

@@ -20,6 +20,7 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(1288, "int8", &[T::OID], T::INT8, cast::OIDTOI8),
     immutable(1638, "oidgt", &[T::OID, T::OID], T::BOOL, compare::OIDGT),
     immutable(1639, "oidge", &[T::OID, T::OID], T::BOOL, compare::OIDGE),
+    stable(3479, "to_regprocedure", &[T::TEXT], T::REGPROCEDURE, names::TO_REG),
     stable(3493, "to_regtype", &[T::TEXT], T::REGTYPE, names::TO_REG),
     stable(3494, "to_regproc", &[T::TEXT], T::REGPROC, names::TO_REG),
     stable(3495, "to_regclass", &[T::TEXT], T::REGCLASS, names::TO_REG),

@@ -4,7 +4,7 @@ use super::{Procedure, immutable, loose, stable};
 use crate::TypeId as T;
 use crate::catalog::Volatility::{Immutable, Stable, Volatile};
 use crate::functions::format::{self, amount, datetime};
-use crate::functions::{digest, session};
+use crate::functions::{digest, session, unicode};
 
 /// By OID.
 #[rustfmt::skip] // A line a row.
@@ -37,6 +37,7 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(2090, "to_hex", &[T::INT8], T::TEXT, format::TO_HEX64),
     immutable(2311, "md5", &[T::TEXT], T::TEXT, digest::MD5_TEXT),
     immutable(2321, "md5", &[T::BYTEA], T::TEXT, digest::MD5_BYTES),
+    loose(2649, "clock_timestamp", (&[], T::TIMESTAMPTZ), (Volatile, session::CLOCK_TIMESTAMP)),
     loose(3036, "pg_notify", (&[T::TEXT, T::TEXT], T::VOID), (Volatile, session::PG_NOTIFY)),
     Procedure { variadic: Some(T::ANY), ..loose(3059, "concat_ws", (&[T::TEXT, T::ANY], T::TEXT), (Stable, format::CONCAT_WS)) },
     immutable(3419, "sha224", &[T::BYTEA], T::BYTEA, digest::SHA224),
@@ -46,4 +47,9 @@ pub(super) const ROWS: &[Procedure] = &[
     Procedure { variadic: Some(T::ANY), ..loose(3539, "format", (&[T::TEXT, T::ANY], T::TEXT), (Stable, format::TEXT_FORMAT)) },
     loose(3540, "format", (&[T::TEXT], T::TEXT), (Stable, format::TEXT_FORMAT)),
     immutable(3696, "starts_with", &[T::TEXT, T::TEXT], T::BOOL, format::STARTS_WITH),
+    immutable(4350, "normalize", &[T::TEXT, T::TEXT], T::TEXT, unicode::NORMALIZE),
+    immutable(4351, "is_normalized", &[T::TEXT, T::TEXT], T::BOOL, unicode::IS_NORMALIZED),
+    // PostgreSQL declares a default for the form.
+    immutable(9723, "normalize", &[T::TEXT], T::TEXT, unicode::NORMALIZE),
+    immutable(9724, "is_normalized", &[T::TEXT], T::BOOL, unicode::IS_NORMALIZED),
 ];

@@ -87,14 +87,22 @@ pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId
     }
     let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
     let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.has_vectors());
-    read_type_of_user(text, catalog_view).or_else(of_extension)
+    read_qualified_type(text, catalog_view).or_else(of_extension)
 }
 
-fn read_type_of_user(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
+/// Reads a name of identifiers, which may be quoted.
+fn read_qualified_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
     let element = text.trim_end().strip_suffix("[]");
     let names = super::read::names(element.unwrap_or(text)).ok()?;
-    let ty = match names.as_slice() {
+    let is_here = names.len() == 3 && catalog_view.is_current_database(&names[0]);
+    let ty = match &names[usize::from(is_here)..] {
         [name] => catalog_view.type_of_user(None, name)?,
+        [schema, name] if schema == "pg_catalog" => TypeId::from_name(name)?,
+        [schema, name]
+            if schema == "public" && catalog_view.type_of_user(Some(schema), name).is_none() =>
+        {
+            TypeId::of_extension(name)?
+        }
         [schema, name] => catalog_view.type_of_user(Some(schema), name)?,
         _ => return None,
     };

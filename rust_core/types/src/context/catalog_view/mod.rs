@@ -8,6 +8,7 @@ pub(crate) mod extensions;
 mod labels;
 mod read;
 mod right;
+mod routines;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use crate::{Datum, EvalContext, SequenceBounds, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
 pub use right::Right;
+pub use routines::{Routine, support_routines};
 
 /// The schemas that every database has.
 pub const SCHEMAS: [(u32, &str); 4] =
@@ -26,6 +28,8 @@ pub const SCHEMAS: [(u32, &str); 4] =
 pub const TEMPORARY: &str = "pg_temp";
 /// The OID of the bootstrap superuser.
 const FIRST_ROLE: u32 = 10;
+/// The OID of the database that every cluster has.
+const FIRST_DATABASE: u32 = 5;
 /// The roles that every cluster has.
 pub const ROLES: [(u32, &str); 13] = [
     (10, "postgres"),
@@ -43,8 +47,6 @@ pub const ROLES: [(u32, &str); 13] = [
     (6182, "pg_write_all_data"),
 ];
 
-/// The support functions, such as the I/O functions of types: `name=oid`, sorted by name.
-const SUPPORT: &str = include_str!("support.txt");
 /// The types of PostgreSQL 15 that are absent here, which `regtype` still names. The first name of an OID is printed.
 const ABSENT_TYPES: &str = include_str!("absent_types.txt");
 
@@ -75,6 +77,8 @@ pub enum Definition {
     },
     /// A view: its query.
     View(u32),
+    /// The rule that defines a view, by the rule's OID.
+    Rule(u32),
     /// A column of an index.
     IndexColumn {
         /// The index's OID.
@@ -178,6 +182,9 @@ pub trait Relations: Send + Sync {
     /// For a value that the distribution column cannot have.
     fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>>;
 
+    /// The aggregates, which are defined above this crate.
+    fn aggregates(&self) -> Vec<Routine>;
+
     /// A snapshot of the catalog; `None` if this one is already immutable.
     fn fixed(&self) -> Option<Arc<dyn Relations>>;
 }
@@ -196,8 +203,8 @@ pub trait Sizes: Send + Sync {
     /// The bytes of a part of a relation; `None` if no relation has that OID.
     fn relation(&self, oid: u32, part: Part) -> Option<u64>;
 
-    /// The bytes of the whole database.
-    fn database(&self) -> u64;
+    /// The bytes of all tables and indexes of a database; `None` if it does not exist.
+    fn database(&self, oid: u32) -> Option<u64>;
 }
 
 /// The names of the built-in procedures. Their code depends on this module, so the table that lists
@@ -208,6 +215,13 @@ pub(crate) trait ProcedureNames: Sync {
 
     /// The OIDs of all overloads of a name, in ascending order.
     fn oids(&self, name: &str) -> Vec<u32>;
+
+    /// The first function that `is_wanted` accepts by its OID and name, and `fits` as a whole.
+    fn find(
+        &self,
+        is_wanted: &dyn Fn(u32, &str) -> bool,
+        fits: &dyn Fn(&Routine) -> bool,
+    ) -> Option<Routine>;
 }
 
 /// A session's view of the catalog. The default has no catalog and resolves no relations.
@@ -287,6 +301,19 @@ impl CatalogView {
     /// The OID of the current database; `None` for the initial database.
     pub fn database(&self) -> Option<u32> {
         self.database
+    }
+
+    /// Whether this is the name of the current database.
+    fn is_current_database(&self, name: &str) -> bool {
+        self.database_named(name) == Some(self.database.unwrap_or(FIRST_DATABASE))
+    }
+
+    /// The name of a type, which may be one of PostgreSQL's that are absent here.
+    pub(crate) fn any_type_name(&self, oid: u32) -> Option<String> {
+        TypeId::from_oid(oid).and_then(|ty| self.type_name(ty, -1)).or_else(|| {
+            let absent = numbered(ABSENT_TYPES).find(|(_, known)| *known == oid);
+            absent.map(|(name, _)| name.replace('~', " "))
+        })
     }
 
     /// The current role; `None` for a superuser.
@@ -527,14 +554,9 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
         _ if ty.is_enum() => labels::label(ty, oid, catalog_view),
         _ if oid == 0 => Some("-".to_owned()),
         TypeId::REGCLASS => catalog_view.relation_name(oid),
-        TypeId::REGTYPE => {
-            TypeId::from_oid(oid).and_then(|ty| catalog_view.type_name(ty, -1)).or_else(|| {
-                numbered(ABSENT_TYPES)
-                    .find(|(_, known)| *known == oid)
-                    .map(|(name, _)| name.replace('~', " "))
-            })
-        }
+        TypeId::REGTYPE => catalog_view.any_type_name(oid),
         TypeId::REGPROC => function_name(oid, catalog_view.procedures),
+        TypeId::REGPROCEDURE => catalog_view.routine_name(oid),
         TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),
         _ => catalog_view.role_name(oid).map(|name| quoted(&name)),
     };
@@ -543,7 +565,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
 
 /// The names and OIDs of the support functions, such as the input functions of types.
 pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
-    numbered(SUPPORT)
+    routines::support_entries().map(|(name, oid, _)| (name, oid))
 }
 
 /// The entries of a list of `name=oid`, in which `~` stands for a blank.

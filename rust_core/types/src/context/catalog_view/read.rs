@@ -27,24 +27,14 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     if ty == TypeId::REGTYPE {
         let found =
             read_type(text, catalog_view).map(|ty| ty.0).or_else(|| super::absent_type(text));
-        return found.ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "type", text));
+        return found.ok_or_else(|| missing_type(text, catalog_view));
     }
-    let names = names(text)?;
-    let shown = names.join(".");
-    let (schema, name) = match names.as_slice() {
-        [name] => (None, name.as_str()),
-        [schema, name] => (Some(catalog_view.meant(schema)), name.as_str()),
-        [_, _, _] => return Err(Error::unsupported(format!("a database in the name \"{shown}\""))),
-        _ => {
-            let message = format!("improper qualified name (too many dotted names): {shown}");
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-        }
-    };
-    if let Some(schema) = schema
-        && catalog_view.schema(schema).is_none()
-    {
-        return Err(missing(sqlstate::INVALID_SCHEMA_NAME, "schema", schema));
+    if ty == TypeId::REGPROCEDURE {
+        return catalog_view.read_routine(text);
     }
+    let shown = names(text)?.join(".");
+    let (schema, name) = qualified(text, catalog_view)?;
+    let (schema, name) = (schema.as_deref(), name.as_str());
     match ty {
         TypeId::REGCLASS => catalog_view
             .relation(schema, name)
@@ -56,6 +46,42 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
         _ => catalog_view
             .role(name)
             .ok_or_else(|| missing(sqlstate::UNDEFINED_OBJECT, "role", &shown)),
+    }
+}
+
+/// Splits a name into its schema, which must exist, and its last part. It may begin with the current database.
+pub(super) fn qualified(
+    text: &str,
+    catalog_view: &CatalogView,
+) -> Result<(Option<String>, String)> {
+    let names = names(text)?;
+    let shown = names.join(".");
+    let (schema, name) = match names.as_slice() {
+        [name] => return Ok((None, name.clone())),
+        [schema, name] => (schema, name),
+        [database, schema, name] if catalog_view.is_current_database(database) => (schema, name),
+        [_, _, _] => {
+            let message = format!("cross-database references are not implemented: \"{shown}\"");
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        _ => {
+            let message = format!("improper qualified name (too many dotted names): {shown}");
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        }
+    };
+    let schema = catalog_view.meant(schema);
+    if catalog_view.schema(schema).is_none() {
+        return Err(missing(sqlstate::INVALID_SCHEMA_NAME, "schema", schema));
+    }
+    Ok((Some(schema.to_owned()), name.clone()))
+}
+
+/// The error for an unknown type. In PostgreSQL, each table and view is also a type.
+fn missing_type(text: &str, catalog_view: &CatalogView) -> Error {
+    let relation = read(TypeId::REGCLASS, text.trim_end().trim_end_matches("[]"), catalog_view);
+    match relation.map(|oid| catalog_view.kind(oid)) {
+        Ok("table" | "view") => Error::unsupported(format!("the row type of {text}")),
+        _ => missing(sqlstate::UNDEFINED_OBJECT, "type", text),
     }
 }
 

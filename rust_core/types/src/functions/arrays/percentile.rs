@@ -11,6 +11,24 @@ type Pick = fn(&Column, f64) -> Result<Datum>;
 pub(crate) const CONTINUOUS: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, continuous));
 pub(crate) const DISCRETE: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, discrete));
 
+/// `mode()`: the first of the most frequent values.
+pub(crate) const MODE: Kernel = Kernel::scalar(|arguments, _| {
+    let Some(values) = super::array(&arguments[0]).map(|it| it.elements()) else {
+        return Ok(Datum::Null);
+    };
+    let (mut best, mut run) = ((Datum::Null, 0), (Datum::Null, 0));
+    for value in (0..values.len()).map(|at| values.datum(at)) {
+        if run.1 == 0 || run.0.compare(&value).is_ne() {
+            run = (value, 0);
+        }
+        run.1 += 1;
+        if run.1 > best.1 {
+            best = run.clone();
+        }
+    }
+    Ok(best.0)
+});
+
 fn percentiles(ty: TypeId, arguments: &[Datum], pick: Pick) -> Result<Datum> {
     let values = super::array(&arguments[1]).filter(|it| !it.is_empty()).map(|it| it.elements());
     let one = |fraction: &Datum| {

@@ -27,3 +27,14 @@ pub(crate) const SHARD_ID: Kernel = Kernel::scalar(|arguments, cx| {
         Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     })
 });
+
+/// `column_to_column_name(regclass, text)` and its inverse. `pg_dist_partition.partkey` is the name itself here.
+pub(crate) const COLUMN_NAME: Kernel = Kernel::scalar(|arguments, cx| {
+    let (table, column) = (oid_of(&arguments[0])?, arguments[1].as_str().unwrap_or_default());
+    if cx.format.names.has_column(table, column) {
+        return Ok(arguments[1].clone());
+    }
+    let name = cx.format.names.name_of(table).unwrap_or_else(|| table.to_string());
+    let message = format!("column \"{column}\" of relation \"{name}\" does not exist");
+    Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
+});

@@ -46,6 +46,10 @@ pub(crate) const TO_REG: Kernel =
     Kernel::typed(|ty, arguments, cx| match read(ty, Text::of(&arguments[0]), &cx.format.names) {
         Ok(oid) => Ok(Datum::Registered(ty, oid)),
         Err(error) if is_missing(&error) => Ok(Datum::Null),
+        // Drivers probe for types by name, and a table's row type does not exist here.
+        Err(error) if ty == TypeId::REGTYPE && error.sqlstate.as_str() == "0A000" => {
+            Ok(Datum::Null)
+        }
         Err(error) => Err(error),
     });
 
@@ -56,6 +60,14 @@ pub(crate) const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
     }
     let oid = Oid::of(&arguments[0]);
     let typmod = if arguments[1].is_null() { -1 } else { Int4::of(&arguments[1]) };
-    let name = TypeId::from_oid(oid).and_then(|ty| cx.format.names.type_name(ty, typmod));
+    // `character` would mean `character(1)`.
+    let name = match TypeId::from_oid(oid) {
+        Some(TypeId::BPCHAR) if typmod < 0 && !arguments[1].is_null() => Some("bpchar".to_owned()),
+        Some(TypeId::BPCHAR_ARRAY) if typmod < 0 && !arguments[1].is_null() => {
+            Some("bpchar[]".to_owned())
+        }
+        Some(ty) => cx.format.names.type_name(ty, typmod),
+        None => cx.format.names.any_type_name(oid),
+    };
     Ok(Datum::text(&name.unwrap_or_else(|| if oid == 0 { "-" } else { "???" }.to_owned())))
 });

@@ -83,6 +83,9 @@ pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     };
     Ok(defined(cx, Definition::View(oid)))
 });
+/// `pg_get_ruledef(oid[, pretty])`. The only rules are those that define views.
+pub(crate) const RULE_DEFINITION: Kernel =
+    Kernel::scalar(|arguments, cx| Ok(defined(cx, Definition::Rule(oid_of(&arguments[0])?))));
 /// `pg_get_indexdef(oid[, column, pretty])`. `pretty` omits redundant parts.
 pub(crate) const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
@@ -195,18 +198,31 @@ pub(crate) const INDEXES_SIZE: Kernel =
 /// `pg_total_relation_size(regclass)`
 pub(crate) const TOTAL_SIZE: Kernel =
     Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own, Part::Indexes]));
+/// The OID of the role `pg_read_all_stats`.
+const READ_ALL_STATS: u32 = 3375;
+
 /// `pg_database_size(name)`, or by its OID.
-pub(crate) const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| match &arguments[0] {
-    Datum::Text(name) if *name != cx.database => {
-        let message = format!("database \"{name}\" does not exist");
-        Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message))
+pub(crate) const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
+    let oid = database_of(&arguments[0], cx)?;
+    let Some(bytes) = sizes(cx)?.database(oid) else { return Ok(Datum::Null) };
+    let (rights, _) = cx.format.names.rights(None, Securable::Database(oid)).unwrap_or_default();
+    let is_monitor = |role| cx.format.names.acts_for(role, READ_ALL_STATS);
+    if rights & Right::Connect as u16 == 0 && !cx.format.names.asker().is_none_or(is_monitor) {
+        let name = arguments[0].as_str().map_or_else(|| oid.to_string(), str::to_owned);
+        let message = format!("permission denied for database {name}");
+        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
-    Datum::Oid(oid) if *oid != DATABASE => Ok(Datum::Null),
-    _ => Ok(Datum::Int8(sizes(cx)?.database().cast_signed())),
+    Ok(Datum::Int8(bytes.cast_signed()))
 });
 
-/// The fixed database OID that `pg_database_size` accepts.
-const DATABASE: u32 = 5;
+/// The OID of a database that is given by name or by OID.
+fn database_of(database: &Datum, cx: &EvalContext) -> Result<u32> {
+    let Datum::Text(name) = database else { return oid_of(database) };
+    cx.format.names.database_named(name).ok_or_else(|| {
+        let message = format!("database \"{name}\" does not exist");
+        Error::new(sqlstate::INVALID_CATALOG_NAME, message)
+    })
+}
 
 const UNITS: [(&str, i128); 6] = [
     ("bytes", 10 * 1024),
@@ -407,14 +423,7 @@ pub(crate) const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 pub(crate) const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, database, wanted) = asked(arguments, cx)?;
-    let oid = match database {
-        Datum::Text(name) => cx.format.names.database_named(name).ok_or_else(|| {
-            let message = format!("database \"{name}\" does not exist");
-            Error::new(sqlstate::INVALID_CATALOG_NAME, message)
-        })?,
-        oid => oid_of(oid)?,
-    };
-    let held = cx.format.names.rights(role, Securable::Database(oid));
+    let held = cx.format.names.rights(role, Securable::Database(database_of(database, cx)?));
     has_one(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
 });
 

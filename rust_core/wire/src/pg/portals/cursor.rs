@@ -9,7 +9,7 @@ use phantom_sql::needs;
 use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
 use phantom_types::Datum;
 
-use super::{Fetch, For, Life, Portal, Rest};
+use super::{Candidates, Fetch, For, Life, Portal, Rest};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Piece, Request};
@@ -34,9 +34,9 @@ impl PgSession {
             Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) | Body::Lock(_) => {
                 true
             }
-            // FETCH starts a portal that was bound but has not run yet.
+            // FETCH starts a portal that was bound but has not run yet, or locks the next rows.
             Body::Utility(Utility::Fetch(FetchRows { cursor, .. })) => {
-                self.portals.get(cursor).is_some_and(|portal| portal.rest.is_none())
+                self.portals.get(cursor).is_some_and(|portal| portal.starts_query())
             }
             // Portals from before the savepoint go on after it.
             Body::Utility(Utility::Transaction(verb)) => {
@@ -63,8 +63,12 @@ impl PgSession {
         let rest = self.rest_of(&name);
         match outcome {
             Outcome::Rows(batch) => {
-                rest.put_last(batch);
-                if !matches!(then, Waiting::Declare(_, Life::Transaction)) {
+                let is_declared = matches!(then, Waiting::Declare(_, Life::Transaction));
+                match rest.candidates.as_mut().filter(|_| is_declared) {
+                    Some(candidates) => candidates.add(batch),
+                    None => rest.put_last(batch),
+                }
+                if !is_declared || rest.candidates.is_some() {
                     self.keep_rest(name, then);
                     return;
                 }
@@ -106,7 +110,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         after: After,
     ) {
-        let Declare { name, is_binary, outlives, query } = declare;
+        let Declare { name, is_binary, outlives, query, locking } = declare;
         if self.transaction.block == Block::None && !outlives {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             self.fail(&Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message), &after);
@@ -120,11 +124,14 @@ impl PgSession {
         let formats = if *is_binary { vec![1] } else { Vec::new() };
         let life = if *outlives { Life::SessionOnceCommitted } else { Life::Transaction };
         let portal = Portal::new(query.clone(), Vec::new(), formats);
-        let portal = Portal { rest: Some(Rest::default()), life, ..portal };
+        let candidates =
+            locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
+        let portal = Portal { rest: Some(Rest { candidates, ..Rest::default() }), life, ..portal };
         if let Err(error) = self.add_portal(name, portal) {
             self.fail(&error, &after);
             return;
         }
+        let query = locking.as_ref().map_or(query, |locking| &locking.listing);
         let request = self.run_request(query.clone(), parameters, false);
         let then = Waiting::Declare(after, life);
         self.ask(request, Activity::Keeping { portal: name.clone(), then });

@@ -83,6 +83,14 @@ impl PgSession {
             self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
             return;
         }
+        let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
+        if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
+            && let Some((locking, parameters)) = candidates.take(wanted)
+        {
+            rest.end = None;
+            let request = self.run_request(locking, parameters, false);
+            return self.ask(request, Activity::Executing(fetch));
+        }
         match rest.end.clone() {
             None => self.ask(Request::More, Activity::Executing(fetch)),
             Some(end) => {

@@ -8,10 +8,12 @@
 //! ```text
 //! fetch    sending a portal's rows
 //! cursor   DECLARE, FETCH, MOVE, CLOSE, and buffering a running portal
+//! candidates the keys of a cursor that locks rows as it fetches them
 //! prepared PREPARE, EXECUTE
 //! named    the map that holds statements or portals
 //! ```
 
+mod candidates;
 mod cursor;
 mod fetch;
 mod named;
@@ -26,6 +28,7 @@ use phantom_types::{Batch, Datum};
 
 use super::message::Request;
 use super::session::PgSession;
+use candidates::Candidates;
 pub(super) use cursor::Waiting;
 pub(super) use fetch::{Fetch, For};
 pub(super) use named::ByName;
@@ -74,6 +77,8 @@ pub(super) struct Rest {
     bytes: usize,
     /// Set once the query has ended: the total row count, or its error.
     end: Option<Result<u64>>,
+    /// For a locking cursor, the rows that follow once the running query has ended.
+    candidates: Option<Box<Candidates>>,
 }
 
 impl Rest {
@@ -117,6 +122,13 @@ impl Portal {
     /// Whether it is a query that writes nothing, as a cursor must be.
     fn reads_rows(&self) -> bool {
         matches!(&self.statement.body, Body::Query(planned) if !planned.query.is_write())
+    }
+
+    /// Whether fetching from it may start a query.
+    pub fn starts_query(&self) -> bool {
+        self.rest
+            .as_ref()
+            .is_none_or(|rest| rest.candidates.as_ref().is_some_and(|it| !it.is_empty()))
     }
 
     /// Whether the driver still runs it.
@@ -183,6 +195,7 @@ impl PgSession {
 
     /// The size of all rows buffered for portals, in bytes.
     pub fn kept_bytes(&self) -> usize {
-        self.portals.values().filter_map(|portal| portal.rest.as_ref()).map(|rest| rest.bytes).sum()
+        let bytes = |rest: &Rest| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
+        self.portals.values().filter_map(|portal| portal.rest.as_ref()).map(bytes).sum()
     }
 }

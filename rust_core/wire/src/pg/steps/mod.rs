@@ -10,7 +10,7 @@ mod due;
 
 use std::collections::VecDeque;
 
-use phantom_base::Error;
+use phantom_base::{Error, sqlstate};
 use phantom_sql::schema::{SchemaChange, Step};
 use phantom_sql::statement::{Body, Prepared};
 
@@ -36,12 +36,17 @@ pub(super) struct Steps {
 impl Steps {
     /// The error for a failed step. A duplicate key is reworded in terms of the schema change.
     fn failure(&self, error: &Error) -> Error {
-        let refusal = self.left.front().and_then(|step| step.refusal.as_ref());
+        let step = self.left.front();
+        if step.is_some_and(|step| step.is_copy) && error.sqlstate == sqlstate::UNIQUE_VIOLATION {
+            let message = format!("could not create unique index \"{}\"", error.constraint);
+            return Error::new(error.sqlstate, message)
+                .with_detail(error.detail.replace("already exists.", "is duplicated."))
+                .with_table(&error.schema, &error.table)
+                .with_constraint(&error.constraint);
+        }
+        let refusal = step.and_then(|step| step.refusal.as_ref());
         match refusal.filter(|refusal| refusal.sqlstate == error.sqlstate) {
-            Some(refusal) => {
-                let detail = error.detail.replace("already exists.", "is duplicated.");
-                refusal.clone().with_detail(detail)
-            }
+            Some(refusal) => refusal.clone().with_detail(error.detail.clone()),
             None => error.clone().with_position(0),
         }
     }
@@ -93,7 +98,7 @@ impl PgSession {
         outcome: Outcome,
     ) -> Option<(Activity, Outcome)> {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
-        self.settings.leave_untouched(Vec::new());
+        self.settings.begin_step(None);
         let is_step = matches!(activity, Activity::Stepping);
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
@@ -110,6 +115,7 @@ impl PgSession {
                     return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
                 };
                 let text = next.text.as_str().into();
+                self.settings.begin_step(Some(next));
                 self.steps = Some(steps);
                 let request = Request::Prepare { text, parameter_types: Vec::new() };
                 self.ask(request, Activity::Stepping);
@@ -119,8 +125,7 @@ impl PgSession {
                 statement.plan_error.clone().expect("matched above")
             }
             Outcome::Prepared(statement, _) => {
-                let untouched = steps.left.front().map(|step| step.untouched.clone());
-                self.settings.leave_untouched(untouched.unwrap_or_default());
+                self.settings.begin_step(steps.left.front());
                 self.steps = Some(steps);
                 let is_last = statement.is_analysis() && self.transaction.block == Block::None;
                 let request = self.run_request(statement, Vec::new(), is_last);

@@ -7,6 +7,7 @@ pub use notifications::Notified;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::schema::Step;
+use phantom_sql::settings::description;
 use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
 use phantom_types::{Notification, SideEffects};
 
@@ -39,11 +40,10 @@ impl PgSession {
             Utility::Close(name) => self.close_cursor(name.as_deref())?,
             Utility::Show(Some(name)) => return Ok(vec![vec![self.settings.show(name)?]]),
             Utility::Show(None) => {
-                let all = self.settings.show_all();
-                return Ok(all
-                    .into_iter()
-                    .map(|(name, value)| vec![name.to_owned(), value, String::new()])
-                    .collect());
+                let row = |(name, value): (&str, String)| {
+                    vec![name.to_owned(), value, description(name).to_owned()]
+                };
+                return Ok(self.settings.show_all().into_iter().map(row).collect());
             }
             Utility::Reset(Some(name)) => {
                 self.warn_of_reset(name);

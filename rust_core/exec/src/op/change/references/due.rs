@@ -152,7 +152,7 @@ impl References {
             let table = self.table(of)?;
             let (parent, place) = self.place(&table, foreign_key)?;
             let values = self.rows(of)?.values(row.bytes)?;
-            if let Some(under) = place.key(&values)
+            if let Some(under) = place.converted_key(&values, cx.eval)?
                 && cx.storage.get(&place.relation, &under)?.is_none()
             {
                 let key = foreign_key_of(&table, foreign_key)?;

@@ -16,9 +16,10 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTaken};
-use phantom_query::catalog::{Column, ForeignKey, Index, Referential, Table};
+use phantom_query::catalog::{ForeignKey, Index, Referential, Table};
+use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, SessionFormat, codec, format};
+use phantom_types::{Datum, codec, format};
 
 use super::lock::LockedRows;
 use crate::check::{check_row, generate};
@@ -30,6 +31,7 @@ use crate::foreign::{
 use crate::keys::updated_key;
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::referring::{following, referenced_key};
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use due::{All, Due};
 use written::Rows;
@@ -153,6 +155,18 @@ impl References {
     fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
         let table = self.table(oid)?;
         Ok(self.written.entry(oid).or_insert_with(|| Rows::of(table, &self.formulas)))
+    }
+
+    /// The encoded values that a row references, in the order of the foreign key; `None` with a NULL among them.
+    fn referenced(
+        &self,
+        row: &[Datum],
+        key: &ForeignKey,
+        cx: &StepContext<'_>,
+    ) -> Result<Option<Vec<u8>>> {
+        let parent = self.table(key.parent)?;
+        let types = key.parent_columns.iter().filter_map(|it| Some(parent.column(*it)?.ty));
+        referenced_key(row, key.columns.iter().copied().zip(types), cx.eval)
     }
 
     /// Takes over the writes of the statement's own writer.
@@ -285,9 +299,11 @@ impl References {
         let key = foreign_key_of(&table, foreign_key)?;
         let old = changed.old.as_ref().expect("only who had values is missed");
         let values = encoded(old, &key.parent_columns).expect("nobody refers to a NULL");
+        let parent = self.table(key.parent)?;
         let value = |column: &u16| {
-            let at = key.columns.iter().position(|of| of == column)?;
-            old.get(usize::from(*key.parent_columns.get(at)?) - 1)
+            let of = *key.parent_columns.get(key.columns.iter().position(|of| of == column)?)?;
+            let is_direct = refers_directly(table.column(*column)?.ty, parent.column(of)?.ty);
+            old.get(usize::from(of) - 1).filter(|_| is_direct)
         };
         let prefix = |columns: &mut dyn Iterator<Item = u16>| {
             let mut prefix = Vec::new();
@@ -326,7 +342,7 @@ impl References {
             return Ok(false);
         };
         let table = self.table(search.child)?;
-        let columns = &foreign_key_of(&table, search.foreign_key)?.columns;
+        let foreign_key = foreign_key_of(&table, search.foreign_key)?;
         let (key, bytes): (Key, Vec<u8>) = if search.by_index {
             let stored = cx.newest().get(&table, row.bytes)?;
             (row.bytes.into(), stored.map(|stored| stored.bytes).unwrap_or_default())
@@ -335,7 +351,7 @@ impl References {
         };
         if !bytes.is_empty() {
             let values = self.rows(search.child)?.values(&bytes)?;
-            if encoded(&values, columns).as_ref() == Some(&search.values) {
+            if self.referenced(&values, foreign_key, cx)?.as_ref() == Some(&search.values) {
                 self.written_bytes += key.len();
                 search.found.push(key);
             }
@@ -360,7 +376,7 @@ impl References {
             },
         };
         let old = rows.values(&bytes)?;
-        if encoded(&old, &foreign_key.columns).as_ref() != Some(&search.values) {
+        if self.referenced(&old, foreign_key, cx)?.as_ref() != Some(&search.values) {
             return Ok(());
         }
         let changed = &search.changed;
@@ -384,7 +400,7 @@ impl References {
                 None => None,
                 Some(parent) => {
                     let its = self.table(changed.table)?;
-                    Some(following(&old, (&table, foreign_key), (&its, parent), cx)?)
+                    Some(following(&old, (&table, foreign_key), (&its, parent), cx.eval)?)
                 }
             },
             how @ (Referential::SetNull | Referential::SetDefault) => {
@@ -396,7 +412,7 @@ impl References {
                     };
                     *new.get_mut(usize::from(*column) - 1).expect("a row has all columns") = value;
                 }
-                if encoded(&new, &foreign_key.columns).as_ref() == Some(&search.values) {
+                if self.referenced(&new, foreign_key, cx)?.as_ref() == Some(&search.values) {
                     // The default references the key that was removed.
                     self.queue_parent_check(search, row);
                 }
@@ -483,7 +499,7 @@ impl References {
         let parent = self.table(foreign_key.parent)?;
         let place = ParentKey::of(foreign_key, &parent);
         let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
-        let Some(key) = place.key(&row) else {
+        let Some(key) = place.converted_key(&row, cx.eval)? else {
             let is_mixed = foreign_key.refuses_nulls(&row);
             return if is_mixed { Err(mixed_nulls(&table, foreign_key)) } else { Ok(()) };
         };
@@ -494,7 +510,7 @@ impl References {
             // The row may since have been changed to reference a key that never existed.
             Some((of, left))
                 if encoded(left, &foreign_key.parent_columns)
-                    == encoded(&row, &foreign_key.columns) =>
+                    == self.referenced(&row, foreign_key, cx)? =>
             {
                 let of = self.table(*of)?;
                 still_referenced(&of, left, foreign_key, &table, &cx.eval.format)
@@ -595,38 +611,6 @@ fn is_identical(one: &[Datum], other: &[Datum], columns: &[u16]) -> bool {
         bytes
     };
     columns.iter().all(|column| bytes(one, *column) == bytes(other, *column))
-}
-
-/// A child row with its parent's new key values.
-fn following(
-    old: &[Datum],
-    (table, foreign_key): (&Table, &ForeignKey),
-    (its, parent): (&Table, &[Datum]),
-    cx: &StepContext<'_>,
-) -> Result<Vec<Datum>> {
-    let mut new = old.to_vec();
-    for (column, of) in foreign_key.columns.iter().zip(&foreign_key.parent_columns) {
-        let value = parent.get(usize::from(*of) - 1).expect("a column of the parent");
-        let its = its.column(*of).expect("a column of the parent");
-        let at = usize::from(*column) - 1;
-        let column = table.column(*column).expect("a column of the child");
-        *new.get_mut(at).expect("a row has all columns") = assigned(column, (value, its), cx)?;
-    }
-    Ok(new)
-}
-
-/// Converts a parent's value to the type of the child's column.
-fn assigned(
-    column: &Column,
-    (value, of): (&Datum, &Column),
-    cx: &StepContext<'_>,
-) -> Result<Datum> {
-    if value.is_null() || (column.ty, column.typmod) == (of.ty, of.typmod) {
-        return Ok(value.clone());
-    }
-    let mut text = String::new();
-    format::write_text(value, &SessionFormat::default(), &mut text);
-    format::read_text(column.ty, column.typmod, &text, cx.eval)
 }
 
 impl Operator for References {

@@ -123,7 +123,9 @@ impl Binder<'_> {
     /// Notes a reference to the whole row of an item.
     pub(in crate::bind) fn note_row(&self, reference: &protobuf::ColumnRef, item: &Item) {
         self.note(|notes| {
-            if let Some((relation, _)) = item.columns.first().and_then(|it| column_of(&it.value)) {
+            if let Some((relation, _)) =
+                item.columns.first().filter(|_| !item.is_join).and_then(|it| column_of(&it.value))
+            {
                 notes.rows.insert(reference.location, (reference.fields.len(), relation));
             }
         });
@@ -140,7 +142,7 @@ impl Binder<'_> {
         Reference {
             name: name.to_owned(),
             item: item.map(|item| item.name.clone()),
-            column: column_of(value),
+            column: column_of(value).filter(|_| !item.is_some_and(|item| item.is_join)),
             is_ambiguous: item.is_some_and(|item| item.column(name).is_err()),
         }
     }

@@ -1,0 +1,32 @@
+//! Finds the descriptors that need the feature bit `KEY_CASTS`. An older leader would compare the values of a
+//! foreign key without converting them, and could not read a column of `regprocedure`.
+
+use phantom_query::catalog::{CatalogSnapshot, Object, Table};
+use phantom_query::equality::refers_directly;
+use phantom_replication::features::KEY_CASTS;
+use phantom_txn::catalog::OwnObjects;
+use phantom_types::TypeId;
+
+/// That bit if writing the objects over the catalog needs it, or else 0.
+pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
+    let changed = || objects.iter().filter_map(|(_, it)| it.as_ref().and_then(Object::table));
+    let table = |oid: u32| -> Option<&Table> {
+        let new = changed().find(|it| it.oid == oid).map(|it| -> &Table { it });
+        new.or_else(|| catalog.table_by_oid(oid).map(|it| &**it))
+    };
+    let converts = |child: &Table| {
+        child.foreign_keys.iter().any(|key| {
+            let parent = table(key.parent);
+            let columns =
+                |(own, other): (&u16, &u16)| child.column(*own).zip(parent?.column(*other));
+            let mut pairs = key.columns.iter().zip(&key.parent_columns).filter_map(columns);
+            pairs.any(|(own, other)| !refers_directly(own.ty, other.ty))
+        })
+    };
+    let is_new = |ty: TypeId| ty.element().unwrap_or(ty) == TypeId::REGPROCEDURE;
+    let is_needed = changed().any(|it| {
+        let mut children = it.referenced_by.iter().filter_map(|oid| table(*oid));
+        it.columns.iter().any(|column| is_new(column.ty)) || converts(it) || children.any(converts)
+    });
+    if is_needed { KEY_CASTS } else { 0 }
+}

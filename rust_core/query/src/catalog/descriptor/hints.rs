@@ -1,0 +1,74 @@
+//! Hints: storage parameters and statistics targets. They change no result, and are kept for the catalogs and
+//! for dumps.
+
+use minicbor::decode::Error as DecodeError;
+use minicbor::{Decoder, Encoder, encode};
+
+use super::{Table, counted};
+
+/// A hint on a table, a column or an index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hint {
+    /// `Hint::TABLE`, `Hint::PRIMARY_KEY`, or the OID of an index.
+    pub of: u32,
+    /// The number of a column of the table, or 0.
+    pub column: u16,
+    /// The name of a parameter, or one of the names in capitals below.
+    pub name: String,
+    /// Its value.
+    pub value: String,
+}
+
+impl Hint {
+    /// The table itself.
+    pub const TABLE: u32 = 0;
+    /// The index of its primary key.
+    pub const PRIMARY_KEY: u32 = 1;
+    /// SET STATISTICS of a column.
+    pub const STATISTICS: &str = "STATISTICS";
+    /// SET STORAGE of a column, as the letter of `attstorage`.
+    pub const STORAGE: &str = "STORAGE";
+    /// SET COMPRESSION of a column, as the letter of `attcompression`.
+    pub const COMPRESSION: &str = "COMPRESSION";
+    /// CLUSTER ON an index.
+    pub const CLUSTER: &str = "CLUSTER";
+
+    /// Writes [[of, column, name, value]..].
+    ///
+    /// # Errors
+    /// Errors from the encoder.
+    pub fn write_all<W: encode::Write>(
+        hints: &[Self],
+        out: &mut Encoder<W>,
+    ) -> Result<(), encode::Error<W::Error>> {
+        out.array(hints.len() as u64)?;
+        hints
+            .iter()
+            .try_for_each(|it| out.encode((it.of, it.column, &it.name, &it.value)).map(drop))
+    }
+
+    pub(super) fn read_all(input: &mut Decoder<'_>) -> Result<Vec<Self>, DecodeError> {
+        let count = counted(input)?;
+        let read = |_| {
+            let (of, column, name, value) = input.decode()?;
+            Ok(Self { of, column, name, value })
+        };
+        (0..count).map(read).collect()
+    }
+}
+
+impl Table {
+    /// The value of a hint.
+    pub fn hint(&self, (of, column): (u32, u16), name: &str) -> Option<&str> {
+        let found =
+            self.hints.iter().find(|it| (it.of, it.column, &*it.name) == (of, column, name));
+        found.map(|hint| hint.value.as_str())
+    }
+
+    /// The hints that are parameters, as in `WITH (name = value)`.
+    pub fn parameters(&self, of: u32, column: u16) -> impl Iterator<Item = &Hint> {
+        self.hints.iter().filter(move |it| {
+            (it.of, it.column) == (of, column) && it.name.starts_with(char::is_lowercase)
+        })
+    }
+}

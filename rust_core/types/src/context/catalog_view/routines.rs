@@ -1,0 +1,127 @@
+//! Functions with their argument types, which `regprocedure` reads and prints: `lower(text)`.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::CatalogView;
+use super::read::{qualified, read};
+use crate::TypeId;
+use crate::quoting::quoted;
+
+/// The support functions, such as the I/O functions of types: `name=oid:result,argument..`, sorted by name.
+const SUPPORT: &str = include_str!("support.txt");
+
+/// A function or an aggregate. Its types are OIDs, because support functions take types that are absent here.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Routine {
+    /// Its OID.
+    pub oid: u32,
+    /// Its schema.
+    pub schema: &'static str,
+    /// Its name.
+    pub name: &'static str,
+    /// The types of its arguments.
+    pub arguments: Vec<u32>,
+    /// The type of its result.
+    pub result: u32,
+}
+
+impl Routine {
+    /// A function of `pg_catalog`.
+    pub fn new(oid: u32, name: &'static str, arguments: &[TypeId], result: TypeId) -> Self {
+        let arguments = arguments.iter().map(|ty| ty.0).collect();
+        Self { oid, schema: "pg_catalog", name, arguments, result: result.0 }
+    }
+}
+
+/// The name, the OID and the list of types of each support function.
+pub(super) fn support_entries() -> impl Iterator<Item = (&'static str, u32, &'static str)> {
+    SUPPORT.split_whitespace().filter_map(|word| {
+        let (name, rest) = word.split_once('=')?;
+        let (oid, types) = rest.split_once(':')?;
+        Some((name, oid.parse().ok()?, types))
+    })
+}
+
+/// The support functions, such as the input functions of types.
+pub fn support_routines() -> impl Iterator<Item = Routine> {
+    support_entries().filter_map(|(name, oid, types)| {
+        let mut types = types.split(',').filter_map(|ty| ty.parse().ok());
+        let result = types.next()?;
+        Some(Routine { oid, schema: "pg_catalog", name, arguments: types.collect(), result })
+    })
+}
+
+impl CatalogView {
+    /// The aggregate with this OID.
+    pub(crate) fn aggregate(&self, oid: u32) -> Option<Routine> {
+        self.relations.as_ref()?.aggregates().into_iter().find(|it| it.oid == oid)
+    }
+
+    /// The function or aggregate with this OID.
+    pub(crate) fn routine(&self, oid: u32) -> Option<Routine> {
+        self.find_routine(&|known, _| known == oid, &|_| true)
+    }
+
+    fn find_routine(
+        &self,
+        is_wanted: &dyn Fn(u32, &str) -> bool,
+        fits: &dyn Fn(&Routine) -> bool,
+    ) -> Option<Routine> {
+        self.procedures.find(is_wanted, fits).or_else(|| {
+            let aggregates = self.relations.iter().flat_map(|relations| relations.aggregates());
+            support_routines().chain(aggregates).find(|it| is_wanted(it.oid, it.name) && fits(it))
+        })
+    }
+
+    /// The names of some types.
+    pub(crate) fn type_names(&self, oids: &[u32]) -> Vec<String> {
+        oids.iter().map(|oid| self.any_type_name(*oid).unwrap_or_else(|| oid.to_string())).collect()
+    }
+
+    /// A function's name with its argument types.
+    pub(super) fn routine_name(&self, oid: u32) -> Option<String> {
+        let Routine { schema, name, arguments, .. } = self.routine(oid)?;
+        let schema = if schema == "pg_catalog" { String::new() } else { format!("{schema}.") };
+        Some(format!("{schema}{}({})", quoted(name), self.type_names(&arguments).join(",")))
+    }
+
+    /// Resolves `name(type, ..)`.
+    ///
+    /// # Errors
+    /// `22P02` for another form, `42704` for an unknown type, `42883` for an unknown function.
+    pub(super) fn read_routine(&self, text: &str) -> Result<u32> {
+        let invalid = |message| Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message);
+        let (name, rest) =
+            text.split_once('(').ok_or_else(|| invalid("expected a left parenthesis"))?;
+        let list = rest.trim_end().strip_suffix(')');
+        let list = list.ok_or_else(|| invalid("expected a right parenthesis"))?;
+        let mut arguments = Vec::new();
+        for ty in split_types(list).into_iter().filter(|_| !list.trim().is_empty()) {
+            if ty.is_empty() {
+                return Err(invalid("expected a type name"));
+            }
+            arguments.push(read(TypeId::REGTYPE, ty, self)?);
+        }
+        let (schema, name) = qualified(name, self)?;
+        let schema = schema.as_deref().unwrap_or("pg_catalog");
+        let fits = |it: &Routine| it.schema == schema && it.arguments == arguments;
+        let found = self.find_routine(&|_, known| known == name, &fits);
+        found.map(|it| it.oid).ok_or_else(|| {
+            Error::new(sqlstate::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))
+        })
+    }
+}
+
+/// Splits a list of types at the commas outside modifiers such as `(10,2)`.
+fn split_types(list: &str) -> Vec<&str> {
+    let mut depth = 0_usize;
+    let is_separator = |letter: char| {
+        match letter {
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        letter == ',' && depth == 0
+    };
+    list.split(is_separator).map(str::trim).collect()
+}

@@ -1,0 +1,1 @@
+"""The Django application of `multitenant_site.py`."""

@@ -1,0 +1,1 @@
+"""Its migrations, as `makemigrations` and the manual of django-multitenant have them."""

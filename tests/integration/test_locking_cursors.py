@@ -1,0 +1,97 @@
+"""A cursor with FOR UPDATE locks rows as it fetches them. PostgreSQL runs the same tests."""
+
+from collections.abc import Iterator
+
+import psycopg
+import pytest
+from kit.databases import Connection, fresh_database
+
+from phantomdb.tools.processes import NodeProcess
+
+TABLES = """
+CREATE TABLE jobs (id int PRIMARY KEY, state text DEFAULT 'new');
+INSERT INTO jobs SELECT generate_series(1, 8);
+CREATE TABLE parts (job int, name varchar(5), PRIMARY KEY (job, name));
+INSERT INTO parts VALUES (1, 'a'), (1, 'b'), (2, 'a'), (2, 'b');
+"""
+FREE = "SELECT id FROM jobs ORDER BY id FOR UPDATE SKIP LOCKED"
+
+
+@pytest.fixture(params=["postgresql", "local", "distributed"])
+def sessions(
+    request: pytest.FixtureRequest, oracle: int, sharding_node: NodeProcess
+) -> Iterator[tuple[Connection, Connection]]:
+    """Give a session in a transaction, and one that commits each statement."""
+    port = oracle if request.param == "postgresql" else sharding_node.pg.port
+    with fresh_database(port) as database, database.connect() as other, database.begun() as own:
+        other.execute(TABLES)
+        if request.param == "distributed":
+            other.execute("SELECT create_distributed_table('jobs', 'id', shard_count => 3)")
+            other.execute("SELECT create_distributed_table('parts', 'job', shard_count => 3)")
+        yield own, other
+
+
+def ids(db, query):
+    return [row[0] for row in db.execute(query)]
+
+
+def test_only_fetched_rows_are_locked(sessions):
+    own, other = sessions
+    own.execute("DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id DESC FOR UPDATE")
+    assert ids(other, FREE) == [1, 2, 3, 4, 5, 6, 7, 8]
+    assert ids(own, "FETCH 2 FROM c") == [8, 7]
+    own.execute("MOVE 1 FROM c")
+    assert ids(other, FREE) == [1, 2, 3, 4, 5]
+    own.execute("CLOSE c")
+    assert ids(other, FREE) == [1, 2, 3, 4, 5]
+
+
+def test_rows_are_those_of_declare_checked_again(sessions):
+    own, other = sessions
+    with own.cursor(name="c") as cursor:
+        cursor.execute("SELECT * FROM jobs WHERE state LIKE %s ORDER BY 1 FOR UPDATE", ["new%"])
+        assert cursor.fetchone() == (1, "new")
+        other.execute("UPDATE jobs SET state = 'done' WHERE id = 2")
+        other.execute("UPDATE jobs SET state = 'newer' WHERE id = 3")
+        other.execute("DELETE FROM jobs WHERE id = 4; INSERT INTO jobs VALUES (9)")
+        assert cursor.fetchmany(2) == [(3, "newer"), (5, "new")]
+        own.execute("UPDATE jobs SET state = 'done' WHERE id = 5")
+        assert [row[0] for row in cursor] == [6, 7, 8]
+
+
+def test_two_cursors_share_the_rows_by_skipping(sessions):
+    own, other = sessions
+    with other.transaction():
+        for db in sessions:
+            db.execute("DECLARE c CURSOR FOR " + FREE)
+        fetched = [ids(db, "FETCH 3 FROM c") for db in (own, other, own, other)]
+    assert fetched == [[1, 2, 3], [4, 5, 6], [7, 8], []]
+
+
+def test_a_join_locks_the_rows_of_its_fetched_pairs(sessions):
+    own, other = sessions
+    join = "SELECT id, name FROM jobs JOIN parts p ON job = id ORDER BY id = 1, name, id"
+    own.execute(f"DECLARE c CURSOR FOR {join} FOR UPDATE OF p")
+    assert own.execute("FETCH 3 FROM c").fetchall() == [(2, "a"), (2, "b"), (1, "a")]
+    assert other.execute("SELECT * FROM parts FOR UPDATE SKIP LOCKED").fetchall() == [(1, "b")]
+    assert own.execute("FETCH ALL FROM c").fetchall() == [(1, "b")]
+
+
+def test_nowait_fails_at_the_fetch_that_meets_the_lock(sessions):
+    own, other = sessions
+    with other.transaction():
+        other.execute("SELECT FROM jobs WHERE id = 3 FOR UPDATE")
+        own.execute("DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id FOR UPDATE NOWAIT")
+        assert ids(own, "FETCH 2 FROM c") == [1, 2]
+        with pytest.raises(psycopg.errors.LockNotAvailable):
+            own.execute("FETCH 1 FROM c")
+    own.rollback()
+
+
+def test_cursors_take_turns_over_many_rows(sessions):
+    own, other = sessions
+    other.execute("INSERT INTO jobs SELECT generate_series(9, 3000)")
+    own.execute("DECLARE plain CURSOR FOR SELECT id FROM jobs ORDER BY id")
+    own.execute("DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id FOR SHARE")
+    for count in (1, 1500, 2000):
+        assert ids(own, f"FETCH {count} FROM c") == ids(own, f"FETCH {count} FROM plain") != []
