@@ -38,6 +38,7 @@ def test_what_the_leader_counts_comes_home(nodes: list[NodeProcess]) -> None:
             told = "\n".join(lines(db, "SELECT sum(a) FROM analysed", "ANALYZE, VERBOSE"))
             wanted = r"""Aggregate \(actual time=[\d.]+\.\.[\d.]+ rows=1 loops=1\)
   ->  Seq Scan on analysed \(actual time=[\d.]+\.\.[\d.]+ rows=1000 loops=1\)
+        Keys Read: 1000
 Planning Time: [\d.]+ ms
 Execution Time: [\d.]+ ms"""
             assert re.fullmatch(wanted, told), told
