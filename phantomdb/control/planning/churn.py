@@ -1,6 +1,6 @@
 """Decides which tables have changed enough for a new ANALYZE, and how often one may run."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 #: A table is due after so many written rows, plus this share of its rows, as in PostgreSQL.
@@ -24,12 +24,20 @@ class Churn:
     rows: float | None
     bytes_then: int
     bytes_now: int
+    #: The names and values of its storage parameters, which the core has validated.
+    parameters: Sequence[tuple[str, str]] = ()
 
     @property
     def is_due(self) -> bool:
-        """Whether its statistics are stale."""
+        """Whether its statistics are stale, and its parameters allow an automatic ANALYZE."""
+        given = dict(self.parameters)
+        # PostgreSQL accepts any prefix of false, no and off.
+        if given.get("autovacuum_enabled", "on").lower().startswith(("f", "n", "of", "0")):
+            return False
+        least = float(given.get("autovacuum_analyze_threshold", WRITTEN_MIN))
+        share = float(given.get("autovacuum_analyze_scale_factor", WRITTEN_SHARE))
         has_grown = self.bytes_now > max(GROWN_BYTES_MIN, GROWTH_MAX * self.bytes_then)
-        return has_grown or self.written > WRITTEN_MIN + WRITTEN_SHARE * (self.rows or 0)
+        return has_grown or self.written > least + share * (self.rows or 0)
 
 
 def due(tables: Iterable[Churn], last_oid: int) -> list[Churn]:
