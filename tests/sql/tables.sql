@@ -134,7 +134,7 @@ DROP TABLE clauses
 
 ALTER ROLE nobody_at_all SET work_mem = '5MB'
 
-SHOW max_connections
+SHOW shared_buffers
 
 SET geqo_threshold = 13
 

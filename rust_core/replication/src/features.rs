@@ -30,7 +30,7 @@
 /// 1048576 retention holds, the read of changes, snapshots with readable history, and the placement policy
 /// 2097152 writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications
 /// 16777216 control messages that make a node apply the newest catalog
-/// 67108864 columns of `regprocedure`, and foreign keys whose values must be converted
+/// 67108864 `regprocedure`, foreign keys whose values must be converted, hints, and functions such as `corr`
 /// 134217728 frontiers, shards that are founded again, and statement statistics
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// ```
@@ -63,7 +63,7 @@ pub const FEATURES: u64 = 1
 
 /// Feature bit: statements by lists of composite keys, and reads of many spans of a shard.
 pub const KEY_LISTS: u64 = 268_435_456;
-/// Feature bit: foreign keys whose values must be converted, and columns of `regprocedure`.
+/// Feature bit: foreign keys whose values must be converted, `regprocedure`, hints, and functions such as `corr`.
 pub const KEY_CASTS: u64 = 67_108_864;
 /// Feature bit: heartbeats summarise idle groups.
 pub const SUMS: u64 = 2;

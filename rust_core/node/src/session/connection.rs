@@ -45,6 +45,7 @@ impl Sessions {
         let mut session = new(pid);
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary_schema(id).into());
+        session.pg.show_sessions_max(self.limit);
         self.live.insert(id, Box::new(session));
         id
     }

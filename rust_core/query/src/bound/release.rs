@@ -1,7 +1,8 @@
-//! Finds the forms of a query that need the feature bit `APPLICATION_SQL` on all members. An older
-//! leader would, for one, evaluate a subquery in RETURNING over the old row.
+//! Finds the forms of a query that need a feature bit on all members. An older leader would, for one,
+//! evaluate a subquery in RETURNING over the old row, or report an unknown function as a bug.
 
 use phantom_base::Set;
+use phantom_types::TypeId;
 
 use super::{Command, Expr, ExprKind, JoinKind, JoinTree, Query};
 
@@ -23,6 +24,34 @@ impl Query {
         self.for_each_query(&mut |inside| found = found || inside.has_application_sql());
         found
     }
+
+    /// Whether it has a function, an aggregate or a type that came with the feature bit `KEY_CASTS`.
+    pub fn has_migration_sql(&self) -> bool {
+        let mut aggregates = self.grouping.iter().flat_map(|it| &it.aggregates);
+        let mut window_calls = self.windows.iter().flat_map(|it| &it.calls);
+        let mut formulas =
+            self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition));
+        let mut found = aggregates.any(|it| came_with_key_casts(it.procedure))
+            || window_calls.any(|it| came_with_key_casts(it.procedure))
+            || formulas.any(needs_key_casts);
+        self.for_each_expr(&mut |expr| found = found || needs_key_casts(expr));
+        self.for_each_query(&mut |inside| found = found || inside.has_migration_sql());
+        found
+    }
+}
+
+fn needs_key_casts(expr: &Expr) -> bool {
+    expr.any(&mut |it| {
+        it.ty.element().unwrap_or(it.ty) == TypeId::REGPROCEDURE
+            || matches!(it.kind, ExprKind::Call(oid, _) if came_with_key_casts(oid))
+    })
+}
+
+/// Whether releases without `KEY_CASTS` lack the function or aggregate with this OID.
+fn came_with_key_casts(oid: u32) -> bool {
+    let is_of_postgresql =
+        matches!(oid, 438 | 440 | 1573 | 2098 | 2504 | 2649 | 2818..=2829 | 3479 | 4350 | 4351);
+    is_of_postgresql || matches!(oid, 9207 | 9208 | 9604 | 9720..=9724)
 }
 
 /// Whether an outer join has a subquery that its right side's scans cannot run.

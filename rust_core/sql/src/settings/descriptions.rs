@@ -23,6 +23,7 @@ pub fn description(name: &str) -> &'static str {
         "IntervalStyle" => "How intervals are printed.",
         "lc_collate" | "lc_ctype" => "The database's locale.",
         "lock_timeout" => "How long a statement may wait for a lock.",
+        "max_connections" => "The most sessions that this node admits.",
         "max_identifier_length" => "The most bytes of a name.",
         "max_index_keys" => "The most columns of an index.",
         "max_parallel_workers_per_gather" => "0 keeps queries of local tables on one worker.",
@@ -34,6 +35,7 @@ pub fn description(name: &str) -> &'static str {
         }
         "standard_conforming_strings" => "Whether a backslash in an ordinary string is plain text.",
         "statement_timeout" => "How long a statement may run.",
+        "superuser_reserved_connections" => "How many sessions only superusers may open.",
         "TimeZone" => "The time zone in which times are printed and read.",
         "transaction_isolation" => "The isolation level of the current transaction.",
         "transaction_read_only" => "Whether the current transaction is read-only.",

@@ -69,6 +69,9 @@ const fn hidden(setting: Setting) -> Setting {
 /// The key under which a transaction commits at most once.
 pub(super) const IDEMPOTENCY_KEY: &str = "phantom.idempotency_key";
 
+/// The most sessions that the node admits.
+pub(super) const MAX_CONNECTIONS: &str = "max_connections";
+
 /// The default shard count of `create_distributed_table`.
 const SHARD_COUNT: &str = "citus.shard_count";
 
@@ -98,6 +101,16 @@ impl super::Settings {
                 .with_hint("Use ALTER SYSTEM SET."));
         }
         self.set_any(name, value)
+    }
+
+    /// The value of `max_connections`.
+    pub fn sessions_max(&self) -> usize {
+        self.sessions_max
+    }
+
+    /// Sets the value that `max_connections` shows.
+    pub fn show_sessions_max(&mut self, limit: usize) {
+        self.sessions_max = limit;
     }
 
     /// The value of `phantom.shard_copies`.
@@ -209,6 +222,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("lc_time", Kind::Text, "C"),
     setting("lock_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
     setting("maintenance_work_mem", Kind::Integer(1024, INT_MAX, Unit::Kilobytes), "65536"),
+    setting(MAX_CONNECTIONS, Kind::Fixed, "20000"),
     setting("max_identifier_length", Kind::Fixed, "63"),
     setting("max_index_keys", Kind::Fixed, "32"),
     setting("max_parallel_maintenance_workers", Kind::Integer(0, 1024, Unit::None), "2"),
@@ -272,6 +286,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting("ssl_renegotiation_limit", Kind::Integer(0, 0, Unit::Kilobytes), "0")),
     reported("standard_conforming_strings", Kind::Word(&["on"]), "on"),
     setting("statement_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),
+    setting("superuser_reserved_connections", Kind::Fixed, "0"),
     setting("synchronize_seqscans", Kind::Bool, "on"),
     setting("synchronous_commit", Kind::Word(&["on", "remote_apply", "remote_write", "local"]), "on"),
     setting("tcp_keepalives_count", Kind::Integer(0, INT_MAX, Unit::None), "0"),
@@ -328,7 +343,7 @@ const FOREIGN: &str = "
     log_recovery_conflict_waits log_replication_commands log_rotation_age log_rotation_size
     log_startup_progress_interval log_statement log_statement_sample_rate log_statement_stats
     log_temp_files log_timezone log_transaction_sample_rate log_truncate_on_rotation
-    logging_collector logical_decoding_work_mem maintenance_io_concurrency max_connections
+    logging_collector logical_decoding_work_mem maintenance_io_concurrency
     max_files_per_process max_function_args max_locks_per_transaction
     max_logical_replication_workers max_pred_locks_per_page max_pred_locks_per_relation
     max_pred_locks_per_transaction max_prepared_transactions max_replication_slots
@@ -346,7 +361,7 @@ const FOREIGN: &str = "
     ssl ssl_ca_file ssl_cert_file ssl_ciphers ssl_crl_dir ssl_crl_file ssl_dh_params_file
     ssl_ecdh_curve ssl_key_file ssl_library ssl_max_protocol_version ssl_min_protocol_version
     ssl_passphrase_command ssl_passphrase_command_supports_reload ssl_prefer_server_ciphers
-    stats_fetch_consistency superuser_reserved_connections synchronous_standby_names syslog_facility
+    stats_fetch_consistency synchronous_standby_names syslog_facility
     syslog_ident syslog_sequence_numbers syslog_split_messages temp_buffers temp_file_limit
     timezone_abbreviations trace_notify trace_recovery_messages trace_sort track_activities
     track_activity_query_size track_commit_timestamp track_counts track_functions track_io_timing
@@ -382,6 +397,7 @@ pub(crate) fn facts() -> impl Iterator<Item = Facts> {
             Kind::Integer(min, max, _) => ("integer", Some(min.to_string()), Some(max.to_string())),
             Kind::Real(min, max) => ("real", Some(min.to_string()), Some(max.to_string())),
             Kind::Word(words) if words.len() > 1 => ("enum", None, None),
+            Kind::Fixed if known.default.parse::<u32>().is_ok() => ("integer", None, None),
             _ => ("string", None, None),
         };
         let unit = match known.kind {

@@ -30,7 +30,7 @@ use freshness::Reads;
 pub use known::REPAIR_AFTER;
 pub(crate) use known::facts;
 pub(crate) use known::is_foreign;
-use known::{IDEMPOTENCY_KEY, Kind, SETTINGS, find};
+use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
 use modes::{Course, Modes};
 pub use networks::{LOGIN_FROM, Networks};
 use path::{Path, Temporary};
@@ -82,6 +82,8 @@ pub struct Settings {
     lasting: Option<Map<String, String>>,
     /// The OIDs of the tables whose foreign keys the session does not check (DISABLE TRIGGER ALL).
     unchecked_tables: Vec<u32>,
+    /// The node's limit of sessions.
+    sessions_max: usize,
 }
 
 /// A transaction isolation level.
@@ -132,6 +134,7 @@ impl Settings {
             modes: Modes::default(),
             lasting: None,
             unchecked_tables: Vec::new(),
+            sessions_max: 0,
         };
         settings.read_path();
         settings
@@ -145,6 +148,9 @@ impl Settings {
         let lower = name.to_ascii_lowercase();
         if let Some(value) = self.transaction.show(&lower) {
             return Ok(value);
+        }
+        if lower == MAX_CONNECTIONS {
+            return Ok(self.sessions_max.to_string());
         }
         if let Some(value) = self.values.get(&lower) {
             return Ok(find(&lower).map_or_else(|| value.clone(), |known| printed(known, value)));

@@ -200,6 +200,8 @@ pub struct Planned {
     pub signals_sessions: bool,
     /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
     pub has_application_sql: bool,
+    /// Whether it has a function or a type that a release without `KEY_CASTS` lacks.
+    pub has_migration_sql: bool,
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
     /// That runs in its place, without reading rows, if it has a distributed plan.
     pub explained: Option<Arc<Planned>>,
@@ -250,6 +252,7 @@ impl Planned {
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
         let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
         let has_application_sql = query.has_application_sql();
+        let has_migration_sql = query.has_migration_sql();
         Self {
             query,
             tables,
@@ -262,6 +265,7 @@ impl Planned {
             has_internal_requests,
             signals_sessions,
             has_application_sql,
+            has_migration_sql,
             explained: None,
         }
     }

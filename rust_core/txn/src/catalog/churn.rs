@@ -6,7 +6,7 @@
 
 use phantom_base::{Map, Set};
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{FIRST_DATABASE, FIRST_USER_OID, NO_COLOCATION, Table};
+use phantom_query::catalog::{FIRST_DATABASE, FIRST_USER_OID, Hint, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
 use super::{Catalog, KnownTables};
@@ -35,8 +35,8 @@ impl Catalog {
         tables.for_each(|table| _ = churn.0.remove(&table.storage_id));
     }
 
-    /// Writes [[database, OID, rows written, rows then or null, bytes then, bytes now]..] for the tables
-    /// that were written since their last ANALYZE. With `all` the others are listed too.
+    /// Writes [[database, OID, rows written, rows then or null, bytes then, bytes now, parameters]..] for the
+    /// tables that were written since their last ANALYZE. With `all` the others are listed too.
     pub fn encode_churn(&self, all: bool) -> Vec<u8> {
         let (counts, local) = (self.churn.lock().0.clone(), self.sets());
         let (mut found, mut kept) = (Vec::new(), Set::new());
@@ -54,7 +54,9 @@ impl Catalog {
                 let then = seen.statistics(table);
                 let (rows, bytes) = then.map_or((None, 0), |it| (it.rows, it.stored_bytes));
                 let now = self.stored_bytes(table, table.storage_id);
-                found.push((database.name.clone(), table.oid, written, rows, bytes, now));
+                let hints = table.parameters(Hint::TABLE, 0);
+                let hints: Vec<_> = hints.map(|it| (it.name.clone(), it.value.clone())).collect();
+                found.push((database.name.clone(), table.oid, written, rows, bytes, now, hints));
             }
         }
         // This drops the counts of indexes and of dropped tables.

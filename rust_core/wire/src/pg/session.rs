@@ -161,6 +161,11 @@ impl PgSession {
         &self.settings
     }
 
+    /// Sets the value that `max_connections` shows.
+    pub fn show_sessions_max(&mut self, limit: usize) {
+        self.settings.show_sessions_max(limit);
+    }
+
     /// Sets the schema for the session's temporary tables.
     pub fn keep_temporary_in(&mut self, schema: Arc<str>) {
         self.settings.keep_temporary_in(schema);
@@ -185,7 +190,9 @@ impl PgSession {
     pub(super) fn begin_as(&mut self, role: &str) {
         let names = self.settings.format().names.clone();
         let temporary = Arc::clone(self.settings.temporary_schema());
+        let sessions_max = self.settings.sessions_max();
         self.settings = Settings::new(role);
+        self.settings.show_sessions_max(sessions_max);
         self.settings.keep_temporary_in(temporary);
         self.settings.see(names);
     }

@@ -20,7 +20,7 @@ use phantom_query::catalog::{
     Role, Table,
 };
 use phantom_replication::features::{
-    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, SEARCH, SHARDS,
+    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, SEARCH, SHARDS,
 };
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
@@ -276,6 +276,10 @@ impl Sessions {
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
         let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
+        let needed = if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
+            return Some(Outcome::Failed(refused.to_client_error()));
+        }
         let call = Call::Local { planned, parameters: Arc::from([]) };
         let query = Query { is_point: false, call, eval, defers: false };
         self.send_work(services, id, group, Work::Query(Box::new(query)));

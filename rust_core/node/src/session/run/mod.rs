@@ -18,7 +18,7 @@ use phantom_base::{Error, GroupId};
 use phantom_exec::point::{PointPlan, Touched};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_LISTS};
+use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LISTS};
 use phantom_replication::require_features;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
@@ -149,9 +149,10 @@ impl Sessions {
         planned: &Arc<Planned>,
         parameters: &[Datum],
     ) {
-        if planned.has_application_sql
-            && let Err(refused) =
-                require_features(APPLICATION_SQL, services.leaders.common_features())
+        let of_forms = if planned.has_application_sql { APPLICATION_SQL } else { 0 };
+        let needed = of_forms | if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        if needed != 0
+            && let Err(refused) = require_features(needed, services.leaders.common_features())
         {
             return self.fail_running(services, id, refused.to_client_error());
         }

@@ -1,5 +1,5 @@
 //! Binds hints: storage parameters, statistics targets and the like. They are checked as in PostgreSQL and
-//! kept, but change nothing, since there are no heap pages, TOAST tables or autovacuum.
+//! kept. Only those of the automatic ANALYZE have an effect, since there are no heap pages or TOAST tables.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType, DefElem};
