@@ -136,6 +136,7 @@ fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
                 RespCommand::Push(conns, bytes(input)?)
             }
             "close" => RespCommand::Close(conn(input)?),
+            "set_clock_gain" => RespCommand::SetClockGain(input.i64()?),
             "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),
             _ => return Err(Error::message(format!("{name} is no command"))),
         }),

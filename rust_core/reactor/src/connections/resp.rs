@@ -250,6 +250,7 @@ impl Connections {
                 self.write_one(net, id, now);
             }
             RespCommand::SetFull(is_full) => self.resp.shared.is_full = is_full,
+            RespCommand::SetClockGain(gain_ms) => self.resp.shared.clock_gain_ms = gain_ms,
             RespCommand::SetBoundGets(change, texts) if change == self.resp.changes => {
                 let texts = texts.into_iter().filter(|(_, text)| !text.contains('\0'));
                 self.resp.shared.bound_gets = texts.map(|(it, text)| (it, text.into())).collect();
