@@ -4,6 +4,9 @@
 //! statement in flight, and the SETs that arrive meanwhile form its next *round*. Of two SETs of a key
 //! in one round only the later is stored, as if it had followed at once.
 //!
+//! Pipelines whose keys are in several shards share one further lane. Its rounds commit across
+//! shards, and are atomic, so each pipeline keeps its order.
+//!
 //! A lane waits only briefly for a lock. If a round fails without effect, each of its connections
 //! runs its own statement, so a locked key holds up no other for long.
 
@@ -24,7 +27,8 @@ const CONCURRENT_MS: u64 = 10;
 pub struct LaneId {
     pub(super) role: String,
     pub(super) database: u8,
-    pub(super) shard: u32,
+    /// `None` for the pipelines that span shards.
+    pub(super) shard: Option<u32>,
 }
 
 /// A key's id, its value, and its time to live in milliseconds.

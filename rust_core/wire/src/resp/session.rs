@@ -220,8 +220,9 @@ impl RespSession {
                 Some(plain) => {
                     let shard = context.shard_of_set(&plain, &command);
                     let shard = shard.filter(|_| self.should_combine(context));
-                    let batch = self.join(Batch::new(plain, command), shard, context);
+                    let batch = self.join(Batch::new(plain, command), context);
                     if let Some(shard) = shard {
+                        let shard = batch.is_within(shard, context).then_some(shard);
                         self.combine(batch, shard, context);
                     } else {
                         return self.start(batch, context);
@@ -241,8 +242,8 @@ impl RespSession {
         None
     }
 
-    /// Whether a SET should join those of other connections. A pipeline then advances one shard at
-    /// a time, so a long one, or one without competition, does better with a statement of its own.
+    /// Whether a SET should join those of other connections. A long pipeline, or one without
+    /// competition, does better with a statement of its own.
     fn should_combine(&self, context: &mut Context<'_>) -> bool {
         let is_set = |command: &&Command| {
             command[0].len() > 2 && command[0][..3].eq_ignore_ascii_case(b"SET")
@@ -252,7 +253,7 @@ impl RespSession {
         following == 0 || has_company && following < BULK_COMMANDS
     }
 
-    fn combine(&mut self, batch: Batch, shard: u32, context: &mut Context<'_>) {
+    fn combine(&mut self, batch: Batch, shard: Option<u32>, context: &mut Context<'_>) {
         let role = context.mode.role.clone().expect("the shortcut is for authenticated clients");
         let lane = LaneId { role, database: context.mode.database, shard };
         context.shared.combiner.submit(lane, context.connection, &batch.writes());
@@ -319,12 +320,10 @@ impl RespSession {
         commands
     }
 
-    /// Adds the following commands to a batch, as far as its statement can answer them and they
-    /// stay in `shard`, if that is given.
-    fn join(&mut self, mut batch: Batch, shard: Option<u32>, context: &mut Context<'_>) -> Batch {
+    /// Adds the following commands to a batch, as far as its statement can answer them.
+    fn join(&mut self, mut batch: Batch, context: &Context<'_>) -> Batch {
         while let Some(next) = self.queue.front()
             && let Some(plain) = plain(next, context).filter(|plain| batch.accepts(plain, next))
-            && (shard.is_none() || shard == context.shard_of_set(&plain, next))
         {
             batch.add(plain, self.pop().expect("it is at the front"));
         }

@@ -363,6 +363,11 @@ impl Batch {
         }
     }
 
+    /// Whether all further keys are in `shard`, which is that of the first.
+    pub fn is_within(&self, shard: u32, context: &mut Context<'_>) -> bool {
+        self.ids.iter().skip(1).all(|id| context.store.shard_of(context.mode, id) == Some(shard))
+    }
+
     /// The rows that a batch of SETs writes.
     pub fn writes(&self) -> Vec<Write<'_>> {
         let (mut ids, mut writes) = (self.ids.iter(), Vec::with_capacity(self.ids.len()));
