@@ -5,6 +5,7 @@ use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WhenTaken};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_query::equality::is_equality;
 use phantom_types::TypeId;
+use phantom_types::catalog::LOCK_TOKEN;
 use phantom_types::codec::row::RowLayout;
 
 use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};
@@ -39,6 +40,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         table: table.cloned(),
         keys,
         is_key_list: false,
+        watches_locks: table.is_some() && watches_locks(query),
         indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
@@ -82,6 +84,16 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
                 .then(|| PointPlan { is_key_list, ..made(Some(table), keys) })
         }
     }
+}
+
+/// See `PointPlan::watches_locks`.
+fn watches_locks(query: &Query) -> bool {
+    let mut is_call = |it: &Expr| matches!(it.kind, ExprKind::Call(LOCK_TOKEN, _));
+    let mut is_found = false;
+    if matches!(query.command, Command::Select) && query.locks.is_empty() {
+        query.for_each_expr(&mut |expr| is_found = is_found || expr.any(&mut is_call));
+    }
+    is_found
 }
 
 /// Locates the parents of new rows; `None` if a table is missing, which the general executor

@@ -50,6 +50,8 @@ pub struct PointPlan {
     /// Whether it has a list of composite keys, or a list that is locked or sorted. Leaders need the
     /// feature `KEY_LISTS` for these.
     pub is_key_list: bool,
+    /// Whether it is a SELECT without a locking clause that calls `phantom.lock_token()`.
+    pub watches_locks: bool,
     /// The indexes whose entries it may write.
     pub(crate) indexes: Indexes,
     /// Of INSERT: where the parents of its rows must be, one for each foreign key.

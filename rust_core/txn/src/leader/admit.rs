@@ -314,11 +314,11 @@ impl GroupLeader {
         let view = View::new(reader.clone(), &active.overlay);
         match &active.job {
             Job::Point(job) => {
-                let keys = match reads {
-                    Some(Reads::Keys(keys)) => keys,
-                    _ => job.full_keys(),
-                };
-                self.fetch(context, request, &view, keys, (Vec::new(), check));
+                let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
+                match self.watch_locks(context, request, &keys) {
+                    Ok(open) => self.fetch(context, request, &view, keys, (open, check)),
+                    Err(error) => self.fail(context, request, error),
+                }
             }
             Job::Steps(_) => self.start_steps(context, request, (view, check), stamp),
             Job::ReadRows(spans) => {
@@ -394,6 +394,7 @@ impl GroupLeader {
             // The session's advisory locks must outlast this leader until the other groups have committed.
             wanted.extend(self.advisory_locks_of(held));
         }
+        self.watches.note_locks(&wanted);
         match self.admissions.lock(request, owner, wanted) {
             Asked::Held => self.latched(context, request),
             Asked::Waits if is_prepare => self.fail(context, request, lost_registration()),

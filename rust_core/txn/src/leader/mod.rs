@@ -87,6 +87,7 @@ pub use transactions::outcomes::expired as expired_outcomes;
 pub use transactions::schema::WRITER;
 pub use transactions::schema::schema_key_in;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
+use transactions::watches::Watches;
 use transactions::{OWNERS, Recent, Scope, Transaction};
 pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
@@ -116,6 +117,7 @@ pub struct GroupLeader {
     admissions: Admissions,
     transactions: Map<TxnId, Transaction>,
     recent: Recent,
+    watches: Watches,
     active: NumberIndex<Box<Active>>,
     by_origin: Map<Origin, RequestId>,
     /// Requests whose wait has ended, queued to resume.
@@ -142,6 +144,7 @@ impl GroupLeader {
             admissions: Admissions::default(),
             transactions: Map::new(),
             recent: Recent::default(),
+            watches: Watches::default(),
             active: NumberIndex::default(),
             by_origin: Map::new(),
             freed: VecDeque::new(),

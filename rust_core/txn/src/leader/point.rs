@@ -105,6 +105,16 @@ impl PointJob {
         &self.planned.tables
     }
 
+    /// See `PointPlan::watches_locks`.
+    pub fn watches_locks(&self) -> bool {
+        self.plan().watches_locks
+    }
+
+    /// The state that the statement's functions read.
+    pub fn draws_mut(&mut self) -> &mut Draws {
+        &mut self.eval.draws
+    }
+
     /// Whether the keys are still to be found by a worker.
     pub fn wants_keys(&self) -> bool {
         self.effort == Effort::TooMuchForKeys

@@ -12,6 +12,7 @@
 use phantom_base::{Error, GroupId, NodeId, Set, Term, sqlstate};
 
 use super::active::Stage;
+use super::transactions::watches::Watches;
 use super::work::Origin;
 use super::{Context, Effect, GroupLeader, READY, RequestId};
 
@@ -51,6 +52,7 @@ impl GroupLeader {
         self.end_transactions(None);
         self.drop_shard_state();
         self.recent.stop();
+        self.watches = Watches::default();
         let is_stranded = |stage: &Stage| {
             matches!(
                 stage,

@@ -183,6 +183,8 @@ pub fn procedure(oid: u32) -> Option<&'static Procedure> {
 pub const FIRST_OF_OURS: u32 = 9000;
 /// The function that builds `json` from a row's field names and values.
 pub const ROW_TO_JSON: u32 = 9100;
+/// `phantom.lock_token()`
+pub const LOCK_TOKEN: u32 = 9304;
 /// `doc['key'][0]`: the `jsonb`, then the subscripts.
 pub const JSONB_SUBSCRIPT: u32 = 9700;
 /// `SET doc['key'] = value`: the `jsonb`, the value, then the subscripts.

@@ -43,6 +43,8 @@ pub struct Draws {
     pub(crate) clock_ms: Option<i64>,
     /// `phantom.row_version()`: set while a point plan returns a stored row.
     pub(crate) row_version: Cell<Option<i64>>,
+    /// `phantom.lock_token()`: set by the leader that reads the rows of a point plan.
+    pub(crate) lock_token: Option<i64>,
     wall_clock: WallClock,
 }
 
@@ -103,6 +105,11 @@ impl Draws {
     /// Sets the version of the row that is being returned.
     pub fn set_row_version(&self, version: Option<u64>) {
         self.row_version.set(version.map(u64::cast_signed));
+    }
+
+    /// Sets the value of `phantom.lock_token()`.
+    pub fn set_lock_token(&mut self, token: u64) {
+        self.lock_token = Some(token.cast_signed());
     }
 
     /// Sets the sessions that the evaluation can signal.
@@ -168,6 +175,7 @@ impl Default for Draws {
             sessions: None,
             clock_ms: None,
             row_version,
+            lock_token: None,
             wall_clock: WallClock(None),
         }
     }

@@ -58,3 +58,9 @@ pub(crate) const ROW_VERSION: Kernel =
             Error::unsupported("phantom.row_version() outside a SELECT by primary key")
         })
     });
+
+/// `phantom.lock_token()`
+pub(crate) const LOCK_TOKEN: Kernel = Kernel::scalar(|_, cx| {
+    let what = "phantom.lock_token() outside a plain SELECT by primary key at the leader";
+    cx.draws.lock_token.map(Datum::Int8).ok_or_else(|| Error::unsupported(what))
+});

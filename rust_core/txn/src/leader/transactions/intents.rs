@@ -251,12 +251,13 @@ impl GroupLeader {
         self.latch(context, request);
     }
 
-    /// The name of the table whose rows the request locks with NOWAIT, if any.
+    /// The name of the table whose rows the request locks with NOWAIT or watches, if any.
     fn will_not_wait(&self, request: RequestId) -> Option<String> {
         match &self.active.get(&request)?.job {
             Job::Point(job) => {
-                job.lock().filter(|lock| lock.taken == WhenTaken::Fail)?;
-                job.tables().first().map(|table| table.name.clone())
+                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WhenTaken::Fail);
+                let table = job.tables().first().filter(|_| is_nowait || job.watches_locks());
+                table.map(|table| table.name.clone())
             }
             Job::Steps(job) => {
                 let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;

@@ -18,6 +18,7 @@ mod reads;
 mod recent;
 pub mod schema;
 pub mod snapshots;
+pub mod watches;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant};

@@ -3,6 +3,7 @@
 
 use super::{Procedure, immutable, stable};
 use crate::TypeId as T;
+use crate::catalog::LOCK_TOKEN;
 use crate::functions::cache;
 
 /// By OID.
@@ -11,4 +12,5 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(9301, "phantom.kv_add", &[T::BYTEA, T::INT8], T::BYTEA, cache::KV_ADD),
     stable(9302, "phantom.clock", &[], T::INT8, cache::CLOCK),
     stable(9303, "phantom.row_version", &[], T::INT8, cache::ROW_VERSION),
+    stable(LOCK_TOKEN, "phantom.lock_token", &[], T::INT8, cache::LOCK_TOKEN),
 ];
