@@ -5,7 +5,7 @@ import operator
 from collections.abc import Callable
 from functools import reduce
 
-from phantomdb.server.redis.scripts import msgpack, structs
+from phantomdb.server.redis.scripts import cmsgpack, structs
 from phantomdb.server.redis.scripts.interpreter import ScriptError, Value
 from phantomdb.server.redis.scripts.messages import sha1_of
 from phantomdb.server.redis.scripts.values import as_number, as_string, decode_json, encode_json
@@ -70,14 +70,14 @@ def compute(library: bytes, name: bytes, arguments: list[Value]) -> list[Value]:
         case b"redis", b"sha1hex", [text]:
             return [sha1_of(as_string(text)).encode()]
         case b"cmsgpack", b"pack", [_, *_]:
-            return [msgpack.pack(arguments)]
+            return [cmsgpack.pack(arguments)]
         case b"cmsgpack", b"unpack", [data, *_]:
-            return msgpack.unpack(as_string(data))[1]
+            return cmsgpack.unpack(as_string(data))[1]
         case b"cmsgpack", b"unpack_one", [data, *rest]:
             return compute(library, b"unpack_limit", [data, 1, *rest])
         case b"cmsgpack", b"unpack_limit", [data, limit, *rest]:
             offset = _integer(rest[0]) if rest else 0
-            following, values = msgpack.unpack(as_string(data), offset, _integer(limit))
+            following, values = cmsgpack.unpack(as_string(data), offset, _integer(limit))
             return [following, *values]
         case b"struct", b"pack", [layout, *values]:
             return [structs.pack(layout, values)]
