@@ -12,6 +12,7 @@ import pytest
 from celery import chord
 from kit import celery_tasks
 from kit.cluster import WAIT_S, running_cluster, wait_until
+from kit.gauges import metric
 from kit.key_shards import a_follower, create_key_table, kill_a_shard_leader
 from kit.resp import Raw, client
 
@@ -111,6 +112,10 @@ def test_a_stream_and_its_group_survive_and_no_ttl_ends_early_after_an_outage(tm
             assert raw("XINFO", "STREAM", "x", "FULL", "COUNT", 0) == before
             began = time.monotonic()
             assert raw("SET", "lock", 1, "NX", "PX", 10_000) == "+OK"
+            assert raw("PSETEX", "long", 60_000, 1) == "+OK"
+            assert 60_000 - 1_000 * (time.monotonic() - began) - 60 < int(raw("PTTL", "long")[1:])
+            assert int(raw("PTTL", "long")[1:]) <= 60_001
+            assert metric(node, "phantomdb_resp_shortcut_commands_total") >= 4
             wait_until(node, "the lock expires", lambda: raw("EXISTS", "lock") == ":0")
             assert time.monotonic() - began >= 10
 

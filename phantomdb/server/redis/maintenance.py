@@ -36,7 +36,6 @@ class Maintenance:
         self._sweeper = Sweeper(pool, store)
         self._evictor = Evictor(pool, store, self._uses, self._sweeper.large_bytes)
         self._reported_bytes = 0
-        self._is_clock_fast = False
         self._changed = trio.Event()
         peers.handlers |= {"report": self._on_report, "settings": self._on_settings}
         peers.handlers["uses"] = self._on_uses
@@ -111,17 +110,14 @@ class Maintenance:
 
     def _configure(self, *, is_full: bool) -> None:
         self._store.is_full = is_full and self.settings.limit.size_bytes > 0
-        # The shortcut cannot lengthen a time to live, so it leaves writes to Python then too.
-        defers_writes = self._store.is_full or self._is_clock_fast
-        self._resp.configure(is_full=defers_writes, tracks_uses=self._tracks_uses())
+        self._resp.configure(is_full=self._store.is_full, tracks_uses=self._tracks_uses())
         self._store.touch = self._resp.touch if self._tracks_uses() else None
 
     def _watch_clock(self) -> None:
+        """Tell the shortcut the clock's gain. That shrinks, so a late value is safe."""
         clock = self._store.clock
         clock.observe(trio.current_time())
-        if self._is_clock_fast != (clock.gain_ms() > 0):
-            self._is_clock_fast = not self._is_clock_fast
-            self._configure(is_full=self._store.is_full)
+        self._resp.set_clock_gain(clock.gain_ms())
 
     async def _uses(self, ids: list[bytes]) -> list[tuple[int, int]]:
         """Return each key's latest use and highest frequency on any node."""
