@@ -1,5 +1,6 @@
 """Keys that are rows of tables or follow them, the rights of roles, and the sweeper."""
 
+import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,6 +13,9 @@ from kit.resp import Raw, client, login_role, memory_limit
 from phantomdb.server.node.world import RealWorld
 from phantomdb.server.redis.store.tables import SHARDS, shard_of
 from phantomdb.tools.processes import free_ports
+
+#: The node remembers a key's misses for ten seconds, so tests of fills take rows of their own.
+UNUSED_IDS = itertools.count(1_000)
 
 
 @pytest.fixture
@@ -108,18 +112,57 @@ def test_only_a_fill_after_a_miss_of_an_existing_row_is_kept(raw, db, things):
 
 
 @pytest.mark.parametrize(
-    "steps", ["write miss fill rollback", "miss write fill rollback", "write miss rollback fill"]
+    "write",
+    [
+        "UPDATE {t} SET r = 'never' WHERE id = {id}",
+        "UPDATE {t} SET stock = 9 WHERE stock = 77",
+        "DELETE FROM {t} WHERE id = {id}; INSERT INTO {t} (id, r) VALUES ({id}, 'never')",
+        "TRUNCATE {t}; INSERT INTO {t} (id, r) VALUES ({id}, 'never')",
+    ],
+    ids=["by key", "by scan", "replace", "truncate"],
 )
-def test_a_fill_is_dropped_if_a_writer_holds_the_row(raw, db, things, steps):
-    actions = {
-        "write": lambda: db.execute(f"BEGIN; UPDATE {things} SET r = 'never' WHERE id = 1"),
-        "miss": lambda: raw("GET", "view:1"),
-        "fill": lambda: raw("SET", "view:1", "never"),
-        "rollback": lambda: db.execute("ROLLBACK"),
-    }
-    for step in steps.split():
-        actions[step]()
-    assert raw("GET", "view:1") == "$-1"
+def test_a_fill_is_dropped_if_the_row_was_locked_since_its_miss(raw, db, things, write):
+    for steps in (
+        "miss fill",
+        "write rollback miss fill",
+        "write miss fill rollback",
+        "miss write fill rollback",
+        "write miss rollback fill",
+        "miss write rollback fill",
+    ):
+        key = f"view:{(row := next(UNUSED_IDS))}"
+        db.execute(f"INSERT INTO {things} (id, stock) VALUES ({row}, 77)")
+        sql = {"write": "BEGIN; " + write.format(t=things, id=row), "rollback": "ROLLBACK"}
+        commands = {"miss": ("GET", key), "fill": ("SET", key, "page")}
+        for step in steps.split():
+            db.execute(sql[step]) if step in sql else raw(*commands[step])
+        assert raw("GET", key) == (b"page" if steps.endswith("miss fill") else "$-1"), steps
+
+
+def test_a_fill_is_kept_while_other_rows_are_written_and_statistics_collected(raw, db, things):
+    key = f"view:{(row := next(UNUSED_IDS))}"
+    db.execute(f"INSERT INTO {things} (id) VALUES ({row})")
+    assert raw("GET", key) == "$-1"
+    db.execute(f"ANALYZE {things}")
+    with db.transaction():
+        db.execute(f"UPDATE {things} SET stock = 1 WHERE id = 1")
+        assert raw.pipeline([["SET", key, "page"], ["GET", key]]) == ["+OK", b"page"]
+
+
+@pytest.mark.slow
+def test_a_fill_is_dropped_while_a_large_transaction_has_written_its_row(raw, db, things):
+    written, other = next(UNUSED_IDS), next(UNUSED_IDS)
+    db.execute(f"INSERT INTO {things} (id) VALUES ({written}), ({other})")
+    with db.transaction(force_rollback=True):
+        # Beyond a size, a transaction's writes are stored at once, and hold no locks.
+        db.execute(
+            f"INSERT INTO {things} (id, data) "
+            "SELECT -it, repeat('x', 100000)::bytea FROM generate_series(1, 100) it"
+        )
+        db.execute(f"UPDATE {things} SET data = repeat('y', 3000000)::bytea WHERE id = {written}")
+        for key in (f"view:{written}", f"view:{other}"):
+            assert raw.pipeline([["GET", key], ["SET", key, "page"]]) == ["$-1", "+OK"]
+    assert raw("MGET", f"view:{written}", f"view:{other}") == ["$-1", b"page"]
 
 
 def test_a_fill_needs_a_miss_on_its_own_connection(cache_node, raw, db, things):

@@ -76,7 +76,7 @@ class CacheService:
         misses = Misses(trio.current_time() + FILL_S * is_restart)
         store = Store(
             tables,
-            Bindings(pool, misses),
+            Bindings(pool, misses, is_upgraded),
             random,
             ExpiryClock(self._clock_lag_ms),
             waiters.on_created,

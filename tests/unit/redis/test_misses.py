@@ -12,7 +12,7 @@ from phantomdb.server.redis.store.bindings import FILL_S, Misses
         st.tuples(
             st.sampled_from([1, 2]),
             st.sampled_from([b"a", b"b"]),
-            st.sampled_from([None, 1, 2, 3]),
+            st.sampled_from([None, (1, 7), (1, 8), (2, 7)]),
             st.integers(0, 8),
         )
     )

@@ -4,15 +4,15 @@ A *bound* key is a row (`commands/rows.py`). A *followed* key is a string that i
 version of its row, and is visible only while the row has that version.
 
 An application computes a followed value between a miss and its SET, the *fill*. A fill is kept only
-if its own connection has missed, and the row has not changed since. The row must not be locked for
-writing at the miss or at the fill either: a writer may compute the value from changes that it never
-commits. A pool may lend the connection to another thread, so the recent misses of all connections
-must have seen the same version.
+if its own connection has missed, and the row has not changed since. The row must not have been
+locked for writing at any time in between either: a writer may compute the value from changes that
+it never commits. A pool may lend the connection to another thread, so the recent misses of all
+connections must have seen the same state of the row.
 """
 
 import math
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import trio
 
@@ -26,6 +26,9 @@ from phantomdb.server.redis.store.entry import Entry
 #: How long a miss is remembered.
 FILL_S = 10.0
 MISSES_MAX = 200_000
+
+#: A row's version and its `phantom.lock_token()`; `None` for a missing or a locked row.
+RowState = tuple[int, int] | None
 
 
 def table_of(binding: Binding) -> str:
@@ -53,17 +56,17 @@ def as_text(data: bytes) -> str | None:
 
 
 class Misses:
-    """The row versions that recent misses have seen; `None` is a missing or a locked row."""
+    """The states of rows that recent misses have seen."""
 
     def __init__(self, unknown_until: float) -> None:
         """No fill is accepted before `unknown_until`, because earlier misses were forgotten."""
         self._unknown_until = unknown_until
-        #: By key, the time of the last miss at each version. The key missed longest ago is first.
-        self._seen: OrderedDict[bytes, dict[int | None, float]] = OrderedDict()
+        #: By key, the time of the last miss in each state. The key missed longest ago is first.
+        self._seen: OrderedDict[bytes, dict[RowState, float]] = OrderedDict()
         #: By connection and key, the time of the last miss. The oldest is first.
         self._own: OrderedDict[tuple[int, bytes], float] = OrderedDict()
 
-    def record(self, connection: int, key: bytes, version: int | None, now: float) -> None:
+    def record(self, connection: int, key: bytes, state: RowState, now: float) -> None:
         """Remember a miss."""
         seen, own = self._seen, self._own
         own.pop((connection, key), None)
@@ -77,24 +80,26 @@ class Misses:
         if key not in seen and len(seen) >= MISSES_MAX:
             self._unknown_until = now + FILL_S
             return
-        # The newest other version blocks fills for as long as all older ones would.
-        others = [(at, it) for it, at in seen.pop(key, {}).items() if it != version]
+        # The newest other state blocks fills for as long as all older ones would.
+        others = [(at, it) for it, at in seen.pop(key, {}).items() if it != state]
         latest = sorted(others, key=lambda other: other[0])[-1:]
-        seen[key] = {it: at for at, it in latest} | {version: now}
+        seen[key] = {it: at for at, it in latest} | {state: now}
 
-    def allows_fill(self, connection: int, key: bytes, version: int | None, now: float) -> bool:
-        """Whether a connection has just missed a key, and all recent misses saw `version`."""
+    def allows_fill(self, connection: int, key: bytes, state: RowState, now: float) -> bool:
+        """Whether a connection has just missed a key, and all recent misses saw `state`."""
         if now > self._own.get((connection, key), -math.inf) + FILL_S:
             return False
         recent = [it for it, at in self._seen.get(key, {}).items() if now <= at + FILL_S]
         # A missing row has no version, so it could have existed in between.
-        return version is not None and recent == [version] and now >= self._unknown_until
+        return state is not None and recent == [state] and now >= self._unknown_until
 
 
 class Bindings:
     """The current prefixes."""
 
-    def __init__(self, pool: Pool, misses: Misses) -> None:
+    def __init__(self, pool: Pool, misses: Misses, is_upgraded: Callable[[], bool]) -> None:
+        """`is_upgraded` returns whether all members have `phantom.lock_token()`."""
+        self._is_upgraded = is_upgraded
         self._pool = pool
         self._misses = misses
         self.bound: dict[bytes, Binding] = {}
@@ -134,30 +139,30 @@ class Bindings:
 
     async def on_miss(self, entry: Entry, connection: int) -> None:
         """Record that a client was told that a followed key is missing."""
-        version = entry.row_version
-        if version is not None and await self._is_locked(entry.key):
-            version = None
-        self._misses.record(connection, entry.key, version, trio.current_time())
+        state = await self._state(entry)
+        self._misses.record(connection, entry.key, state, trio.current_time())
 
     async def accept_fill(self, entry: Entry, connection: int) -> bool:
         """Tie a followed key's new value to its row, or delete it if it may be stale."""
-        version, now = entry.row_version, trio.current_time()
-        is_current = self._misses.allows_fill(connection, entry.key, version, now)
-        if is_current and not await self._is_locked(entry.key):
-            entry.follows = version
+        state = await self._state(entry)
+        if self._misses.allows_fill(connection, entry.key, state, trio.current_time()):
+            entry.follows = entry.row_version
         else:
             entry.reset()
         return entry.exists
 
-    async def _is_locked(self, key: bytes) -> bool:
-        """Whether a transaction holds a followed key's row, which exists, for writing."""
+    async def _state(self, entry: Entry) -> RowState:
+        if entry.row_version is None:
+            return None
+        # An older leader can only tell whether the row is locked now.
+        probe = ("phantom.lock_token()",) if self._is_upgraded() else ("0", "FOR SHARE NOWAIT")
         try:
-            await self._select(key, "1", "FOR SHARE NOWAIT")
+            rows = await self._select(entry.key, *probe)
         except PhantomError as error:
             if error.sqlstate in LOCK_TIMEOUT or error.sqlstate in CONFLICT:
-                return True
+                return None
             raise
-        return False
+        return (entry.row_version, rows[0][0]) if rows else None
 
     async def _row_version(self, key: bytes) -> int | None:
         try:
