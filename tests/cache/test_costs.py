@@ -1,8 +1,12 @@
 """Commands read as many rows as Redis documents steps, and a pipeline shares its commits."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from kit.gauges import metric
 from kit.resp import Raw, frame
+
+from phantomdb.server.redis.store.tables import SHARDS
 
 READ = "phantomdb_keys_read_total"
 #: Each reads a bounded number of rows, or few more for each level of a tree. N is half the size.
@@ -70,19 +74,49 @@ def test_the_first_member_is_found_without_passing_those_that_were_removed(cache
     assert rows_read(cache_node, raw, "ZRANGEBYSCORE z -inf +inf LIMIT 0 1", 0) < 400
 
 
-@pytest.mark.parametrize("words", [("SET",), ("HSET", "field")], ids=lambda it: it[0])
-def test_concurrent_pipelines_take_about_one_commit_each(cache_node, raw, words):
-    def commits():
-        paths = ("one_group", "several_groups")
-        return sum(metric(cache_node, f'phantomdb_commits_total{{path="{it}"}}') for it in paths)
+@pytest.fixture(params=[1, 4], ids=["one shard", "four shards"])
+def database(request, raw, db):
+    """Select a database whose tables have a number of shards, and give its number."""
+    raw.pipeline([["CONFIG", "SET", "key-shards", request.param], ["SELECT", 7], ["HLEN", "none"]])
+    raw("CONFIG", "SET", "key-shards", SHARDS)
+    yield 7
+    db.execute("DROP TABLE kv.keys7, kv.items7")
 
-    raw("HSET", "warm", "f", 1)
+
+def commits(node):
+    paths = ("one_group", "several_groups")
+    return sum(metric(node, f'phantomdb_commits_total{{path="{it}"}}') for it in paths)
+
+
+@pytest.mark.parametrize("words", [("SET",), ("HSET", "field")], ids=lambda it: it[0])
+def test_concurrent_pipelines_take_about_one_commit_each(cache_node, raw, database, words):
     with Raw(cache_node.resp.port) as other:
-        before = commits()
+        other("SELECT", database)
+        before = commits(cache_node)
         for start in range(0, 320, 32):
             for at, client in enumerate((raw, other)):
                 keys = range(start + 16 * at, start + 16 * at + 16)
                 client.socket.sendall(b"".join(frame(words[0], k, *words[1:], 1) for k in keys))
             assert len({it.read() for it in (raw, other) for _ in range(16)}) == 1
-    assert 10 <= commits() - before <= 25
-    assert raw("DBSIZE") == ":321"
+    assert 10 <= commits(cache_node) - before <= 25
+    assert raw("DBSIZE") == ":320"
+
+
+def test_no_reader_sees_a_later_set_of_a_pipeline_without_the_earlier(cache_node, raw, database):
+    def write(name):
+        with Raw(cache_node.resp.port) as writer:
+            writer("SELECT", database)
+            for value in range(1, 31):
+                sets = [["SET", f"{name}{at % 8}", 2 * value + at // 8] for at in range(12)]
+                assert set(writer.pipeline(sets)) == {"+OK"}
+
+    def values(name):
+        found = raw("MGET", *(f"{name}{at}" for at in range(8)))
+        return [0 if it == "$-1" else int(it) for it in found]
+
+    with ThreadPoolExecutor(4) as pool:
+        writing = [pool.submit(write, name) for name in "abcd"]
+        while not all(it.done() for it in writing):
+            assert (seen := values("a")) == sorted(seen, reverse=True)
+    assert [it.result() for it in writing] == [None] * 4
+    assert [values(name) for name in "abcd"] == [[61] * 4 + [60] * 4] * 4
