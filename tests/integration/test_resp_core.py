@@ -114,6 +114,34 @@ def test_a_rows_version_changes_with_its_own_writes_alone(db):
         db.execute("SELECT phantom.row_version() FROM versioned")
 
 
+@pytest.mark.parametrize("shards", [0, 4], ids=["local", "distributed"])
+def test_a_lock_token_changes_with_write_locks_on_its_row_alone(bridge, db, shards):
+    table = f"watched{shards}"
+    db.execute(f"CREATE TABLE {table} (k int PRIMARY KEY, v int)")
+    if shards:
+        db.execute(f"SELECT create_distributed_table('{table}', 'k', shard_count => {shards})")
+    db.execute(f"INSERT INTO {table} SELECT it, it FROM generate_series(1, 9) it")
+    token = f"SELECT phantom.lock_token() FROM {table} WHERE k = 1"
+    first = db.execute(token).fetchone()
+    with session(bridge) as other:
+        with other.transaction():
+            other.execute(f"UPDATE {table} SET v = 0 WHERE k > 1")
+            other.execute(f"SELECT FROM {table} WHERE k = 1 FOR SHARE")
+            assert db.execute(token).fetchone() == first
+        with other.transaction(force_rollback=True):
+            other.execute(f"UPDATE {table} SET v = 0 WHERE v = 1")
+            with pytest.raises(psycopg.errors.LockNotAvailable):
+                db.execute(token)
+    assert first != db.execute(token).fetchone() == db.execute(token).fetchone()
+    for misuse in (
+        token.replace("k = 1", "v = 1"),
+        f"{token} FOR SHARE",
+        token.partition("FROM")[0],
+    ):
+        with pytest.raises(psycopg.errors.FeatureNotSupported):
+            db.execute(misuse)
+
+
 # The shortcut.
 
 
