@@ -203,8 +203,8 @@ class Reactor:
     def check(self) -> None:
         """Raise the `CoreError` that ended the thread, if any."""
 
-    def status(self) -> bytes:
-        """Return CBOR: a map for each group, with its replicas as far as they are known."""
+    def status(self, since: int) -> bytes:
+        """Return CBOR: [version, [status..], [dropped group..]] of the changes after a version."""
 
     def stats(self) -> bytes:
         """Return CBOR: counters and sizes of engine, log, sessions, by name."""

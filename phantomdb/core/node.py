@@ -24,7 +24,7 @@ from phantomdb.core.resp import Resp
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.core.security import KnownRole
 from phantomdb.core.sql import SqlSession
-from phantomdb.core.status import GroupStatus, LockWait, Members, Step, decode_status
+from phantomdb.core.status import GroupStatus, LockWait, Members, StatusCache, Step
 
 #: Every node has the groups up to this number.
 _EVERYWHERE = 2
@@ -80,9 +80,7 @@ class Node:
         self.members: dict[int, tuple[str, str]] = {n: (name, at) for n, name, at in members}
         #: The bootstrap record: the message that formed the cluster. Empty if none is stored.
         self.bootstrap_record: bytes = bootstrap_record
-        #: The last status, encoded and decoded. Cached because it is read often, is constant
-        #: on an idle node, and takes time to decode for each group.
-        self._status: tuple[bytes, list[GroupStatus]] = (b"", [])
+        self._status = StatusCache(self._core.status)
         #: Colocation set to the group that holds its rows.
         self.groups: dict[int, int] = {of: group for of, [[group, _]] in cbor2.loads(placement)}
 
@@ -166,18 +164,15 @@ class Node:
 
     def status(self) -> list[GroupStatus]:
         """Return the status of every group."""
-        encoded = self._core.status()
-        if encoded != self._status[0]:
-            self._status = encoded, decode_status(encoded)
-        return list(self._status[1])
+        return list(self._status.groups().values())
 
     def group(self, number: int) -> GroupStatus:
         """Return the status of one group."""
-        return next(group for group in self.status() if group.id == number)
+        return self._status.groups()[number]
 
     def find_group(self, number: int) -> GroupStatus | None:
         """Return the status of one group, or `None` if this node has no replica of it."""
-        return next((group for group in self.status() if group.id == number), None)
+        return self._status.groups().get(number)
 
     def stats(self) -> dict[str, int]:
         """Return counters and sizes by name."""

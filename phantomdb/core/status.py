@@ -4,7 +4,7 @@ The core encodes the status (`encode_status` in `rust_core/node/src/control.rs`)
 the same names and order there, here, and in the report that an operator requests with a signal.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -180,9 +180,24 @@ class LockWait:
     blockers: frozenset[int]
 
 
-def decode_status(encoded: bytes) -> list[GroupStatus]:
-    """Decode the status of all groups from the core's CBOR."""
-    return [_group(group) for group in cbor2.loads(encoded)]
+class StatusCache:
+    """The decoded status of all groups. A call decodes only those that have changed."""
+
+    def __init__(self, changes_since: Callable[[int], bytes]) -> None:
+        self._changes_since = changes_since
+        self._version = 0
+        self._groups: dict[int, GroupStatus] = {}
+
+    def groups(self) -> Mapping[int, GroupStatus]:
+        """Return the groups by id, in ascending order. The next call may change the mapping."""
+        self._version, changed, dropped = cbor2.loads(self._changes_since(self._version))
+        for group in dropped:
+            self._groups.pop(group, None)
+        has_new = any(fields["id"] not in self._groups for fields in changed)
+        self._groups.update((fields["id"], _group(fields)) for fields in changed)
+        if has_new:
+            self._groups = dict(sorted(self._groups.items()))
+        return self._groups
 
 
 def _group(fields: dict[str, Any]) -> GroupStatus:

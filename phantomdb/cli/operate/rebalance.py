@@ -136,7 +136,8 @@ def follow(api: Remote, admins: Sequence[Admin], is_done: Callable[[Json], bool]
                     return reply
                 answered_ns = clock.monotonic_ns()
                 if (job := reply["job"]) and job["state"] == "running":
-                    show(job["moves_done"], job["moves_total"], _copied(job))
+                    note = "; ".join(filter(None, [_copied(job), reply["waiting"]]))
+                    show(job["moves_done"], job["moves_total"], note)
                 elif reply["waiting"]:
                     show(0, 0, f"waiting: {reply['waiting']}")
             clock.sleep(POLL_S)

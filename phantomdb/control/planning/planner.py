@@ -2,7 +2,8 @@
 
 A statement that stays in one shard goes there whole. Otherwise the outermost query that can be
 split is cut, and the same is tried for the queries that remain. Whatever is not cut *spans*: the
-gateway reads it from all shards, which is always right.
+gateway reads it from all shards, which is always right. A statement that writes or locks rows is
+only pruned.
 """
 
 from dataclasses import dataclass, replace
@@ -71,7 +72,13 @@ def plan(query: Query, facts: Facts) -> Plan:
     """Return the distributed plan of a statement."""
     if len(query.tables()) > SCANS_MAX:
         return Plan(None, f"the statement has more than {SCANS_MAX} scans")
+    if any(it.takes_locks for it in query.walk()):
+        return Plan(None, "the statement locks rows", _pins(pruning.analyze(query, facts)))
     return _Planner(query, facts).plan()
+
+
+def _pins(scans: pruning.Scans) -> tuple[tuple[int, Values], ...]:
+    return tuple(sorted(scans.pins.items(), key=lambda pin: pin[0]))
 
 
 class _Planner:
@@ -93,7 +100,7 @@ class _Planner:
         return Plan(
             gateway if self._fragments else None,
             next(iter(self._reasons), "no part of the query can be divided"),
-            tuple(sorted(self._scans.pins.items(), key=lambda pin: pin[0])),
+            _pins(self._scans),
             tuple(self._fragments),
         )
 

@@ -51,6 +51,13 @@ def next_step(wanted: Wanted, actual: Actual) -> tuple[Action, int] | None:
     return None
 
 
+def awaited(wanted: Wanted, actual: Actual) -> frozenset[int]:
+    """Return the nodes that must catch up before a group can take its next step."""
+    if next_step(wanted, actual) is not None:
+        return frozenset()
+    return (wanted.voters | wanted.learners) - actual.ready
+
+
 def _promotion(incoming: frozenset[int], actual: Actual) -> tuple[Action, int] | None:
     ready = incoming & actual.ready
     # Two voters tolerate no failure, so a sole voter waits until all can follow at once.

@@ -71,9 +71,9 @@ class CoreConnection:
         """Return the core's counters, as CBOR."""
         return self._query("stats")
 
-    def status(self) -> Any:
-        """Return the status of all groups, as CBOR."""
-        return self._query("status")
+    def status(self, since: int) -> Any:
+        """Return the status of the groups that have changed after a version, as CBOR."""
+        return self._query("status", since)
 
     def sql(self, token: int, command: bytes) -> None:
         """Open, use or close an internal session."""

@@ -11,6 +11,7 @@ from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.core.node import Node
 from phantomdb.core.remote.reactor import RemoteReactor
 from phantomdb.core.resp import Resp
+from phantomdb.core.status import StatusCache
 
 #: For how long the core's counters are not read again.
 _STATS_S = 0.05
@@ -33,7 +34,7 @@ class RemoteNode(Node):
         self.cluster, self.id, self.incarnation = identity
         self._members = members
         self._wall_ns = wall_ns
-        self._status = (b"", [])
+        self._status = StatusCache(self._core.status)
         self._stats: dict[str, int] = {}
         self._stats_until = -math.inf
 

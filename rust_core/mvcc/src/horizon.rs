@@ -269,6 +269,11 @@ impl Horizon {
         self.0.lock().records.get(&group).map_or_else(Vec::new, Records::pending)
     }
 
+    /// The number of pending intents in all groups.
+    pub fn pending_count(&self) -> usize {
+        self.0.lock().records.values().map(|records| records.pending().len()).sum()
+    }
+
     /// The aborted intents of a group, sorted.
     pub fn aborted(&self, group: GroupId) -> Arc<[u64]> {
         self.0.lock().records.get(&group).map_or_else(Arc::default, Records::aborted)

@@ -119,46 +119,43 @@ pub fn encode_identity(replication: &Replication) -> Vec<u8> {
     bytes
 }
 
-/// Writes an array of maps, one a group.
-pub fn encode_status(groups: &[Status]) -> Vec<u8> {
+/// Writes the status of a group, as a map.
+pub fn encode_status(status: &Status) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let mut write = || -> Written {
-        out.array(groups.len() as u64)?;
-        for status in groups {
-            let group = &status.group;
-            out.map(17)?;
-            out.str("id")?.u64(group.gid.0)?;
-            out.str("leader")?.u32(group.leader.0)?;
-            out.str("term")?.u64(group.term.0)?;
-            out.str("role")?.str(&format!("{:?}", group.role).to_lowercase())?;
-            out.str("commit")?.u64(group.commit.0)?;
-            out.str("applied")?.u64(group.applied.0)?;
-            out.str("hash")?.u64(status.mark.hash)?;
-            out.str("too_far_behind")?.bool(group.too_far_behind)?;
-            out.str("members")?.array(group.members.len() as u64)?;
-            for member in &group.members {
-                out.map(9)?.str("node")?.u32(member.node.0)?;
-                out.str("matched")?.u64(member.matched.0)?;
-                out.str("applied")?.u64(member.applied.0)?;
-                out.str("too_far_behind")?.bool(member.too_far_behind)?;
-                out.str("is_voter")?.bool(member.is_voter)?;
-                out.str("is_heard")?.bool(member.is_heard)?;
-                out.str("is_caught_up")?.bool(member.is_caught_up)?;
-                let sent = status.sent.iter().find(|(node, _)| *node == member.node);
-                let sent = sent.map(|(_, progress)| *progress).unwrap_or_default();
-                out.str("sent_bytes")?.u64(sent.done_bytes)?;
-                out.str("snapshot_bytes")?.u64(sent.total_bytes)?;
-            }
-            out.str("position")?.u64(status.mark.bytes)?;
-            write_members(&group.list, out.str("membership")?)?;
-            write_members(&group.committed_list, out.str("committed")?)?;
-            out.str("replica")?.u32(group.replica.0)?;
-            out.str("can_change")?.bool(group.can_change)?;
-            out.str("is_installing")?.bool(group.is_installing)?;
-            out.str("installed_bytes")?.u64(status.installed.done_bytes)?;
-            out.str("snapshot_bytes")?.u64(status.installed.total_bytes)?;
+        let group = &status.group;
+        out.map(17)?;
+        out.str("id")?.u64(group.gid.0)?;
+        out.str("leader")?.u32(group.leader.0)?;
+        out.str("term")?.u64(group.term.0)?;
+        out.str("role")?.str(&format!("{:?}", group.role).to_lowercase())?;
+        out.str("commit")?.u64(group.commit.0)?;
+        out.str("applied")?.u64(group.applied.0)?;
+        out.str("hash")?.u64(status.mark.hash)?;
+        out.str("too_far_behind")?.bool(group.too_far_behind)?;
+        out.str("members")?.array(group.members.len() as u64)?;
+        for member in &group.members {
+            out.map(9)?.str("node")?.u32(member.node.0)?;
+            out.str("matched")?.u64(member.matched.0)?;
+            out.str("applied")?.u64(member.applied.0)?;
+            out.str("too_far_behind")?.bool(member.too_far_behind)?;
+            out.str("is_voter")?.bool(member.is_voter)?;
+            out.str("is_heard")?.bool(member.is_heard)?;
+            out.str("is_caught_up")?.bool(member.is_caught_up)?;
+            let sent = status.sent.iter().find(|(node, _)| *node == member.node);
+            let sent = sent.map(|(_, progress)| *progress).unwrap_or_default();
+            out.str("sent_bytes")?.u64(sent.done_bytes)?;
+            out.str("snapshot_bytes")?.u64(sent.total_bytes)?;
         }
+        out.str("position")?.u64(status.mark.bytes)?;
+        write_members(&group.list, out.str("membership")?)?;
+        write_members(&group.committed_list, out.str("committed")?)?;
+        out.str("replica")?.u32(group.replica.0)?;
+        out.str("can_change")?.bool(group.can_change)?;
+        out.str("is_installing")?.bool(group.is_installing)?;
+        out.str("installed_bytes")?.u64(status.installed.done_bytes)?;
+        out.str("snapshot_bytes")?.u64(status.installed.total_bytes)?;
         Ok(())
     };
     write().expect(WRITES);

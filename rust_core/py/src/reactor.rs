@@ -114,8 +114,8 @@ impl Reactor {
         }
     }
 
-    fn status<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
-        Ok(PyBytes::new(py, &self.view()?.status))
+    fn status<'py>(&self, py: Python<'py>, since: u64) -> PyResult<Bound<'py, PyBytes>> {
+        Ok(PyBytes::new(py, &self.view()?.status.since(since)))
     }
 
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {

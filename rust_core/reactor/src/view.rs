@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Nanos, Timestamp};
-use phantom_node::core::NodeCore;
+use phantom_node::core::{NodeCore, StatusBoard};
 
 use crate::connections::Endings;
 
@@ -27,10 +27,10 @@ pub struct Counters {
 }
 
 /// A snapshot of a node's status at the end of a turn.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct View {
-    /// All groups, as CBOR.
-    pub status: Vec<u8>,
+    /// All groups, as of this snapshot or a later one.
+    pub status: StatusBoard,
     /// Counters and sizes of the core, as CBOR.
     pub stats: Vec<u8>,
     /// The core's latency and error distributions, as CBOR.

@@ -33,8 +33,10 @@
 /// 67108864 `regprocedure`, foreign keys whose values must be converted, hints, and functions such as `corr`
 /// 134217728 frontiers, shards that are founded again, and statement statistics
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
+/// 137438953472 statements that are pinned to a shard, and fences of many groups
 /// ```
 pub const FEATURES: u64 = 1
+    | PINNED
     | KEY_LISTS
     | SUMS
     | KEY_CASTS
@@ -61,6 +63,8 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Feature bit: statements that are pinned to a shard, and fences of many groups in one message.
+pub const PINNED: u64 = 1 << 37;
 /// Feature bit: statements by lists of composite keys, and reads of many spans of a shard.
 pub const KEY_LISTS: u64 = 268_435_456;
 /// Feature bit: foreign keys whose values must be converted, `regprocedure`, hints, and functions such as `corr`.

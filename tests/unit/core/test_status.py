@@ -4,7 +4,7 @@ from dataclasses import asdict
 
 import cbor2
 
-from phantomdb.core.status import MemberStatus, decode_status
+from phantomdb.core.status import MemberStatus, StatusCache
 
 MEMBER = {"node": 2, "matched": 9, "applied": 8, "too_far_behind": False}
 GROUP = {
@@ -29,8 +29,20 @@ GROUP = {
 
 
 def test_groups_and_their_members_are_read_and_shown_in_the_same_order() -> None:
-    [group] = decode_status(cbor2.dumps([GROUP]))
+    [group] = StatusCache(lambda _: cbor2.dumps([1, [GROUP], []])).groups().values()
     member = MemberStatus(2, 9, 8, too_far_behind=False)
     assert (group.term, group.hash, group.members) == (3, 77, (member,))
     assert (group.voters, group.membership.learners, group.committed.nodes) == ((1,), (2,), (1,))
     assert list(asdict(group)) == list(GROUP)
+
+
+def test_only_the_groups_that_have_changed_are_decoded() -> None:
+    answers = {
+        0: [3, [GROUP | {"id": it} for it in (3, 1, 2)], []],
+        3: [5, [GROUP | {"term": 4}], [2]],
+    }
+    cache = StatusCache(lambda since: cbor2.dumps(answers[since]))
+    before = dict(cache.groups())
+    after = cache.groups()
+    assert (list(before), list(after), after[1].term) == ([1, 2, 3], [1, 3], 4)
+    assert after[3] is before[3]

@@ -2,6 +2,7 @@
 
 Only what a SELECT computes is kept. The core adds the statement's tables, parameters and index
 definitions to each query that comes back, and the statement itself names the result's columns.
+A write is read as the SELECT that finds its rows and computes its values.
 """
 
 from collections.abc import Sequence
@@ -29,6 +30,7 @@ from phantomdb.control.planning.bound.tree import (
 
 FORMAT = 1
 _SELECT = [0]
+_INSERT, _UPDATE = 1, 2
 _SCAN, _JOIN, _DERIVED = range(3)
 _QUERY_FIELDS = 16
 #: The position of `with_ties`. The fields between concern writes and EXPLAIN.
@@ -135,10 +137,11 @@ def _query(raw: Raw) -> Query:
     padded = [*raw, *[()] * _QUERY_FIELDS][:_QUERY_FIELDS]
     format_, command, _, items, filter_, grouping, targets, is_distinct = padded[:8]
     sort, limit, offset, _, commons, locks, distinct_on, windows = padded[8:]
-    assert (format_, command, list(locks)) == (FORMAT, _SELECT, []), "only reads are planned"
+    assert format_ == FORMAT, "the core and the planner are of one release"
+    written = (Target(_expr(it), is_hidden=True) for it in _written_values(command))
     return Query(
         items=tuple(map(_item, items)),
-        targets=tuple(Target(_expr(it[0]), it[2]) for it in targets),
+        targets=(*(Target(_expr(it[0]), it[2]) for it in targets), *written),
         filter=_maybe(filter_),
         grouping=grouping and _grouping(grouping),
         windows=tuple(map(_window, windows)),
@@ -149,7 +152,15 @@ def _query(raw: Raw) -> Query:
         offset=_maybe(offset),
         commons=tuple(map(_common, commons)),
         with_ties=len(raw) > _WITH_TIES and raw[_WITH_TIES],
+        takes_locks=command != _SELECT or bool(locks),
     )
+
+
+def _written_values(command: Raw) -> list[Raw]:
+    """Return the expressions of an INSERT's rows, or of an UPDATE's assignments."""
+    if command[0] == _INSERT:
+        return [value for row in command[1] for value in row]
+    return [value for _, value in command[1]] if command[0] == _UPDATE else []
 
 
 def _raw_query(query: Query) -> Raw:

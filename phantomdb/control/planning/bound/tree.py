@@ -248,6 +248,8 @@ class Query:
     offset: Expr | None = None
     commons: tuple[Common, ...] = ()
     with_ties: bool = False
+    #: Whether it writes or locks the rows that it finds. Such a query is never cut.
+    takes_locks: bool = False
 
     def nodes(self) -> Iterator[Item]:
         """Yield all joins and relations of its FROM."""

@@ -11,8 +11,18 @@ from phantomdb.control.sharding.planner import Move, apply
 from phantomdb.control.sharding.policy import members
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.safety import CannotLeave, check_drain
+from phantomdb.control.sharding.steps import Action, Wanted, awaited, next_step
 
 Json = dict[str, object]
+
+_REASONS_MAX = 3
+_ACTIONS = {
+    Action.ADD_LEARNER: "add {}",
+    Action.PROMOTE: "give {} a vote",
+    Action.DEMOTE: "take the vote of {}",
+    Action.REMOVE: "remove {}",
+    Action.TRANSFER: "hand over to {}, once open transactions allow it",
+}
 
 
 def describe_nodes(survey: Survey, cluster: ClusterState, moves: Sequence[Move]) -> list[Json]:
@@ -75,6 +85,7 @@ def describe_job(survey: Survey, job: Job) -> Json:
         "started_at": job.started_at,
         "finished_at": job.finished_at or None,
         "error": job.error or None,
+        "waiting": _awaited(survey, job) if job.is_running else None,
         "moves_done": sum(task.state is Progress.FINISHED for task in job.tasks),
         "moves_total": len(job.tasks),
         "bytes_done": sizes[Progress.FINISHED] + min(sent_bytes, sizes[Progress.RUNNING]),
@@ -86,13 +97,14 @@ def describe_job(survey: Survey, job: Job) -> Json:
 def describe_status(survey: Survey, cluster: ClusterState) -> Json:
     """Return the running or last job, the drains under way, and the nodes."""
     state = survey.store.state
-    scheduled = state.running.moves(Progress.SCHEDULED).values() if state.running else ()
+    job = state.running
+    scheduled = job.moves(Progress.SCHEDULED).values() if job else ()
     return {
         "state": "running" if state.running or state.leaving else "idle",
         "paused": state.is_paused,
         "maintenance": survey.configured.known.is_paused,
         "draining": [survey.membership.nodes.name_of(node) for node in state.leaving],
-        "waiting": None if state.running else _obstacle(state.leaving, cluster),
+        "waiting": _awaited(survey, job) if job else _obstacle(state.leaving, cluster),
         "job": state.job and describe_job(survey, state.job),
         "nodes": describe_nodes(survey, cluster, [it for moves in scheduled for it in moves]),
     }
@@ -129,6 +141,31 @@ def describe_regions(survey: Survey, cluster: ClusterState) -> Json:
         "misplaced": misplaced,
         "regions": regions,
     }
+
+
+def _awaited(survey: Survey, job: Job) -> str | None:
+    """Return what the first groups of a running job wait for, if anything."""
+    leaders, hosts = survey.leaders(), survey.hosts()
+
+    def state_of(node: int) -> str:
+        name = survey.membership.nodes.name_of(node)
+        return f"{name} to copy its rows" if hosts[node].is_up else f"{name}, which is not up"
+
+    reasons = []
+    for group in job.previous:
+        placement, reported = survey.store.placements[group], survey.reports.groups.get(group)
+        wanted = Wanted(frozenset(placement.voters), frozenset(placement.learners))
+        if group not in leaders or reported is None or reported.actual is None:
+            reasons.append(f"group {group} waits for a leader")
+        elif nodes := awaited(wanted, reported.actual):
+            reasons.append(f"group {group} waits for {' and '.join(map(state_of, sorted(nodes)))}")
+        elif step := next_step(wanted, reported.actual):
+            action = _ACTIONS[step[0]].format(survey.membership.nodes.name_of(step[1]))
+            reasons.append(f"group {group} waits for its leader to {action}")
+    if not job.previous:
+        targets = {task.move.target for task in job.tasks if task.state is Progress.SCHEDULED}
+        reasons = [f"a move waits for {state_of(it)}" for it in sorted(targets & survey.excused())]
+    return "; ".join(reasons[:_REASONS_MAX]) or None
 
 
 def _obstacle(leaving: Iterable[int], cluster: ClusterState) -> str | None:

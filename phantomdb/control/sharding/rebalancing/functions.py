@@ -132,7 +132,7 @@ class ClusterFunctions:
             "done" if it.state is Progress.FINISHED else str(it.state) for it in job.tasks
         )
         running = [it for moves in job.moves(Progress.RUNNING).values() for it in moves]
-        details = {key: shown[key] for key in ("bytes_done", "bytes_total", "error")}
+        details = {key: shown[key] for key in ("bytes_done", "bytes_total", "error", "waiting")}
         details |= {
             "tasks": [describe_move(self._survey, it) for it in running],
             "task_state_counts": states,

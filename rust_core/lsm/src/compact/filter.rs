@@ -24,7 +24,8 @@ use crate::key;
 /// The garbage collection settings of one keyspace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Garbage {
-    pub rules: Vec<GcRule>,
+    /// Sorted by their spans.
+    pub rules: Arc<Vec<GcRule>>,
     /// Counts the changes of `rules`, and the purges.
     pub epoch: u64,
     pub unwanted: Unwanted,
@@ -34,6 +35,15 @@ pub(crate) struct Garbage {
 }
 
 impl Garbage {
+    /// Adds a rule, in place of one with the same span.
+    pub fn set_rule(&mut self, rule: GcRule) {
+        let rules = Arc::make_mut(&mut self.rules);
+        match rules.binary_search_by_key(&(&rule.start, &rule.end), |it| (&it.start, &it.end)) {
+            Ok(at) => rules[at] = rule,
+            Err(at) => rules.insert(at, rule),
+        }
+    }
+
     /// The timestamp up to which all versions of a key are dropped, if there is one.
     fn gone_below(&self, logical: &[u8]) -> Option<u64> {
         self.unwanted.of(logical).max(self.expired.of(logical))
@@ -58,6 +68,29 @@ impl GcRule {
     }
 }
 
+/// The rules that cover the current key. Keys ascend, so each rule is opened and closed once.
+#[derive(Default)]
+struct OpenRules {
+    /// The number of rules that have begun.
+    begun: usize,
+    open: Vec<GcRule>,
+}
+
+impl OpenRules {
+    /// Moves to a key; returns whether other rules cover it than the last one.
+    fn advance(&mut self, rules: &[GcRule], logical: &[u8]) -> bool {
+        let count = self.open.len();
+        self.open.retain(|rule| rule.covers(logical));
+        let rest = rules.get(self.begun..).unwrap_or_default();
+        let has_begun = |rule: &GcRule| rule.start.as_deref().is_none_or(|start| start <= logical);
+        let begun = rest.iter().take_while(|rule| has_begun(rule));
+        let has_closed = self.open.len() < count;
+        self.begun += begun.clone().count();
+        self.open.extend(begun.filter(|rule| rule.covers(logical)).cloned());
+        has_closed || self.open.len() != count
+    }
+}
+
 /// The filter's decision for an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -71,6 +104,7 @@ pub(crate) struct Filter {
     boundaries: Vec<u64>,
     versioned: bool,
     garbage: Garbage,
+    rules: OpenRules,
     key: Vec<u8>,
     /// The boundary that the last kept write of `key` belongs to.
     class: Option<u64>,
@@ -93,6 +127,7 @@ impl Filter {
             boundaries,
             versioned,
             garbage,
+            rules: OpenRules::default(),
             key: Vec::new(),
             class: None,
             logical: Vec::new(),
@@ -119,10 +154,12 @@ impl Filter {
             self.logical.extend_from_slice(logical);
             self.hides_older = false;
             self.gone_below = self.garbage.gone_below(logical);
-            let rules = self.garbage.rules.iter().filter(|rule| rule.covers(logical));
-            self.below = rules.clone().map(|rule| rule.below).max();
-            let void = rules.map(|rule| &rule.void).find(|void| !void.is_empty());
-            self.void = void.cloned().unwrap_or_default();
+            if self.rules.advance(&self.garbage.rules, logical) {
+                let rules = self.rules.open.iter();
+                self.below = rules.clone().map(|rule| rule.below).max();
+                let void = rules.map(|rule| &rule.void).find(|void| !void.is_empty());
+                self.void = void.cloned().unwrap_or_default();
+            }
         }
         if !self.void.is_empty() && self.void.binary_search(&key::split(key).1).is_ok() {
             self.started = true;
@@ -182,7 +219,25 @@ mod tests {
     use Verdict::{Drop, Keep, KeepAsOldest};
 
     fn of(rules: Vec<GcRule>) -> Garbage {
-        Garbage { rules, ..Garbage::default() }
+        Garbage { rules: rules.into(), ..Garbage::default() }
+    }
+
+    #[test]
+    fn a_key_is_compared_with_the_rule_of_its_own_shard_only() {
+        let mut garbage = Garbage::default();
+        for shard in (0..1_024_u16).rev() {
+            let [start, end] = [shard, shard + 1].map(|it| Some(it.to_be_bytes().to_vec()));
+            garbage.set_rule(GcRule { start, end, below: shard.into(), void: Arc::default() });
+        }
+        let mut filter = Filter::new(vec![9], true, garbage);
+        for (shard, below) in [(3_u16, Some(3)), (4, Some(4)), (900, Some(900)), (2_000, None)] {
+            for row in 0..3 {
+                let key = Target::versioned(&[&shard.to_be_bytes()[..], &[row]].concat(), 1);
+                filter.judge(key.as_bytes(), tag(1, Put), |_| false);
+                assert_eq!((filter.below, filter.rules.open.len()), (below, below.iter().len()));
+                assert_eq!(filter.rules.begun, 1_024.min(usize::from(shard) + 1));
+            }
+        }
     }
 
     #[test]

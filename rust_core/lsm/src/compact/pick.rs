@@ -193,8 +193,10 @@ fn seen(levels: &Levels, oldest: u64) -> impl Iterator<Item = (usize, &Arc<Table
 /// Whether one rule, or several adjacent ones, collect a table's whole key range up to `up_to`.
 fn is_collected(rules: &[GcRule], table: &Table, up_to: u64) -> bool {
     let (mut from, last) = table.logical_bounds();
-    while let Some(rule) = rules.iter().find(|rule| rule.below >= up_to && rule.covers(from)) {
+    // The rules are sorted, so one pass finds a chain of them.
+    for rule in rules.iter().filter(|rule| rule.below >= up_to) {
         match rule.end.as_deref() {
+            _ if !rule.covers(from) => {}
             Some(end) if end <= last => from = end,
             _ => return true,
         }

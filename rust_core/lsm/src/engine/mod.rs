@@ -66,7 +66,9 @@ pub(crate) struct Inner {
     /// The sequence number of the last write that readers see.
     visible: AtomicU64,
     commit: Mutex<Commit>,
-    snapshots: Mutex<Map<u64, usize>>,
+    snapshots: Mutex<Map<u64, snapshot::Registered>>,
+    /// The snapshots below this sequence number are detached.
+    detached_below: AtomicU64,
     manifest: Mutex<Manifest>,
     tree: Mutex<Tree>,
     /// Signalled when a job ends or becomes due; used with the `tree` mutex.
@@ -172,8 +174,7 @@ impl Engine {
         let (start, end) = (owned(span.start), owned(span.end));
         let mut tree = self.inner.tree.lock();
         let garbage = tree.garbage.entry(keyspace).or_default();
-        garbage.rules.retain(|rule| rule.start != start || rule.end != end);
-        garbage.rules.push(GcRule { start, end, below, void });
+        garbage.set_rule(GcRule { start, end, below, void });
         garbage.epoch += 1;
         Ok(())
     }

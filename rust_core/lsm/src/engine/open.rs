@@ -66,6 +66,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
             positions: state.positions.clone(),
         }),
         snapshots: Mutex::new(Map::new()),
+        detached_below: AtomicU64::new(0),
         manifest: Mutex::new(manifest),
         next_file: AtomicU64::new(state.next_file),
         tree: Mutex::new(Tree {

@@ -1,8 +1,8 @@
 //! Purges: the removal of every write in some spans, as if they had never been made.
 //!
-//! A purge first waits until the memtables of its moment are flushed and all older snapshots have
-//! ended, so that no running read loses data. Jobs then delete or rewrite each table that overlaps a
-//! span. Neither reads nor the table format know of it.
+//! A purge first waits until the memtables of its moment are flushed. It detaches all older snapshots,
+//! so that no running read loses data. Jobs then delete or rewrite each table that overlaps a span.
+//! The table format knows nothing of it.
 //!
 //! Purges are not durable. After a crash any part of a span may be left, and the caller purges again.
 
@@ -19,7 +19,7 @@ use crate::{KeySpan, Keyspace, Result};
 pub struct Purge {
     inner: Arc<Inner>,
     /// A sequence number without a write. It identifies the purge and separates the snapshots that
-    /// it waits for from later ones.
+    /// it detaches from later ones.
     seq: u64,
     /// By keyspace index.
     spans: Vec<(usize, KeySpan)>,
@@ -61,9 +61,10 @@ impl Purge {
     fn begin(&mut self) -> bool {
         let view = self.inner.view.load_full();
         let is_flushed = view.frozen.iter().all(|it| it.saved.lock().last_seq > self.seq);
-        if !is_flushed || self.inner.boundaries()[0] < self.seq {
+        if !is_flushed {
             return false;
         }
+        self.inner.detach_below(self.seq);
         let mut tree = self.inner.tree.lock();
         for (keyspace, span) in &self.spans {
             self.inner.empty[*keyspace].forget(&span.0, &span.1);

@@ -9,6 +9,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use arc_swap::Guard;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Snapshot};
@@ -190,7 +191,7 @@ impl Engine {
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
         }
-        let (merge, view) = self.inner.open(keyspace, span, d);
+        let (merge, view) = self.inner.open(at.seq().0, keyspace, span, d);
         Iter::new(merge, at.seq().0, span, d, view)
     }
 
@@ -215,7 +216,7 @@ impl Engine {
     /// dropped as soon as this returns.
     pub fn writes(&self, at: &Snapshot, k: Keyspace, span: (&[u8], &[u8])) -> Result<Writes> {
         let (keyspace, _) = self.inner.keyspace(k)?;
-        let sources = self.uncached_sources(keyspace, span, None);
+        let sources = self.uncached_sources(at, keyspace, span, None);
         Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
     }
 
@@ -228,18 +229,19 @@ impl Engine {
         span: (&[u8], &[u8]),
         above: u64,
     ) -> Result<History> {
-        let sources = self.uncached_sources(self.inner.versioned(k)?, span, Some(above));
+        let sources = self.uncached_sources(at, self.inner.versioned(k)?, span, Some(above));
         History::new(Merge::new(sources, Direction::Forward), at.seq().0, span)
     }
 
     /// The memtables and tables that may have entries in a span, with timestamps above `above`.
     fn uncached_sources(
         &self,
+        at: &Snapshot,
         keyspace: usize,
         span: (&[u8], &[u8]),
         above: Option<u64>,
     ) -> Vec<Source> {
-        let (view, cache) = (self.inner.view.load_full(), &self.inner.cache);
+        let (view, cache) = (self.inner.view_at(at.seq().0), &self.inner.cache);
         let is_new = |newest: u64| above.is_none_or(|above| newest > above);
         let memtables = view.memtables().filter(|it| !it.lists[keyspace].is_empty());
         let memtables = memtables.filter(|it| is_new(it.lists[keyspace].newest()));
@@ -306,7 +308,7 @@ impl Inner {
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
         }
-        let view = self.view.load();
+        let view = self.view_at(at.map_or(u64::MAX, |at| at.seq().0));
         let seq = at.map_or_else(|| self.visible.load(Ordering::Acquire), |at| at.seq().0);
         let tag = key::read_tag(seq);
         for memtable in view.memtables() {
@@ -363,8 +365,8 @@ impl Inner {
         access: Access,
     ) -> Result<Cached<Newest>> {
         let keyspace = self.versioned(k)?;
-        let view = self.view.load();
         let seq = at.seq().0;
+        let view = self.view_at(seq);
         let target = Target::versioned(logical, ts);
         let target = (target.as_bytes(), key::read_tag(seq));
         let (mut best, hash): (Newest, u64) = (None, key::filter_hash(logical));
@@ -436,8 +438,18 @@ impl Tree for Inner {
         self.counters.keys_read.fetch_add(keys, Ordering::Relaxed);
     }
 
-    fn open(&self, keyspace: usize, span: Span<'_>, direction: Direction) -> (Merge, Arc<View>) {
-        let (view, mut sources) = (self.view.load_full(), Vec::new());
+    fn is_detached(&self, seq: u64) -> bool {
+        Self::is_detached(self, seq)
+    }
+
+    fn open(
+        &self,
+        seq: u64,
+        keyspace: usize,
+        span: Span<'_>,
+        direction: Direction,
+    ) -> (Merge, Arc<View>) {
+        let (view, mut sources) = (Guard::into_inner(self.view_at(seq)), Vec::new());
         for memtable in view.memtables() {
             if !memtable.lists[keyspace].is_empty() {
                 sources.push(Source::Mem(MemCursor::new(memtable.clone(), keyspace)));

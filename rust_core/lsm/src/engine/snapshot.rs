@@ -3,12 +3,25 @@
 //! One lock covers both registering a snapshot and collecting a compaction's boundaries. So either
 //! the compaction sees the snapshot, or the snapshot is at least as new as the compaction's newest
 //! boundary.
+//!
+//! A purge removes data that older snapshots may still read. Those are *detached* first: they keep the
+//! memtables and tables of that moment, and read only them from then on.
 
 use std::sync::Arc;
 
+use arc_swap::Guard;
 use phantom_base::sync::Ordering;
 
 use super::{Engine, Inner, Seq};
+use crate::version::View;
+
+/// The snapshots of one sequence number.
+#[derive(Default)]
+pub(super) struct Registered {
+    count: usize,
+    /// The view that they read, once they are detached.
+    view: Option<Arc<View>>,
+}
 
 /// The state of all keyspaces at one sequence number. Compaction keeps its data until it is
 /// dropped.
@@ -27,9 +40,9 @@ impl Snapshot {
 impl Drop for Snapshot {
     fn drop(&mut self) {
         let mut snapshots = self.inner.snapshots.lock();
-        if let Some(count) = snapshots.get_mut(&self.seq) {
-            *count -= 1;
-            if *count == 0 {
+        if let Some(registered) = snapshots.get_mut(&self.seq) {
+            registered.count -= 1;
+            if registered.count == 0 {
                 snapshots.remove(&self.seq);
             }
         }
@@ -41,7 +54,7 @@ impl Engine {
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshots = self.inner.snapshots.lock();
         let seq = self.inner.visible.load(Ordering::Acquire);
-        *snapshots.entry(seq).or_default() += 1;
+        snapshots.entry(seq).or_default().count += 1;
         Snapshot { seq, inner: self.inner.clone() }
     }
 
@@ -54,6 +67,28 @@ impl Engine {
 }
 
 impl Inner {
+    /// Detaches the snapshots below a sequence number.
+    pub(super) fn detach_below(&self, seq: u64) {
+        let mut snapshots = self.snapshots.lock();
+        for (_, registered) in snapshots.range_mut(..seq) {
+            registered.view.get_or_insert_with(|| self.view.load_full());
+        }
+        self.detached_below.fetch_max(seq, Ordering::SeqCst);
+    }
+
+    /// Whether a snapshot of this sequence number is detached.
+    pub(super) fn is_detached(&self, seq: u64) -> bool {
+        seq < self.detached_below.load(Ordering::SeqCst)
+    }
+
+    /// The view for a read at a sequence number. The current one is loaded first: if a purge has changed it,
+    /// the snapshot was detached before.
+    pub(super) fn view_at(&self, seq: u64) -> Guard<Arc<View>> {
+        let current = self.view.load();
+        let kept = self.is_detached(seq).then(|| self.snapshots.lock().get(&seq)?.view.clone());
+        kept.flatten().map_or(current, Guard::from_inner)
+    }
+
     /// The sorted sequence numbers that reads may use: those of snapshots, and the visible one.
     pub(super) fn boundaries(&self) -> Vec<u64> {
         let snapshots = self.snapshots.lock();

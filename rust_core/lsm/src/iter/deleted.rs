@@ -18,8 +18,17 @@ const SEEK_KEYS: u32 = 16;
 
 /// The parts of the engine that a scan needs while it runs.
 pub(crate) trait Tree: Send + Sync {
-    /// Unpositioned cursors over the current state of a span.
-    fn open(&self, keyspace: usize, span: Span<'_>, direction: Direction) -> (Merge, Arc<View>);
+    /// Whether the snapshot of a sequence number no longer sees the current memtables and tables.
+    fn is_detached(&self, seq: u64) -> bool;
+
+    /// Unpositioned cursors over a span, for the snapshot of a sequence number.
+    fn open(
+        &self,
+        seq: u64,
+        keyspace: usize,
+        span: Span<'_>,
+        direction: Direction,
+    ) -> (Merge, Arc<View>);
 
     /// The empty spans of a keyspace.
     fn empty_spans(&self, keyspace: usize) -> &EmptySpans;
@@ -42,7 +51,7 @@ pub(crate) struct Scope {
 impl Scope {
     pub fn open(&self) -> (Merge, Arc<View>) {
         let span = Span { start: self.start.as_deref(), end: self.end.as_deref() };
-        self.tree.open(self.keyspace, span, self.direction)
+        self.tree.open(self.seq, self.keyspace, span, self.direction)
     }
 
     /// Whether the scan sees an entry.
@@ -123,6 +132,11 @@ impl DeletedRun {
         }
         let first = std::mem::take(&mut self.first);
         let claim = scope.tree.empty_spans(scope.keyspace).claim(&first, scope.direction);
+        if scope.tree.is_detached(scope.seq) {
+            // Its walk would miss the puts since then.
+            (self.first, self.cost) = (first, 0);
+            return Ok(());
+        }
         let (reached, newest) = self.walk(&first, scope)?;
         let hidden = Arc::clone(&scope.sight.hidden);
         claim.confirm(&reached, &Evidence { seq: scope.seq, newest, hidden });

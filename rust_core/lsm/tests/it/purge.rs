@@ -47,16 +47,17 @@ fn a_scan_of_writes_gives_each_keys_versions_oldest_first_with_tombstones() {
 }
 
 #[test]
-fn a_purge_waits_for_older_reads_and_then_durably_empties_its_span_alone() {
+fn a_purge_durably_empties_its_span_alone_while_older_reads_keep_their_rows() {
     let fs = SimFs::new(1);
     let engine = filled(&fs);
     let (reading, neighbour) = (engine.snapshot(), versions(&engine, b'a'));
     let mut purge = engine.purge(&[(DATA, (b"b".to_vec(), b"c".to_vec()))]).unwrap();
     let mut is_done = || (0..3).any(|_| engine.run_jobs().is_ok() && purge.advance());
-    assert!(!is_done());
-    assert!(engine.get_at(&reading, DATA, b"b\x07", &Sight::up_to(1)).unwrap().is_some());
-    drop(reading);
     assert!(is_done());
+    assert_eq!(versions(&engine, b'b'), []);
+    assert!(engine.get_at(&reading, DATA, b"b\x07", &Sight::up_to(1)).unwrap().is_some());
+    let mut kept = engine.writes(&reading, DATA, (b"b", b"c")).unwrap();
+    assert_eq!(std::iter::from_fn(|| kept.next().unwrap().map(drop)).count(), 600);
     let reopened = open(&fs.crash(1, Crash::LoseAll));
     assert_eq!(versions(&reopened, b'b'), []);
     assert!(versions(&reopened, b'a') == neighbour && versions(&reopened, b'c') == neighbour);

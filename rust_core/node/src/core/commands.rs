@@ -115,14 +115,6 @@ impl NodeCore {
         self.catalog.encode_shard_sizes()
     }
 
-    /// Status of all groups as CBOR.
-    pub fn status(&self) -> Vec<u8> {
-        let groups: Vec<GroupId> = self.replication.groups().collect();
-        let status: Vec<_> =
-            groups.into_iter().filter_map(|gid| self.replication.status(gid)).collect();
-        control::encode_status(&status)
-    }
-
     /// The age of the oldest pending disk call; 0 if there is none.
     pub fn disk_waits_ns(&self) -> Nanos {
         self.disk.oldest()

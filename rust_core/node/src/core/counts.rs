@@ -18,8 +18,6 @@ impl NodeCore {
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
         let tally = self.sessions.tally();
         let (prepared, outcomes) = self.commits.records().counts();
-        let open_intents =
-            self.replication.groups().map(|group| self.leaders.horizon().pending(group).len());
         control::encode_numbers(&[
             ("table_bytes", engine.table_bytes),
             ("memtable_bytes", engine.memtable_bytes),
@@ -56,13 +54,15 @@ impl NodeCore {
             ("barriers_by_lease", self.replication.barriers().by_lease),
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
-            ("open_intents", open_intents.sum::<usize>() as u64),
+            ("open_intents", self.leaders.horizon().pending_count() as u64),
             ("hold_age_ms", self.catalog.holds().age_ms(self.replication.hlc())),
             ("statement_repeats", repeats + self.span_resources.repeats),
             ("commits_by_one_group", self.gateway.commits()),
             ("commits_by_several_groups", self.commits.counts().commits),
             ("commit_recoveries", self.commits.counts().recoveries),
             ("shard_deadlocks", self.leaders.deadlocks()),
+            ("leader_requests", self.gateway.sent()),
+            ("peer_requests", self.parts.requests()),
             ("remote_shard_reads", self.remote_reads.sent()),
             ("query_plans", self.sessions.plan_requests()),
             ("fragments_running", self.spans.fragment_counts().0),

@@ -160,6 +160,7 @@ impl NodeCore {
         }
         self.catalog.place(placement(&self.replication));
         self.forget_garbage(&replaced);
+        self.status.note_replaced(&replaced);
     }
 }
 

@@ -1,11 +1,12 @@
 //! The `GroupLeader` of each group that this node leads.
 //!
-//! A `GroupLeader` is created with leadership or for a follower read, and removed once it is idle.
+//! A `GroupLeader` is created with leadership or for a follower read, and removed once it is idle. A
+//! turn looks only at those that have requests or a deadline, so idle shards cost nothing.
 
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Map, Nanos, NodeId};
+use phantom_base::{GroupId, Map, Nanos, NodeId, Set};
 use phantom_mvcc::Horizon;
 use phantom_runtime::Mailbox;
 use phantom_txn::leader::work::{Fragment, Origin};
@@ -19,6 +20,10 @@ pub type Posted = (GroupId, RequestId, Worked);
 /// All leaders of a node.
 pub struct Leaders {
     groups: Map<GroupId, GroupLeader>,
+    /// The groups that have requests.
+    busy: Set<GroupId>,
+    /// The next deadline of each group that has one.
+    deadlines: Set<(Nanos, GroupId)>,
     shared: Shared,
     effects: VecDeque<Effect>,
     /// The workers' results.
@@ -27,12 +32,17 @@ pub struct Leaders {
 
 impl Leaders {
     pub fn new(shared: Shared, worked: Mailbox<Posted>) -> Self {
-        Self { groups: Map::new(), shared, effects: VecDeque::new(), worked }
+        let (groups, busy, deadlines, effects) = Default::default();
+        Self { groups, busy, deadlines, shared, effects, worked }
+    }
+
+    fn busy(&self) -> impl Iterator<Item = (GroupId, &GroupLeader)> {
+        self.busy.iter().filter_map(|group| Some((*group, self.groups.get(group)?)))
     }
 
     /// How many requests have not ended, and how many statements were begun again.
     pub fn counts(&self) -> (usize, u64) {
-        (self.groups.values().map(GroupLeader::count).sum(), self.shared.repeats)
+        (self.busy().map(|(_, leader)| leader.count()).sum(), self.shared.repeats)
     }
 
     /// The leader state of a group, if there is any, and the state that all leaders share.
@@ -90,7 +100,20 @@ impl Leaders {
             }
             return;
         };
+        let (was_busy, before) = (leader.count() > 0, leader.next_deadline());
         leader.step(input, &mut context);
+        let after = leader.next_deadline().filter(|_| !leader.is_idle());
+        if after != before {
+            if let Some(at) = before {
+                self.deadlines.remove(&(at, group));
+            }
+            self.deadlines.extend(after.map(|at| (at, group)));
+        }
+        match (was_busy, leader.count() > 0) {
+            (false, true) => _ = self.busy.insert(group),
+            (true, false) => _ = self.busy.remove(&group),
+            _ => {}
+        }
         if leader.is_idle() {
             self.groups.remove(&group);
         }
@@ -98,7 +121,7 @@ impl Leaders {
 
     /// Finds the group of a remote gateway's request, which its later messages do not name.
     pub fn group_of(&self, origin: Origin) -> Option<GroupId> {
-        self.groups.iter().find(|(_, leader)| leader.has(origin)).map(|(group, _)| *group)
+        self.busy().find(|(_, leader)| leader.has(origin)).map(|(group, _)| group)
     }
 
     /// The link to a gateway is gone.
@@ -113,14 +136,13 @@ impl Leaders {
 
     /// The earliest deadline of any leader.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        self.groups.values().filter_map(GroupLeader::next_deadline).min()
+        self.deadlines.first().map(|(at, _)| *at)
     }
 
     /// Ends the lock waits that have timed out.
     pub fn look_at_time(&mut self, replica: &mut dyn Replica, now: Nanos) {
-        let is_due = |leader: &GroupLeader| leader.next_deadline().is_some_and(|at| at <= now);
-        let due = self.groups.iter().filter(|(_, leader)| is_due(leader));
-        for group in due.map(|(group, _)| *group).collect::<Vec<_>>() {
+        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
+        for group in due.map(|(_, group)| *group).collect::<Vec<_>>() {
             self.step(replica, group, Input::Time(now));
         }
     }

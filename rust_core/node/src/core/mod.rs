@@ -14,6 +14,7 @@
 //! - `collection`: garbage collection of old versions
 //! - `replicas`: follower reads
 //! - `counts`: metrics
+//! - `status`: the status of the replicas
 //! - `role_status`: the node's role status
 
 mod barriers;
@@ -28,6 +29,7 @@ mod leaders;
 mod replicas;
 mod role_status;
 mod spill;
+mod status;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -47,7 +49,7 @@ use phantom_txn::gateway::{self, Gateway, Parts};
 use phantom_txn::indexes::{self, Indexes, VectorIndexes};
 use phantom_txn::intent_records::{self, RecordWatcher};
 use phantom_txn::leader::{Commits, Input, Shared};
-use phantom_txn::span::{RemoteReads, Resources, Spans};
+use phantom_txn::span::{ReferenceReads, RemoteReads, Resources, Spans};
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
 
@@ -56,6 +58,7 @@ use self::collection::Collection;
 pub use self::keys::{KeyAccess, KeyStore};
 use self::leaders::Leaders;
 use self::replicas::Current;
+pub use self::status::StatusBoard;
 use crate::control::{self, NodeSettings};
 use crate::health::EPOCH_US;
 use crate::session::{Logins, SessionEvent, SessionId, Sessions, TxnServices};
@@ -109,6 +112,7 @@ pub struct NodeCore {
     spans: Spans,
     span_resources: Resources,
     remote_reads: RemoteReads,
+    references: ReferenceReads,
     indexes: Indexes,
     vectors: VectorIndexes,
     announcements: effects::Announcements,
@@ -123,6 +127,7 @@ pub struct NodeCore {
     barriers: OwnBarriers,
     current: Current,
     collection: Collection,
+    status: status::StatusWriter,
     /// Results of the control plane's commands that ran on a worker: token and CBOR.
     rendered: Mailbox<(u64, Vec<u8>)>,
     /// The memory account of all statements on this node.
@@ -248,6 +253,7 @@ impl NodeCore {
             spans: Spans::new(&runtime, settings.intents_from_bytes),
             span_resources,
             remote_reads,
+            references: ReferenceReads::default(),
             indexes,
             vectors,
             announcements: effects::Announcements::new(&runtime),
@@ -255,6 +261,7 @@ impl NodeCore {
             commits: commit::Commits::new(parts),
             rendered: runtime.mailbox(),
             collection,
+            status: status::StatusWriter::default(),
             sessions,
             replication,
             catalog,
@@ -322,6 +329,7 @@ impl NodeCore {
                     }
                     event => self.pending.events.push(control::encode_event(event)),
                 }
+                self.status.note(&event);
                 self.on_event(&event);
                 self.perform_effects(start);
             }
@@ -402,6 +410,7 @@ impl NodeCore {
             self.leaders.next_deadline(),
             self.sessions.next_deadline(),
             self.spans.next_deadline(),
+            self.references.next_deadline(),
             self.commits.next_deadline(),
             self.indexes.next_deadline(),
             retry,

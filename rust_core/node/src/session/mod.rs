@@ -133,6 +133,7 @@ pub struct Sessions {
     local: Mailbox<run::LocalRun>,
     cache: PlanCache,
     routes: Routes,
+    draws: run::SharedDraws,
     live: NumberIndex<Box<Session>>,
     /// Session ids by pid.
     by_pid: Map<u32, SessionId>,
@@ -199,6 +200,7 @@ impl Sessions {
             local,
             cache: PlanCache::default(),
             routes: Routes::default(),
+            draws: run::SharedDraws::default(),
             live: NumberIndex::default(),
             by_pid: Map::new(),
             next: 1,

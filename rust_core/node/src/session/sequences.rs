@@ -22,6 +22,9 @@ impl Sessions {
 
         let running = session.running.as_mut().expect("the caller looked it up");
         let sets = std::mem::take(&mut running.sets);
+        for (sequence, ..) in &sets {
+            self.draws.forget(*sequence);
+        }
         // If a sequence is set twice, the last call wins.
         let last = sets.iter().enumerate().filter(|(at, (sequence, ..))| {
             !sets.iter().skip(at + 1).any(|(other, ..)| other == sequence)

@@ -9,7 +9,7 @@ use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_sql::system::Usage;
 use phantom_txn::gateway::{Delivery, Owner, Start};
-use phantom_txn::leader::work::{Call, Staleness, Work};
+use phantom_txn::leader::work::{Call, Query, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
@@ -111,6 +111,10 @@ pub struct Running {
     pub sets: Vec<(u32, i64, bool)>,
     /// The query's distributed plan, if it runs by one.
     pub plan: Option<Arc<phantom_txn::span::Plan>>,
+    /// The values of sequences that were drawn before the query was sent.
+    pub values: Vec<phantom_types::SequenceValues>,
+    /// Whether the query must run at this node over all its shards, because a narrower attempt has failed.
+    pub spans: bool,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
     pub call_result: Option<(u32, EncodedRows)>,
 }
@@ -129,6 +133,8 @@ pub enum Stage {
     /// The transaction's snapshot is requested. Holds the work to send next, and the catalog from before the
     /// snapshot.
     AwaitingSnapshot(Box<(Work, Arc<CatalogSnapshot>)>),
+    /// Values of sequences are requested, together with those of other statements. Holds the query to send next.
+    AwaitingValues(Box<Query>),
     /// The statement's work is at a leader, or runs as a job or a commit across groups.
     Submitted,
     /// A worker of this node runs the statement. Holds the worker's cancellation flag.
@@ -147,7 +153,11 @@ impl Stage {
             | Self::AwaitingSnapshot(_)
             | Self::Submitted
             | Self::SettingSequences(_) => true,
-            Self::Local | Self::Sleeping(_) | Self::AtWorker(_) | Self::Ended(_) => false,
+            Self::Local
+            | Self::Sleeping(_)
+            | Self::AwaitingValues(_)
+            | Self::AtWorker(_)
+            | Self::Ended(_) => false,
         }
     }
 
@@ -221,6 +231,8 @@ impl Running {
             rebound: 0,
             sets: Vec::new(),
             plan: None,
+            values: Vec::new(),
+            spans: false,
             call_result: None,
         }
     }
@@ -295,7 +307,10 @@ impl Session {
         let Work::Query(query) = work else { return None };
         let Call::Local { planned, .. } = &query.call else { return None };
         let only_reads = !planned.takes_locks() && planned.sequences.is_empty();
-        let is_free = only_reads && self.held().is_none();
+        // A shard's replica has no timestamp in common with that of other tables.
+        let is_in_one_group =
+            planned.tables.windows(2).all(|it| it[0].is_distributed() == it[1].is_distributed());
+        let is_free = only_reads && is_in_one_group && self.held().is_none();
         is_free.then(|| Staleness { max_ns, seen: self.seen() })
     }
 

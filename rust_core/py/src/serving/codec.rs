@@ -101,7 +101,7 @@ impl Batch {
                 "uses" => _ = out.encode(resp.uses_of(&byte_strings(input)?)).expect(WRITES),
                 "counters" => _ = out.encode(resp.counters()).expect(WRITES),
                 "stats" => _ = out.bytes(&view()?.stats).expect(WRITES),
-                "status" => _ = out.bytes(&view()?.status).expect(WRITES),
+                "status" => _ = out.bytes(&view()?.status.since(input.u64()?)).expect(WRITES),
                 name => batch.commands.push(command(name, input)?),
             }
         }

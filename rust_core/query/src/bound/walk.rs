@@ -257,6 +257,21 @@ impl Expr {
 }
 
 impl Query {
+    /// The relations of the tables that it and the queries inside it scan.
+    pub fn scanned(&self) -> phantom_base::Set<u16> {
+        let mut found = phantom_base::Set::new();
+        let mut pending: Vec<&JoinTree> = self.from.iter().collect();
+        while let Some(tree) = pending.pop() {
+            match tree {
+                JoinTree::Relation(relation) => _ = found.insert(*relation),
+                JoinTree::Join { left, right, .. } => pending.extend([left.as_ref(), right]),
+                JoinTree::Derived(_) => {}
+            }
+        }
+        self.for_each_query(&mut |inside| found.append(&mut inside.scanned()));
+        found
+    }
+
     /// Whether it contains another query.
     pub fn is_nested(&self) -> bool {
         let mut found = false;

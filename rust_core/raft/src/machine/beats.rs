@@ -77,6 +77,8 @@ impl Machine {
         from: NodeId,
         beat: &Heartbeat,
     ) -> Result<(), Contradiction> {
+        let known = beat.lines.iter().filter(|line| self.groups.contains_key(&line.gid));
+        self.changed.extend(known.map(|line| line.gid));
         let (mut cx, groups) = self.split(now);
         let mut lines = Vec::with_capacity(beat.lines.len());
         let mut validated = Ok(());

@@ -54,6 +54,8 @@ pub struct Machine {
     support: Support,
     /// The state sent to each peer in heartbeats.
     pairs: Map<NodeId, Pair>,
+    /// The groups whose status may have changed since `take_changed`, other than by time alone.
+    changed: Set<GroupId>,
     withdrawals: u64,
     uncertainty_ms: u64,
     /// No replica may campaign.
@@ -95,6 +97,7 @@ impl Machine {
             free_space: FreeSpace::Enough,
             support: Support::restore(identity.incarnation, limits.support_ns, support),
             pairs: Map::new(),
+            changed: Set::new(),
             withdrawals: 0,
             uncertainty_ms: 0,
             is_sidelined: false,
@@ -127,6 +130,7 @@ impl Machine {
             Ok(())
         })?;
         self.groups.remove(&gid);
+        self.changed.insert(gid);
         self.touched.remove(&gid);
         self.unstamped.remove(&gid);
         self.notices.remove(&gid);
@@ -385,6 +389,7 @@ impl Machine {
         if stamp.is_some() {
             touched.append(&mut self.unstamped);
         }
+        self.changed.extend(&touched);
         let (mut cx, groups) = self.split(now);
         let (mut committed, mut unstamped, mut notices) = (Vec::new(), Set::new(), Vec::new());
         for gid in touched {
@@ -502,6 +507,11 @@ impl Machine {
             group.stop(&mut cx);
         }
         self.stopped = true;
+    }
+
+    /// Takes the groups that have handled an input since the last call, or were removed.
+    pub fn take_changed(&mut self) -> Set<GroupId> {
+        std::mem::take(&mut self.changed)
     }
 
     /// A replica's state; `None` if this node has none.

@@ -288,6 +288,19 @@ impl Planned {
         Self::new(query, tables)
     }
 
+    /// The tables that it scans.
+    pub fn scanned_tables(&self) -> impl Iterator<Item = (u16, &Arc<Table>)> {
+        let scanned = self.query.scanned().into_iter();
+        scanned.filter_map(|relation| Some((relation, self.tables.get(usize::from(relation))?)))
+    }
+
+    /// The local and reference tables that it scans.
+    pub fn scanned_references(&self) -> impl Iterator<Item = &Arc<Table>> {
+        let has_some = self.tables.iter().any(|table| !table.is_distributed());
+        let scanned = has_some.then(|| self.scanned_tables()).into_iter().flatten();
+        scanned.map(|(_, table)| table).filter(|table| !table.is_distributed())
+    }
+
     /// The tables that it writes, apart from those that foreign keys change.
     pub fn written_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.query.writes().filter_map(|write| self.tables.get(usize::from(write.target)))

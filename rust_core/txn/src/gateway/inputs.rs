@@ -1,7 +1,7 @@
 //! The gateway's interface: its inputs, its effects, and the results that it delivers to owners.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Term, Timestamp};
+use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp};
 use phantom_mvcc::{Mode, Overlay, Reading};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
@@ -28,6 +28,10 @@ pub enum Owner {
     Peer(NodeId, TaskId),
     /// A run that waits for remote shards, and one of its requests.
     Remote(u64, u64),
+    /// The statements that wait for the same sequences, by the number of their request.
+    Values(u64),
+    /// The statements in this node's shards that wait for local and reference tables.
+    References,
 }
 
 /// A task's id on its gateway: the job, and a number that the node uses once.
@@ -200,6 +204,8 @@ pub enum FlowEvent {
     Kept(Box<Kept>),
     /// The result of a `ShardWork`.
     Shard(ShardReply),
+    /// Several groups are fenced, each at this index.
+    Fenced(Vec<(GroupId, LogIndex)>),
     /// The result of a job that spans groups and leaves its transaction open.
     Spanned(Box<Spanned>),
     /// A snapshot of all groups.

@@ -71,6 +71,8 @@ pub struct Gateway {
     transactions: Map<(TxnId, GroupId), Holder>,
     /// How many transactions of sessions have committed with one entry.
     commits: u64,
+    /// How many requests were started for statements.
+    sent: u64,
     /// Plans that a peer has been sent since its link came up.
     sent_plans: Map<NodeId, Set<u128>>,
     effects: VecDeque<Effect>,
@@ -90,6 +92,7 @@ impl Gateway {
             next_flow: 1,
             txn_count: 0,
             commits: 0,
+            sent: 0,
             waiting: Set::new(),
             transactions: Map::new(),
             sent_plans: Map::new(),
@@ -109,6 +112,11 @@ impl Gateway {
     /// How many transactions of sessions have committed with one entry.
     pub fn commits(&self) -> u64 {
         self.commits
+    }
+
+    /// How many requests to leaders were started for statements, on this node or for a peer.
+    pub fn sent(&self) -> u64 {
+        self.sent
     }
 
     /// The number of unfinished flows.
@@ -186,6 +194,7 @@ impl Gateway {
 
     fn start(&mut self, context: Context<'_>, start: Start) {
         let Start { owner, group, catalog_version, work, part, pid, held, .. } = start;
+        self.sent += u64::from(!matches!(owner, Owner::Control(_) | Owner::Commit(..)));
         let staleness = start.staleness.filter(|_| context.leaders.is_readable(group));
         let (lock_timeout_ms, staleness) = (start.lock_timeout_ms, staleness.map(Box::new));
         let mut memory = self.memory.share();

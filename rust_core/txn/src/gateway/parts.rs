@@ -37,12 +37,18 @@ pub struct Parts {
     waiting: Map<NodeId, VecDeque<(Section, Vec<u8>)>>,
     arriving: Map<(NodeId, Section), Vec<u8>>,
     memory: Share,
+    requests: u64,
 }
 
 impl Parts {
     /// Creates empty buffers, whose contents are charged to `memory`.
     pub fn new(memory: Share) -> Self {
         Self { memory, ..Self::default() }
+    }
+
+    /// How many requests with an envelope were queued for peers: those of statements in a cluster with shards.
+    pub fn requests(&self) -> u64 {
+        self.requests
     }
 
     /// Queues a message for a peer, in an envelope if there is a stamp.
@@ -54,6 +60,7 @@ impl Parts {
         message: &[u8],
     ) {
         if stamp.is_some() {
+            self.requests += u64::from(section == Section::Requests);
             let mut whole = Vec::with_capacity(REPLY_HEAD_BYTES + message.len());
             wire::envelope::begin(stamp, &mut whole);
             whole.extend_from_slice(message);

@@ -242,6 +242,16 @@ impl Job {
         matches!(self, Self::Steps(job) if job.looks_again())
     }
 
+    /// The timestamp that a statement shares with the local and reference tables that it reads.
+    pub fn references_at(&self) -> Option<Timestamp> {
+        if let Self::Steps(job) = self { job.references_at() } else { None }
+    }
+
+    /// Whether the job reads at a timestamp that its gateway has chosen.
+    pub fn has_given_stamp(&self) -> bool {
+        matches!(self, Self::Shard(work) if work.read_ts().is_some())
+    }
+
     /// The tables that a statement was bound to.
     pub fn tables(&self) -> &[Arc<Table>] {
         match self {
@@ -268,6 +278,9 @@ impl Job {
             Self::Steps(job) => job.reads(),
             Self::ReadRows(spans) => rows::reads(spans),
             Self::Shard(ShardWork::Fence(fence)) => fence.span(),
+            Self::Shard(ShardWork::Newest(_, (start, end))) => {
+                Reads::Span(start.clone(), end.clone())
+            }
             Self::Shard(ShardWork::Read(read)) => {
                 Reads::Span(read.range.0.clone(), read.range.1.clone())
             }
@@ -296,6 +309,8 @@ pub enum Stage {
     Barrier,
     /// Waiting for proposals in flight at or below the read timestamp.
     InFlight(Timestamp, Term),
+    /// Waiting for this node's replica of the local and reference tables.
+    References,
     /// Waiting for latches.
     Latches,
     /// Waiting for the transaction whose intents, at this timestamp, cover rows that the request

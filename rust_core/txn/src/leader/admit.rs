@@ -18,11 +18,11 @@ use super::transactions::schema::WRITER;
 use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
 use super::work::{Advisory, AdvisoryAsk, Level, ShardWork};
-use super::{Context, Effect, GroupLeader, Refusal, RequestId, point};
+use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, point};
 
 impl GroupLeader {
     pub(super) fn begin(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let group = self.group;
+        let (group, set) = (self.group, self.set());
         let active = self.get(request);
         if let Job::Point(job) = &active.job
             && let Err(error) = active.held.resize(job.size_bytes())
@@ -35,10 +35,10 @@ impl GroupLeader {
         let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
         match &active.job {
             Job::Shard(_) => return self.begin_shard_work(context, request),
-            Job::Point(job) if job.is_outside(phantom_mvcc::key::set_of_group(group)) => {
-                return self.fail(context, request, misrouted());
+            Job::Point(job) if job.is_outside(set) => {
+                return self.fail(context, request, leaves_its_shard());
             }
-            Job::Steps(job) if job.tables().iter().any(|table| table.is_distributed()) => {
+            Job::Steps(job) if job.is_outside(set) => {
                 return self.fail(context, request, misrouted());
             }
             // The snapshot may come from another node's clock.
@@ -225,6 +225,7 @@ impl GroupLeader {
                 }
                 // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
                 let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
+                let snapshot = snapshot.or(active.job.references_at());
                 let at = snapshot.unwrap_or(stamp);
                 let until = if let Job::Shard(work) = &active.job
                     && let Some(at) = work.read_ts()
@@ -240,7 +241,7 @@ impl GroupLeader {
                     self.read(context, request, at, term, Some(reads));
                 } else {
                     let active = self.get(request);
-                    let is_own_stamp = snapshot.is_none() && !matches!(active.job, Job::Shard(_));
+                    let is_own_stamp = snapshot.is_none() && !active.job.has_given_stamp();
                     active.has_met_prepared =
                         has_prepared && is_own_stamp && !active.has_met_prepared;
                     active.stage = Stage::InFlight(at, term);
@@ -292,7 +293,10 @@ impl GroupLeader {
             return;
         }
         if let Job::Shard(_) = self.get(request).job {
-            return self.fenced(context, request);
+            return self.fenced(context, request, stamp);
+        }
+        if self.awaits_references(context, request) {
+            return;
         }
         let scope = &self.get(request).scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.

@@ -42,10 +42,12 @@ pub fn adds_no_row(key: &[u8], has_row: bool) -> bool {
     !has_row || RelationId::parse(key).is_some_and(|(of, _)| of.number < FIRST_USER_OID)
 }
 
-/// The stored tables among `tables`, in the form in which an entry records them.
+/// The tables of a statement whose schema keys its group has, in the form in which an entry records them.
 pub fn bound_to(tables: &[Arc<Table>]) -> Vec<BoundTable> {
+    let is_in_shard = tables.iter().any(|table| table.is_distributed());
     let stored = tables.iter().filter(|table| table.colocation != NO_COLOCATION);
-    stored.map(|table| bound_table(table)).collect()
+    let own = stored.filter(|table| table.is_distributed() == is_in_shard);
+    own.map(|table| bound_table(table)).collect()
 }
 
 /// A write as its full key, its new row and the version that it replaces.

@@ -7,7 +7,7 @@ use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{NewEntry, TxnId};
 
-use super::work::{FlowId, Fragment, Origin, Reply, Staleness, ToLeader};
+use super::work::{FlowId, Fragment, KeyRange, Origin, Reply, Staleness, ToLeader};
 use super::{NoSpace, RequestId, Shared, Task, Worked};
 
 /// An event for the leader's state machine.
@@ -41,6 +41,8 @@ pub enum Input {
     Refused(RequestId, Refusal),
     /// This node has caught up with the catalog's group, or has failed to.
     CatalogIsNew(RequestId, Result<(), Error>),
+    /// This node's replica of the local and reference tables may be read at this timestamp.
+    References(RequestId, Result<Timestamp, Error>),
     /// A worker has finished a task.
     Worked(RequestId, Worked),
     /// The log has advanced, so the clock can issue timestamps again.
@@ -89,6 +91,9 @@ pub enum Effect {
     Work(GroupId, RequestId, Task),
     /// Catch up with the newest catalog. Answered by `CatalogIsNew`.
     Catalog(GroupId, RequestId),
+    /// Bring a range of this node's replica of the local and reference tables up to date. Answered by
+    /// `References`.
+    References(GroupId, RequestId, KeyRange),
     /// Send a reply to a gateway.
     Reply(Origin, Reply),
 }

@@ -75,6 +75,7 @@ pub use shards::lost_registration;
 pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
 pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
+pub use steps::{has_left_its_shard, leaves_its_shard};
 pub use storage::whole_key_of;
 pub(crate) use storage::{GroupStorage, TakenRows, whole_span};
 use transactions::advisory::lost_advisory_locks;
@@ -210,12 +211,14 @@ impl GroupLeader {
             | Input::Ended(request, _)
             | Input::Refused(request, _)
             | Input::CatalogIsNew(request, _)
+            | Input::References(request, _)
             | Input::Worked(request, _)
                 if !self.active.contains_key(&request) => {} // It was ended meanwhile.
             Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
             Input::Ended(request, outcome) => self.proposal_ended(context, request, outcome),
             Input::Refused(request, refusal) => self.refused(context, request, refusal),
             Input::CatalogIsNew(request, result) => self.start_query(context, request, result),
+            Input::References(request, at) => self.references_are_ready(context, request, at),
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
         self.go_on(context);

@@ -23,7 +23,7 @@ use super::shared::stale_schema;
 use super::steps::StepsJob;
 use super::storage::{whole_key, whole_key_of};
 use super::transactions::locks::{mode_of, mode_of_write};
-use super::transactions::schema::{SchemaLocks, schema_key};
+use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
@@ -235,7 +235,7 @@ pub(super) fn query_job(
     own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
-    let Query { mut is_point, call, eval, defers } = query;
+    let Query { mut is_point, call, eval, defers, values } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
     let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
@@ -251,7 +251,8 @@ pub(super) fn query_job(
     let scans_first = !is_point && planned.takes_locks();
     let closed = planned.tables.iter().find(|table| scans_first && locks.is_closed(table.oid));
     let blocker = match closed {
-        Some(table) => Some(Blocker::Schema(schema_key(table))),
+        Some(table) => Some(Blocker::Schema(schema_key_in(locks.set(), table.oid))),
+        None if !values.is_empty() => None,
         None => see_sequences(context.shared, &planned.sequences, own, locks)?,
     };
     let keys =
@@ -259,15 +260,17 @@ pub(super) fn query_job(
     let hidden_keys = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
-            let query = Query { is_point, call, eval, defers };
+            let query = Query { is_point, call, eval, defers, values };
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
-    if !planned.sequences.is_empty() {
+    if !values.is_empty() {
+        eval.draws.add(values);
+    } else if !planned.sequences.is_empty() {
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let calls: Calls = calls.collect();
         let Some(is_enough) = context.shared.sequences.draw(&calls, &eval.draws) else {
-            let query = Query { is_point, call, eval, defers };
+            let query = Query { is_point, call, eval, defers, values };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };
         // Execution in steps can draw more values.
@@ -279,7 +282,7 @@ pub(super) fn query_job(
     };
     if !is_point {
         let job = StepsJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
-        return Ok(Some(Job::Steps(Box::new(job))));
+        return Ok(Some(Job::Steps(Box::new(job.in_set(locks.set())))));
     }
     if planned.point.is_none() {
         return Err(Error::internal("a query is run as a point plan that it has not"));

@@ -16,9 +16,9 @@ use super::transactions::schema::schema_key_in;
 use crate::catalog::schema_value;
 use crate::indexes::Watcher;
 
-/// The relation of a local table's rows, or of its index's entries.
-pub fn relation_of(table: &Table) -> RelationId {
-    RelationId { set: table.colocation, number: table.storage_id }
+/// The relation of a table's rows in one of its sets, or of an index's entries.
+pub fn relation_in(set: u32, table: &Table) -> RelationId {
+    RelationId { set, number: table.storage_id }
 }
 
 /// The full key of a row or index entry, prefixed by its set and relation.
@@ -39,7 +39,7 @@ pub struct GroupStorage {
     /// The timestamps of the transaction's intents, ascending. These writes are not in the view's overlay.
     intents: Arc<[u64]>,
     /// See `Storage::newest`.
-    newest: Option<Box<Self>>,
+    newest: Option<Arc<Self>>,
     /// Whether `view` is the snapshot of a transaction.
     is_snapshot: bool,
     /// For the newest rows beside a snapshot: the versions that the snapshot sees, and whether `get` has returned
@@ -66,7 +66,7 @@ impl GroupStorage {
         (is_snapshot, earlier): (bool, Option<View>),
     ) -> Self {
         let newest = newest.map(|newest| {
-            Box::new(Self {
+            Arc::new(Self {
                 set,
                 view: newest,
                 taken: TakenRows::new(),
@@ -113,9 +113,9 @@ impl GroupStorage {
         self.beside.as_ref().is_some_and(|(_, has_met)| has_met.load(Ordering::Relaxed))
     }
 
-    /// Removes and returns the view of the newest rows.
-    pub fn take_newest(&mut self) -> Option<Self> {
-        self.newest.take().map(|newest| *newest)
+    /// The view of the newest rows.
+    pub fn shared_newest(&self) -> Option<Arc<Self>> {
+        self.newest.clone()
     }
 
     /// Whether this version is visible in the view.

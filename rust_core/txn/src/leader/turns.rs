@@ -63,6 +63,7 @@ impl GroupLeader {
                     | Stage::Intents(_)
                     | Stage::InFlight(..)
                     | Stage::Catalog
+                    | Stage::References
                     | Stage::Blocked
                     | Stage::Values
             )

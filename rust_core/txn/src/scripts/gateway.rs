@@ -132,7 +132,7 @@ impl GatewayScene {
             Work::Commit(Vec::new())
         } else {
             let call = Call::Local { planned: bound(text, 1), parameters: Arc::from([]) };
-            Work::Query(Box::new(Query { is_point: true, call, eval: eval(), defers: false }))
+            Work::Query(Box::new(Query::new(call, eval(), true)))
         };
         let part = named(words, "in").map(|txn| Part {
             txn: [txn as u8; 16],

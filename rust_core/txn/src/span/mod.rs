@@ -7,11 +7,12 @@
 //! statement  runs a query over several groups     snapshot  fences and opens the local replicas
 //! writes     takes its writes to their leaders    storage   the executor's view of them
 //! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
-//! fragments  runs parts of a query in parallel
+//! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
 //! ```
 
 mod clock;
 mod fragments;
+mod references;
 mod remote;
 mod snapshot;
 mod statement;
@@ -32,11 +33,12 @@ use phantom_replication::Replication;
 use phantom_replication::features::RECOVERY;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, EvalContext, QueryMemory};
+use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
 
 use self::clock::{ClockRounds, Coverage};
 use self::fragments::{Fragments, TaskEvent};
 pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
+pub use self::references::ReferenceReads;
 use self::remote::Fetchers;
 pub use self::remote::RemoteReads;
 use self::statement::Statement;
@@ -76,6 +78,8 @@ pub struct Query {
     pub changed_tables: Vec<Arc<Table>>,
     /// Its distributed plan, of which `planned` is the gateway's part.
     pub pushdown: Option<Pushdown>,
+    /// The values of sequences that were drawn for it already.
+    pub values: Vec<SequenceValues>,
 }
 
 impl Query {
@@ -316,7 +320,7 @@ impl Kind {
             }
             (Self::Statement(it), Event::Stepped(stepped)) => return it.stepped(stepped, flows),
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
-            (Self::Statement(it), Event::Task(event)) => it.on_task(event, flows),
+            (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
             (Self::Snapshot, Event::Start) => flows.await_clock_round(),
             (Self::Snapshot, Event::Resume) => {
                 let at = flows.context.replication.clock_now();
@@ -356,6 +360,13 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
             Some(FlowEvent::Shard(ShardReply::Waits(all))),
             FlowEvent::Shard(ShardReply::Waits(waits)),
         ) => FlowEvent::Shard(ShardReply::Waits([all, waits].concat())),
+        (Some(FlowEvent::Fenced(mut all)), FlowEvent::Shard(ShardReply::Fenced(index, _))) => {
+            all.push((group, index));
+            FlowEvent::Fenced(all)
+        }
+        (None, FlowEvent::Shard(ShardReply::Fenced(index, _))) => {
+            FlowEvent::Fenced(vec![(group, index)])
+        }
         (None, result) => result,
         _ => return Err(Error::internal("groups have answered one request in different ways")),
     })

@@ -2,7 +2,8 @@
 //!
 //! 1. A clock round gives the timestamp, unless the transaction has one and only reads.
 //! 2. Each group's leader *fences* it: later commits get greater timestamps, and earlier ones are
-//!    waited for. The leader answers with its applied index.
+//!    waited for. The leader answers with its applied index. The groups of one peer share a message, and
+//!    the peers that run the statement's fragments are given the answers.
 //! 3. Once the local replicas have applied those indexes, they are read. A shard without a usable
 //!    replica here is read from its leader.
 
@@ -18,6 +19,7 @@ use phantom_replication::entry::BoundTable;
 use phantom_replication::features::{KEY_LISTS, MEMBERS};
 use phantom_sql::statement::Planned;
 
+use super::fragments::{Bundles, TaskEvent};
 use super::remote::{Fetcher, Pages, RemoteStorage};
 use super::storage::{SetStorage, ShardedStorage};
 use super::writes::tables_in;
@@ -52,6 +54,9 @@ pub struct Fences {
     at: Timestamp,
     /// The indexes that the local replicas have not applied yet.
     missing: Map<GroupId, LogIndex>,
+    /// The leaders' answers.
+    indexes: Vec<(GroupId, LogIndex)>,
+    bundles: Bundles,
     taken: Map<GroupId, TakenRows>,
     /// When the last leader answered.
     answered: Nanos,
@@ -60,30 +65,65 @@ pub struct Fences {
 impl Fences {
     /// Fences all groups of a statement at this node's clock.
     pub fn send(query: &Query, flows: &mut Flows<'_, '_>) -> Self {
-        let fences = Self::none(flows.context);
+        let mut fences = Self::none(flows.context);
+        let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
         for group in groups_of(query) {
             let mut fence = fence_of(&query.planned, set_of_group(group), fences.at);
             if may_be_remote(group, flows.context) {
                 fence.tables = committed_tables(query, group);
             }
-            let work = Work::Shard(ShardWork::Fence(Box::new(fence)));
+            let only_reads = fence.skips.is_empty();
+            let work = ShardWork::Fence(Box::new(fence));
             let has_session_locks = group == GroupId::ROWS && query.caller.held.is_some();
             // A leader needs the transaction only to note its reads, or to know its own locks.
             if is_serializable || has_session_locks || flows.has_visited(group) {
-                flows.send_part(group, work);
+                flows.send_part(group, Work::Shard(work));
+            } else if only_reads {
+                plain.push((group, work));
             } else {
-                flows.send(group, work);
+                flows.send(group, Work::Shard(work));
             }
         }
+        fences.bundles = Bundles::send(plain, flows);
         fences
+    }
+
+    /// The fences of a peer's fragment, if its gateway has sent the answers for all groups.
+    pub fn of_gateway(query: &Query, context: &mut Context<'_>) -> Option<Self> {
+        let answers: Map<_, _> = query.pushdown.as_ref()?.fenced()?.iter().copied().collect();
+        let mut fences = Self::none(context);
+        for group in groups_of(query) {
+            fences.note(group, *answers.get(&group)?, Vec::new(), context.now);
+        }
+        Some(fences)
+    }
+
+    /// Whether a peer has not answered for its groups yet.
+    pub fn awaits_peers(&self) -> bool {
+        !self.bundles.is_empty()
+    }
+
+    /// Takes an event of the peers. Returns whether one has answered.
+    pub fn on_event(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) -> bool {
+        let answers = self.bundles.on_event(event, flows);
+        for (group, index) in &answers {
+            self.note(*group, *index, Vec::new(), flows.context.now);
+        }
+        !answers.is_empty()
+    }
+
+    /// The index that each leader has answered.
+    pub fn indexes(&self) -> Vec<(GroupId, LogIndex)> {
+        self.indexes.clone()
     }
 
     /// No fences: the replicas are read as they are, and the leaders compare the rows that were
     /// read.
     pub fn none(context: &mut Context<'_>) -> Self {
         let at = context.replication.clock_now();
-        Self { at, missing: Map::new(), taken: Map::new(), answered: 0 }
+        let (indexes, bundles) = Default::default();
+        Self { at, missing: Map::new(), indexes, bundles, taken: Map::new(), answered: 0 }
     }
 
     /// The timestamp that was fenced.
@@ -102,6 +142,7 @@ impl Fences {
         if !mutant!("no_fence") {
             self.missing.insert(group, index);
         }
+        self.indexes.push((group, index));
         self.taken.insert(group, taken.into_iter().collect());
         self.answered = now;
     }
@@ -180,10 +221,9 @@ impl Fences {
                     check = Some((tables, seen.stored().clone()));
                 }
                 let level = (snapshot.is_some(), None);
-                let mut local = GroupStorage::over(set, (seen, newest), taken, intents, level)
+                let local = GroupStorage::over(set, (seen, newest), taken, intents, level)
                     .searching(&context.node.indexes);
-                newest_sets
-                    .extend(local.take_newest().map(|it| (set, SetStorage::Local(it.into()))));
+                newest_sets.extend(local.shared_newest().map(|it| (set, SetStorage::Local(it))));
                 sets.insert(set, SetStorage::Local(local.into()));
                 continue;
             }
@@ -247,7 +287,7 @@ fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
     tables.map(|table| bound_table(table)).collect()
 }
 
-fn behind(group: GroupId) -> Error {
+pub fn behind(group: GroupId) -> Error {
     let message = format!("this node's replica of group {} is behind", group.0);
     Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
         .with_hint("Nothing was done. Use another node, or see `phantomdb status`.")

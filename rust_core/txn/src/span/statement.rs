@@ -105,13 +105,13 @@ impl Drop for Statement {
 
 impl Statement {
     /// A statement that has not started; its flows will begin with `first_flow`.
-    pub fn new(query: Query, first_flow: FlowId) -> Self {
+    pub fn new(mut query: Query, first_flow: FlowId) -> Self {
         Self {
+            values: std::mem::take(&mut query.values),
             is_unfenced: is_plain_insert(&query),
             query,
             stage: Stage::Values,
             run: Run::default(),
-            values: Vec::new(),
             values_factor: 1,
             repeats: 0,
             undone: 0,
@@ -132,7 +132,7 @@ impl Statement {
 
     /// Starts it.
     pub fn start(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
-        if self.query.planned.sequences.is_empty() {
+        if self.query.planned.sequences.is_empty() || !self.values.is_empty() {
             return self.begin_run(flows);
         }
         self.draw(flows);
@@ -156,6 +156,8 @@ impl Statement {
         self.run = Run::default();
         if self.is_unfenced {
             self.stage = Stage::Fences(Fences::none(flows.context));
+        } else if let Some(fences) = Fences::of_gateway(&self.query, flows.context) {
+            self.stage = Stage::Fences(fences);
         } else if self.query.read_ts().is_some() && !self.query.planned.query.is_write() {
             self.stage = Stage::Fences(Fences::send(&self.query, flows));
         } else {
@@ -173,7 +175,7 @@ impl Statement {
             self.stage = Stage::Fences(Fences::send(&self.query, flows));
         }
         let Stage::Fences(fences) = &mut self.stage else { return Ok(()) };
-        if flows.is_waiting() {
+        if flows.is_waiting() || fences.awaits_peers() {
             return Ok(());
         }
         if std::mem::take(&mut self.run.has_round) && flows.has_partial_round() {
@@ -218,6 +220,7 @@ impl Statement {
         }
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
         let read_ts = snapshot.unwrap_or(fences.at());
+        let fenced = fences.indexes();
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
         let clock_ms = flows.context.replication.clock_now().ms();
         let node = &mut *flows.context.node;
@@ -246,7 +249,7 @@ impl Statement {
         let mut rows: Arc<dyn Storage> = storage.clone();
         if let Some(pushdown) = &self.query.pushdown {
             let (gather, gathered) =
-                Gather::start((&self.query, pushdown), &input, (&storage, read_ts), flows);
+                Gather::start((&self.query, pushdown), &input, (&storage, read_ts, fenced), flows);
             (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
         }
         let running = Running::spanning(input, rows, check, part_bytes, cancelled);
@@ -331,11 +334,15 @@ impl Statement {
     }
 
     /// Takes an event of its fragments' tasks.
-    pub fn on_task(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) {
+    pub fn on_task(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) -> Result<()> {
+        if let Stage::Fences(fences) = &mut self.stage {
+            return if fences.on_event(event, flows) { self.resume(flows) } else { Ok(()) };
+        }
         if let Some(gather) = &mut self.run.gather {
             gather.on_event(event, flows);
             self.add_credit(0, flows);
         }
+        Ok(())
     }
 
     /// A constraint violation becomes `40001` where a serializable transaction could not see its cause.

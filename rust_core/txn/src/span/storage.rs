@@ -16,7 +16,7 @@ use phantom_query::catalog::Table;
 use phantom_runtime::{Runtime, Steps};
 
 use super::remote::{Fetcher, RemoteStorage, RequestedSpans};
-use crate::leader::GroupStorage;
+use crate::leader::{GroupStorage, leaves_its_shard};
 
 /// The rows of one set.
 pub enum SetStorage {
@@ -94,6 +94,9 @@ impl ShardedStorage {
 
     /// The rows of one set.
     pub(super) fn of_set(&self, table: &Table, set: u32) -> Result<&dyn Storage> {
+        if !table.reads_set(set) {
+            return Err(leaves_its_shard());
+        }
         let unfenced = || Error::internal(format!("set {set} of {} is not fenced", table.name));
         self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
     }
@@ -173,8 +176,11 @@ impl Storage for ShardedStorage {
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
-        // One commit changes the schema keys of all shards.
-        self.of_set(table, table.sets().start)?.is_as_new_as(table)
+        // One commit changes the schema keys of all shards. A task may read none of a table's shards.
+        table
+            .read_sets()
+            .next()
+            .map_or(Ok(true), |set| self.of_set(table, set)?.is_as_new_as(table))
     }
 
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
@@ -213,7 +219,7 @@ impl Storage for ShardedStorage {
     }
 
     fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
-        let sets = table.sets_of_span(span.0, span.1);
+        let sets = table.sets_of_span(span.0, span.1).filter(|set| table.reads_set(*set));
         sets.map(|set| self.of_set(table, set)?.size_bytes(table, span)).sum()
     }
 
@@ -224,8 +230,10 @@ impl Storage for ShardedStorage {
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>> {
         // Each shard is a sample of the whole key range.
-        let first = table.sets_of_span(span.0, span.1).start;
-        self.of_set(table, first)?.keys_between(table, span, pieces)
+        let first = table.sets_of_span(span.0, span.1).find(|set| table.reads_set(*set));
+        first.map_or(Ok(Vec::new()), |set| {
+            self.of_set(table, set)?.keys_between(table, span, pieces)
+        })
     }
 
     fn scan(

@@ -87,6 +87,9 @@ impl NodeCore {
             leader::Effect::Catalog(group, request) => {
                 self.ask_catalog_barrier(now, Purpose::Request(group, request));
             }
+            leader::Effect::References(group, request, range) => {
+                self.references.join(group, request, range);
+            }
             leader::Effect::Reply(Origin { gateway, flow }, reply) => {
                 if gateway == self.replication.node() {
                     self.reply(now, gateway, flow, reply);
@@ -117,6 +120,11 @@ impl NodeCore {
                 let (sessions, mut services) = self.split(now);
                 sessions.on_flow_event(&mut services, id, statement, event);
             }
+            Owner::Values(number) => {
+                let (sessions, mut services) = self.split(now);
+                sessions.on_values(&mut services, number, event);
+            }
+            Owner::References => self.references.answered(event, now),
             Owner::Control(token) => self.report_to_control(token, event),
             Owner::Span(job, group) => self.spans.answered(job, group, event),
             Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, event),

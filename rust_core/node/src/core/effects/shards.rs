@@ -6,6 +6,7 @@ use phantom_replication::frame::Section;
 use phantom_txn::cbor::WRITES;
 use phantom_txn::gateway::wire::envelope;
 use phantom_txn::gateway::{self, Leaders as _, Owner};
+use phantom_txn::leader::Input;
 use phantom_txn::leader::work::{ShardWork, Work};
 use phantom_txn::span::{Caller, Request};
 
@@ -26,6 +27,14 @@ impl NodeCore {
     /// Resumes the jobs and commits that waited for workers, replicas or a deadline.
     pub(in crate::core) fn poll_shard_work(&mut self, now: Nanos) {
         self.spans.poll(&mut self.replication, now);
+        while let Some((waiters, at)) = self.references.next_ready(&self.replication, now) {
+            for (group, request) in waiters {
+                let input = Input::References(request, at.clone());
+                self.leaders.step(&mut self.replication, group, input);
+                self.perform_effects(now);
+            }
+        }
+        self.references.send(&mut self.gateway, &mut self.replication, now);
         let context = gateway::Context { leaders: &self.replication, now };
         self.commits.poll(&mut self.gateway, context);
         self.remote_reads.poll(&mut self.gateway, context);

@@ -281,7 +281,7 @@ impl Sessions {
             return Some(Outcome::Failed(refused.to_client_error()));
         }
         let call = Call::Local { planned, parameters: Arc::from([]) };
-        let query = Query { is_point: false, call, eval, defers: false };
+        let query = Query::new(call, eval, false);
         self.send_work(services, id, group, Work::Query(Box::new(query)));
         None
     }

@@ -4,10 +4,13 @@
 //! ```text
 //! here     queries that read no stored row     results      delivery of rows and outcomes to sessions
 //! placing  one group or several for a query    shard_views  the live relations of Citus
-//! planning distributed plans
+//! planning distributed plans                   pins         the shard of a query that has only one
+//! draws    sequence values for shards
 //! ```
 
+mod draws;
 mod here;
+mod pins;
 mod placing;
 mod planning;
 mod results;
@@ -23,8 +26,8 @@ use phantom_replication::require_features;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
 use phantom_txn::gateway::{Delivery, Input, Start};
-use phantom_txn::leader::is_stale_schema;
 use phantom_txn::leader::work::{Call, Query, Work};
+use phantom_txn::leader::{has_left_its_shard, is_stale_schema};
 use phantom_txn::span::Request;
 use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
@@ -35,6 +38,7 @@ use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Procedure, Running, Stage};
 use super::{SessionId, Sessions, TxnServices, plans};
+pub(super) use draws::SharedDraws;
 pub(super) use here::LocalRun;
 
 /// The limit on how often a statement is bound again after schema changes.
@@ -345,7 +349,8 @@ impl Sessions {
             return self.fail_running(services, id, error);
         }
         let call = Call::Local { planned: planned.clone(), parameters: running.parameters.clone() };
-        let query = Query { is_point, call, eval: session.pg.eval(), defers: false };
+        let query = Query::new(call, session.pg.eval(), is_point);
+        let query = Query { values: running.values.clone(), ..query };
         self.send_work(services, id, group, Work::Query(Box::new(query)));
     }
 
@@ -367,6 +372,9 @@ impl Sessions {
             return self.submit_job(services, id, Request::Snapshot, stage);
         }
         let (group, work) = match work {
+            Work::Query(query) if self.lacks_values(services, id, &query) => {
+                return self.await_values(services, id, query);
+            }
             Work::Query(query) => match self.place(services, id, group, &query) {
                 Some(group) => (group, Work::Query(query)),
                 None => return self.span(services, id, *query),
@@ -420,6 +428,23 @@ impl Sessions {
             Answer::Failed(error) => self.fail_running(services, id, error),
         }
         Ok(())
+    }
+
+    /// Runs a query over all shards if `error` reports that it has left those that it was confined to.
+    /// Returns whether the error was handled.
+    fn span_for(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: &Error) -> bool {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = running.expect("the caller looked it up");
+        if !has_left_its_shard(error) || running.spans || running.query().is_none() {
+            return false;
+        }
+        phantom_base::mark!("a_pinned_statement_has_left_its_shard");
+        (running.stage, running.spans) = (Stage::Local, true);
+        match running.cancelled.take() {
+            Some(why) => self.fail_running(services, id, why),
+            None => self.start_flow(services, id, self.catalog.group(), false),
+        }
+        true
     }
 
     /// Binds the running statement again if `error` reports a stale schema. Returns whether the error was

@@ -1,21 +1,22 @@
 //! Where a query runs: at the leader of one group, or on this node over several groups.
 //!
-//! A statement by key whose keys all lie in one shard goes to that shard's leader, without the
-//! control plane. Shard leaders know nothing of sequences, advisory locks or uncommitted
-//! descriptors, so a statement that needs any of those spans, like all other statements.
+//! A statement whose rows of distributed tables all lie in one shard goes to that shard's leader. Shard
+//! leaders know nothing of advisory locks, of uncommitted descriptors, or of a transaction's writes and
+//! serializable reads in other groups, so a statement that needs any of those spans, like all other statements.
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_mvcc::key::group_of_set;
-use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_replication::features::PINNED;
 use phantom_sql::statement::Planned;
-use phantom_txn::gateway::{Owner, Transaction};
-use phantom_txn::leader::work::{Call, Query, Work};
+use phantom_txn::gateway::{Owner, Transaction, Written};
+use phantom_txn::leader::work::{Call, Level, Query, Work};
 use phantom_txn::span::{self, Caller, Plan, Pushdown, Request};
 use phantom_types::{Datum, EvalContext, Meter};
 
+use super::pins;
 use crate::session::slow::Wait;
 use crate::session::state::Stage;
 use crate::session::transaction::Snapshot;
@@ -23,8 +24,8 @@ use crate::session::{SessionId, Sessions, TxnServices};
 
 /// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
 const SNAPSHOT_YOUNG_MS: u64 = 20_000;
-/// A statement with more bytes of values is not run by key.
-const POINT_BYTES_MAX: usize = 1 << 20;
+/// A statement with more bytes of values spans.
+const PINNED_BYTES_MAX: usize = 1 << 20;
 
 impl Sessions {
     /// The group whose leader runs a query that would go to `group` without shards; `None` if it spans.
@@ -37,26 +38,37 @@ impl Sessions {
     ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
         let session = self.live.get(&id).expect("its statement runs");
-        if session.running.as_ref().is_some_and(|running| running.plan.is_some()) {
-            return None;
-        }
+        let running = session.running.as_ref().expect("its statement runs");
         let transaction = session.transaction.as_deref();
         let snapshot = transaction.and_then(|transaction| transaction.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
         if !is_distributed(planned) {
-            return (!is_old).then_some(group);
+            return (!is_old && running.plan.is_none()).then_some(group);
         }
+        let reads_references = || planned.scanned_references().next().is_some();
         let is_simple = transaction.is_none_or(|it| {
             let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
+            let has_written = it.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
+            let needs_their_leader = has_written || it.state().level == Level::Serializable;
             !it.changes_catalog
                 && is_small
+                && !(needs_their_leader && reads_references())
                 && changed_tables(planned, it.state(), snapshot).is_empty()
         });
-        let is_by_key = query.is_point && query.call.size_bytes() <= POINT_BYTES_MAX;
-        let may_go = is_by_key && is_simple && !is_old && session.held().is_none();
-        may_go.then(|| only_set(planned, parameters, &query.eval)).flatten().map(group_of_set)
+        let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
+        if running.spans || !is_small || !is_simple || is_old || session.held().is_some() {
+            return None;
+        }
+        let set = if query.is_point && planned.sequences.is_empty() && !planned.query.draws() {
+            pins::set_of_keys(planned, parameters, &query.eval)
+        } else if services.leaders.common_features() & PINNED != 0 {
+            pins::set_of_pins(planned, running.plan.as_deref(), parameters, query)
+        } else {
+            None
+        };
+        set.map(group_of_set)
     }
 
     /// Runs a session's query on this node, over all groups of its tables.
@@ -66,7 +78,9 @@ impl Sessions {
         };
         let session = self.live.get(&id).expect("its statement runs");
         let running = session.running.as_ref().expect("its statement runs");
-        let (defers, plan) = (running.is_part, running.plan.clone());
+        let defers = running.is_part;
+        let is_prunable = !planned.takes_locks() || !running.spans && pins::may_narrow(&planned);
+        let plan = running.plan.clone().filter(|_| is_prunable);
         if planned.takes_locks() {
             self.begin_implicit_transaction(services, id);
         }
@@ -80,16 +94,25 @@ impl Sessions {
             applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
         });
         let changed_tables = committed.collect();
-        let eval = query.eval;
+        let (eval, values) = (query.eval, query.values);
         let narrowed = match &plan {
             Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
             None => pruned_by_keys(&planned, &parameters, &eval),
         };
-        // Only a query with a plan gets the storage that knows narrowed tables.
+        // The storage of a plan hides the rows of other shards. A write must fail if it needs them.
         let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
+        let plan = plan.filter(|_| !planned.takes_locks());
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
-        let query =
-            span::Query { caller, planned, parameters, eval, defers, changed_tables, pushdown };
+        let query = span::Query {
+            caller,
+            planned,
+            parameters,
+            eval,
+            defers,
+            changed_tables,
+            pushdown,
+            values,
+        };
         self.submit_job(services, id, Request::Query(Box::new(query)), Stage::Submitted);
     }
 
@@ -167,26 +190,6 @@ fn changed_tables<'p>(
     };
     let tables = planned.tables.iter().filter(|_| transaction.read_ts.is_some());
     tables.filter(|table| !is_unchanged(table)).collect()
-}
-
-/// The one set that holds all keys of a statement by key, if there is one. The leader evaluates the
-/// keys again, so they must not depend on anything that is drawn.
-fn only_set(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<u32> {
-    let point = planned.point.as_ref()?;
-    if !planned.sequences.is_empty() || planned.query.draws() {
-        return None;
-    }
-    let rows =
-        if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
-    let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
-    // The shard of a row without a key does not depend on its row id.
-    let find_keys = || point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false);
-    let touched = contain("routing", find_keys).ok()?;
-    let mut sets = point.places(&touched).map(|(table, key, _)| table.set_of(key));
-    let set = sets.next().or_else(|| Some(planned.tables.first()?.sets().start))?;
-    let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
-    let is_only = sets.all(|other| other == set) && planned.tables.iter().all(is_here);
-    (is_only && !eval.meter.ran_out()).then_some(set)
 }
 
 /// A read by key with its table narrowed to the shards of its keys, so that no others are fenced.

@@ -1,7 +1,8 @@
 //! Obtains the distributed plan of a query, from the cache or from the control plane.
 //!
 //! The planner sees queries that only read stored rows, if they have a distributed table or a large
-//! local one. A query of local tables uses its plan only to run on several workers.
+//! local one. A query of local tables uses its plan only to run on several workers. Of a query that writes
+//! or locks rows of distributed tables, it only finds the shards.
 
 use phantom_base::sync::Arc;
 use phantom_query::catalog::NO_COLOCATION;
@@ -10,6 +11,7 @@ use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
 use phantom_txn::span::{Plan, encode_facts};
 
+use super::pins::has_scans_to_pin;
 use super::placing::is_distributed;
 use crate::session::decisions::encode_query;
 use crate::session::decisions::routes::Route;
@@ -25,12 +27,18 @@ const TREE_BYTES_MAX: usize = 64 << 10;
 /// The query of a statement that the planner may see: its own, or the one that it explains.
 fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
     let query = planned.explained.as_ref().unwrap_or(planned);
-    let only_reads_rows = !query.takes_locks()
-        && query.sequences.is_empty()
-        && !query.asks.catalog
+    let has_stored_rows = !query.asks.catalog
         && !query.signals_sessions
         && query.tables.iter().all(|table| table.colocation != NO_COLOCATION);
-    (query.point.is_none() && !query.tables.is_empty() && only_reads_rows).then_some(query)
+    if query.point.is_some() || query.tables.is_empty() || !has_stored_rows {
+        return None;
+    }
+    let gains = if query.takes_locks() {
+        planned.explained.is_none() && is_distributed(query) && has_scans_to_pin(query)
+    } else {
+        query.sequences.is_empty()
+    };
+    gains.then_some(query)
 }
 
 impl Sessions {

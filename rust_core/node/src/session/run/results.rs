@@ -69,7 +69,8 @@ impl Sessions {
             }
             FlowEvent::Snapshot(reading) => return self.on_snapshot(services, id, reading),
             FlowEvent::Failed(error) => {
-                if self.bind_again_for(services, id, &error) {
+                if self.bind_again_for(services, id, &error) || self.span_for(services, id, &error)
+                {
                     return;
                 }
                 let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
@@ -82,7 +83,7 @@ impl Sessions {
             FlowEvent::SystemRows(rows) if is_internal => {
                 return self.locks_shown(services, id, rows.into_iter().flatten().collect());
             }
-            FlowEvent::SystemRows(_) | FlowEvent::Shard(_) => {
+            FlowEvent::SystemRows(_) | FlowEvent::Shard(_) | FlowEvent::Fenced(_) => {
                 running.stage =
                     Stage::Ended(Outcome::Failed(Error::internal("unexpected reply to a query")));
             }

@@ -26,7 +26,8 @@ use phantom_types::codec::key;
 use phantom_types::{Datum, TypeId};
 
 use super::descriptor::{counted, skip};
-use super::{Index, Table};
+use super::{ForeignKey, Index, Table};
+use crate::equality::same_keys;
 
 /// The first set that holds a shard.
 pub const FIRST_SHARD_SET: u32 = 2;
@@ -181,6 +182,26 @@ impl Table {
     /// Whether it is spread over shards. A reference table is not.
     pub fn is_distributed(&self) -> bool {
         self.sharding().is_some()
+    }
+
+    /// Whether one of its indexes is global.
+    pub fn has_global_index(&self) -> bool {
+        self.indexes.iter().any(|index| index.is_global(self))
+    }
+
+    /// Whether this is the relation of a global index.
+    pub fn is_global_index(&self) -> bool {
+        self.sharding().is_some_and(|it| matches!(it.entries, Some(EntryRoute::Global(_))))
+    }
+
+    /// Whether each row lies in the shard of its parent under one of its foreign keys.
+    pub fn is_colocated_by(&self, key: &ForeignKey, parent: &Self) -> bool {
+        self.sharding().zip(parent.sharding()).is_some_and(|(own, other)| {
+            let mut pairs = key.columns.iter().zip(&key.parent_columns);
+            own.sets() == other.sets()
+                && same_keys(self.column_type(own.column), parent.column_type(other.column))
+                && pairs.any(|pair| pair == (&own.column, &other.column))
+        })
     }
 
     /// The sets that hold its rows.

@@ -92,7 +92,7 @@ fn query(is_point: bool, tree: Option<&[u8]>) -> ToLeader {
     };
     let parameters = wire::encode_values(&[Datum::Int4(5), Datum::Null, Datum::text("five")]);
     let call = Call::Remote { hash: 0xABCD << 64, tree: tree.map(Arc::from), parameters };
-    run(Work::Query(Box::new(Query { is_point, call, eval, defers: false })))
+    run(Work::Query(Box::new(Query::new(call, eval, is_point))))
 }
 
 fn requests() -> Vec<ToLeader> {

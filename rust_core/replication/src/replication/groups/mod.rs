@@ -167,6 +167,11 @@ impl Replication {
         Some(Status { group, mark, installed, sent })
     }
 
+    /// Takes the groups whose status may have changed since the last call, other than by time alone.
+    pub fn take_changed(&mut self) -> impl Iterator<Item = GroupId> + use<> {
+        self.machine.take_changed().into_iter()
+    }
+
     /// The groups of this node.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<'_> {
         self.machine.groups()

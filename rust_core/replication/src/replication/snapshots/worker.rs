@@ -186,7 +186,7 @@ impl Worker {
         ops.delete(Keyspace::APPLIED, &mark_key(gid)).delete(Keyspace::APPLIED, &floor_key(gid));
         if is_dropped {
             ops.delete(Keyspace::APPLIED, &members_key(gid));
-            // Long reads may delay the purge, and the entries must not hold the log meanwhile.
+            // The entries must not hold the log while the purge runs.
             let (stream, index) = (Stream(gid.0), log.bounds(Stream(gid.0)).last);
             if let Some(term) = log.term_at(stream, index) {
                 log.push(&[Record::Release { stream, index, term }])?;

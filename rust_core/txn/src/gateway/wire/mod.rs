@@ -14,7 +14,7 @@
 //!               [6, group, txn, left]                          release advisory locks
 //!               [7, group, txn, flow]                          undo that flow and all later ones
 //!               [8, group, txn]                                the outcome may be deleted
-//! work          [0, is point, hash, tree | null, [value | null..], eval]   a query
+//! work          [0, is point, hash, tree | null, [value | null..], eval]   a query, then its [values..] of sequences
 //!               [1, [[relation, key | null]..]]                            read system rows
 //!               [2, [[relation, key, value | null, seen | null]..]]        write system rows
 //!               [3, [[table, version]..]]                                  commit the rows
@@ -78,6 +78,7 @@ use work::{read_left, read_work, write_left, write_work};
 pub use work::encode_values;
 
 pub use shards::{read_changes, write_rest, write_waits};
+pub(crate) use shards::{read_request, write_request};
 
 /// Encodes a message for a leader. A bound query's plan is included if `has_tree`.
 pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {

@@ -12,6 +12,7 @@
 //!          [8, at, snapshot, [intent..], range, 0 rows | 1 back | 2 size | 3 split, amount]  read
 //!          [9, [range, from | null, to, resume, with before, bytes, is compressed]]  changes
 //!          [11, at, snapshot, [intent..], range, [range..], bytes]                   read of many spans
+//!          [20, after, range]                                                       newest
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
 //!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
@@ -20,6 +21,7 @@
 //!          [5, bytes]                                                               size
 //!          [6, [key..]]                                                             split
 //!          [7, [versions, [next key, resume] | null]]                               changes
+//!          [20, index, timestamp]                                                   newest
 //! range    [start, end]                          write   [key, row | null, version seen, mode]
 //! table    [oid, version]                        lock    [key, version | null, mode, when taken]
 //! values   [sequence, next, increment, left, is called, error | null]
@@ -56,6 +58,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             write_list(&fence.skips, out, write_range)?;
             if fence.tables.is_empty() { Ok(()) } else { write_tables(&fence.tables, out) }
         }
+        ShardWork::Newest(after, range) => write_range(range, out.array(3)?.u8(20)?.u64(after.0)?),
         ShardWork::Read(read) => write_read(read, out),
         ShardWork::Changes(read, is_compressed) => {
             write_range(&read.range, out.array(2)?.u8(9)?.array(7)?)?;
@@ -96,6 +99,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             skips: list(input, read_range)?,
             tables: if fields == 5 { read_tables(input)? } else { Vec::new() },
         })),
+        (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
         (8, 7) => read_read(input, false)?,
         (11, 7) => read_read(input, true)?,
         (9, 2) => read_changes(input)?,
@@ -196,6 +200,7 @@ pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
                 out.array(2)?.bytes(key)?.u8(*mode as u8).map(drop)
             })
         }
+        ShardReply::Newest(index, at) => out.array(3)?.u8(20)?.u64(index.0)?.u64(at.0).map(drop),
         ShardReply::Values(values) => write_list(values, out.array(2)?.u8(1)?, write_values),
         ShardReply::Part(state) => {
             let (kind, at) = match state {
@@ -240,6 +245,7 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
                 Ok((input.bytes()?.to_vec(), read_mode(input)?))
             })?,
         ),
+        (20, 3) => ShardReply::Newest(LogIndex(input.u64()?), Timestamp(input.u64()?)),
         (1, 2) => ShardReply::Values(list(input, read_values)?),
         (2, 3) => ShardReply::Part(match (input.u8()?, Timestamp(input.u64()?)) {
             (0, at) => PartState::Prepared(at),
@@ -325,7 +331,7 @@ fn one_of<T: Copy>(all: &[T], input: &mut Decoder<'_>) -> Read<T> {
     found.ok_or_else(|| Wrong::message(format!("choice {number} of {}", all.len())))
 }
 
-fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {
+pub fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {
     out.array(6)?.u32(values.sequence)?.i64(values.next)?.i64(values.increment)?;
     out.u64(values.left)?.bool(values.is_called)?;
     match &values.end {
@@ -334,7 +340,7 @@ fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {
     }
 }
 
-fn read_values(input: &mut Decoder<'_>) -> Read<SequenceValues> {
+pub fn read_values(input: &mut Decoder<'_>) -> Read<SequenceValues> {
     expect_fields(input, 6)?;
     Ok(SequenceValues {
         sequence: input.u32()?,

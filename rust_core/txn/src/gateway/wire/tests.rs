@@ -26,7 +26,7 @@ fn run() -> ToLeader {
         tree: Some(Arc::from([1, 2, 3].as_slice())),
         parameters: encode_values(&[Datum::Int4(5), Datum::Null]),
     };
-    let work = Work::Query(Box::new(Query { is_point: true, call, eval, defers: false }));
+    let work = Work::Query(Box::new(Query::new(call, eval, true)));
     ToLeader::Run(Fragment { flow: 7, ..Fragment::autocommit(GroupId(2), [3; 16], 9, work) })
 }
 

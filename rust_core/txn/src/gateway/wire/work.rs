@@ -10,7 +10,7 @@ use phantom_mvcc::Mode;
 use phantom_replication::entry::BoundTable;
 use phantom_types::{Datum, format};
 
-use super::shards::{read_request, write_request};
+use super::shards::{read_request, read_values, write_request, write_values};
 use super::values::{read_eval, write_eval};
 use crate::cbor::{
     Out, Read, Written, counted, expect_fields, list, maybe, read_mode, write_list, write_maybe,
@@ -20,11 +20,16 @@ use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, 
 pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
     match work {
         Work::Query(query) => {
-            out.array(6)?.u8(0)?.bool(query.is_point)?;
+            out.array(6 + u64::from(!query.values.is_empty()))?.u8(0)?.bool(query.is_point)?;
             write_call(&query.call, has_tree, out)?;
             let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
                 if planned.tables.iter().any(|table| table.has_hnsw()));
-            write_eval(&query.eval, has_hnsw, out)
+            write_eval(&query.eval, has_hnsw, out)?;
+            if query.values.is_empty() {
+                Ok(())
+            } else {
+                write_list(&query.values, out, write_values)
+            }
         }
         Work::Commit(tables) => write_tables(tables, out.array(2)?.u8(3)?),
         Work::Shard(work) => write_request(work, out.array(2)?.u8(7)?),
@@ -94,14 +99,16 @@ fn write_call(call: &Call, has_tree: bool, out: &mut Out<'_>) -> Written {
 pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 6) => {
+        (0, 6 | 7) => {
             let is_point = input.bool()?;
             let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("a plan's hash"))?;
             let hash = u128::from_be_bytes(hash);
             let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
             let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
             let call = Call::Remote { hash, tree, parameters: list(input, value)? };
-            Work::Query(Box::new(Query { is_point, call, eval: read_eval(input)?, defers: false }))
+            let query = Query::new(call, read_eval(input)?, is_point);
+            let values = if fields == 7 { list(input, read_values)? } else { Vec::new() };
+            Work::Query(Box::new(Query { values, ..query }))
         }
         (1, 2) => Work::ReadRows(list(input, |input| {
             expect_fields(input, 2)?;

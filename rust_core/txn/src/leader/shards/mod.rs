@@ -53,7 +53,7 @@ impl Shards {
 
 impl ShardWork {
     /// The timestamp that a fence or a read must make safe.
-    pub(super) fn read_ts(&self) -> Option<Timestamp> {
+    pub(in crate::leader) fn read_ts(&self) -> Option<Timestamp> {
         match self {
             Self::Fence(fence) => Some(fence.at),
             Self::Read(read) => Some(read.at),
@@ -84,7 +84,13 @@ impl GroupLeader {
             _ if work.read_ts().is_some_and(|at| context.replica.observe(at)) => {
                 self.ask_barrier(context, request, Stage::Barrier);
             }
-            ShardWork::Fence(_) | ShardWork::Read(_) | ShardWork::Changes(..) => {
+            ShardWork::Newest(after, _) if context.replica.observe(*after) => {
+                self.ask_barrier(context, request, Stage::Barrier);
+            }
+            ShardWork::Fence(_)
+            | ShardWork::Newest(..)
+            | ShardWork::Read(_)
+            | ShardWork::Changes(..) => {
                 self.return_to_gateway(context, request);
             }
             ShardWork::Apply(..) => self.latch(context, request),
@@ -100,10 +106,14 @@ impl GroupLeader {
     }
 
     /// Answers a fence or serves a read, once no proposal below its timestamp is in flight.
-    pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId) {
+    pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId, at: Timestamp) {
         let active = self.get(request);
         let fence = match &active.job {
             Job::Shard(ShardWork::Fence(fence)) => fence,
+            Job::Shard(ShardWork::Newest(..)) => {
+                let reply = ShardReply::Newest(context.replica.applied(self.group), at);
+                return self.end_with(context, request, reply);
+            }
             Job::Shard(ShardWork::Read(read)) => {
                 let read = (**read).clone();
                 return self.serve_read(context, request, read);

@@ -6,9 +6,11 @@
 //!
 //! ```text
 //! running  a query on its worker     checked  validation of its writes, and restarts
+//! pinned   a query in a shard
 //! ```
 
 mod checked;
+mod pinned;
 mod running;
 
 use std::cell::LazyCell;
@@ -24,7 +26,7 @@ use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_
 
 use super::active::{Answer, Job, Stage, Task};
 use super::sequences::Calls;
-use super::storage::{GroupStorage, relation_of, whole_key};
+use super::storage::{GroupStorage, relation_in, whole_key, whole_key_of};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Reply, Rows};
@@ -32,6 +34,7 @@ use super::{Context, GroupLeader, RequestId};
 use running::PART_BYTES;
 
 pub use checked::REPEATS_MAX;
+pub use pinned::{has_left_its_shard, leaves_its_shard};
 pub use running::{Progress, Running, Stepped};
 
 /// A query with its parameters and its progress.
@@ -62,6 +65,8 @@ pub struct StepsJob {
     tables_since: Option<Tables>,
     /// The multiplier for sequence values, doubled whenever the query runs out of them.
     values_factor: u64,
+    /// Set if the query runs in a shard.
+    pin: Option<pinned::Pin>,
 }
 
 /// Keys that are locked, and the term in which they are.
@@ -100,7 +105,24 @@ impl StepsJob {
             held_since: None,
             tables_since: None,
             values_factor: 1,
+            pin: None,
         }
+    }
+
+    /// Pins the query to its leader's set, if it has distributed tables.
+    #[must_use]
+    pub fn in_set(self, set: u32) -> Self {
+        Self { pin: pinned::Pin::of(&self.planned, set), ..self }
+    }
+
+    /// Whether one of its distributed tables has no shard in a set.
+    pub fn is_outside(&self, set: u32) -> bool {
+        self.tables().iter().any(|table| table.is_distributed() && !table.sets().contains(&set))
+    }
+
+    /// See `Job::references_at`.
+    pub fn references_at(&self) -> Option<Timestamp> {
+        self.pin.as_ref()?.references_at
     }
 
     /// The additional sequence values to request. The counts grow with each restart.
@@ -124,10 +146,13 @@ impl StepsJob {
         &self.planned
     }
 
-    /// One span over all tables that the query may read.
+    /// One span over all tables that the query may read in its group.
     pub fn reads(&self) -> Reads {
-        let relations = self.planned.tables.iter().map(|table| relation_of(table));
-        let mut relations: Vec<_> = relations.collect();
+        let relation = |table: &Arc<Table>| match &self.pin {
+            Some(pin) => table.is_distributed().then(|| relation_in(pin.set, table)),
+            None => Some(relation_in(table.colocation, table)),
+        };
+        let mut relations: Vec<_> = self.tables().iter().filter_map(relation).collect();
         relations.sort_unstable();
         match (relations.first(), relations.last()) {
             (Some(first), Some(last)) => Reads::Span(first.prefix().to_vec(), last.end().to_vec()),
@@ -151,7 +176,7 @@ impl StepsJob {
         let writes = writes.iter().zip(write_modes(self.tables(), writes));
         let writes = writes.filter(|(write, _)| write.seen != Seen::Covered);
         let locks = self.locks().iter();
-        let locks = locks.map(|row| (relation_of(&row.table).key(&row.key), mode_of(row.strength)));
+        let locks = locks.map(|row| (whole_key_of(&row.table, &row.key), mode_of(row.strength)));
         writes.map(|(write, mode)| (whole_key(write), mode)).chain(locks).collect()
     }
 
@@ -177,6 +202,9 @@ impl StepsJob {
         self.storage = None;
         self.held.clear();
         self.finished = None;
+        if let Some(pin) = &mut self.pin {
+            pin.references_at = None;
+        }
     }
 }
 
@@ -211,7 +239,7 @@ impl GroupLeader {
         let meter = Meter::of_query(&memory, Arc::clone(&is_cancelled));
         let job = self.steps_job(request);
         job.read_at = at;
-        let input = FragmentInput {
+        let mut input = FragmentInput {
             query: job.planned.query.clone(),
             tables: job.planned.tables.clone(),
             parameters: job.parameters.clone(),
@@ -236,6 +264,10 @@ impl GroupLeader {
                 .searching(&context.shared.indexes),
         );
         self.steps_job(request).storage = Some(Arc::clone(&storage));
+        let rows = match self.confine(context, request, &storage, &mut input.tables) {
+            Ok(rows) => rows,
+            Err(error) => return self.fail(context, request, error),
+        };
         let input = Some(Box::new(input));
         let running = Box::new(Running {
             check,
@@ -243,7 +275,7 @@ impl GroupLeader {
             fragment: None,
             writes: Vec::new().into_iter(),
             finished: None,
-            storage,
+            storage: rows,
             budget,
             intents_from_bytes: context.shared.intents_from_bytes,
             part_bytes: PART_BYTES,
@@ -330,6 +362,9 @@ impl GroupLeader {
                 self.steps_job(request).storage = None;
                 self.steps_done(context, request, finished);
             }
+            Err(error) if has_used_up_values(&error) && self.steps_job(request).pin.is_some() => {
+                self.fail(context, request, leaves_its_shard());
+            }
             Err(error) if has_used_up_values(&error) => {
                 self.steps_job(request).values_factor *= 2;
                 self.draw_values(context, request);
@@ -407,6 +442,9 @@ impl GroupLeader {
 
     /// Latches a query's writes, or a part of them, so that they can be validated.
     fn has_writes(&mut self, context: &mut Context<'_>, request: RequestId, finished: Finished) {
+        if self.steps_job(request).pin.as_ref().is_some_and(|pin| !pin.holds(&finished)) {
+            return self.fail(context, request, leaves_its_shard());
+        }
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
         let bytes = written + finished.locks.len() * LOCK_BYTES;

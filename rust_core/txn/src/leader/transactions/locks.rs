@@ -8,7 +8,7 @@ use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
 use crate::leader::active::{Job, Stage};
-use crate::leader::storage::{TakenRows, relation_of, whole_key_of};
+use crate::leader::storage::{TakenRows, relation_in, whole_key_of};
 use crate::leader::{Context, GroupLeader, RequestId};
 
 /// The approximate memory of one held row lock, in bytes.
@@ -63,7 +63,7 @@ impl GroupLeader {
         let skips = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
         let mut taken = TakenRows::new();
         for table in skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation))) {
-            let relation = relation_of(table);
+            let relation = relation_in(self.set(), table);
             taken.extend(self.admissions.taken(owner, &relation.prefix(), &relation.end()));
         }
         taken

@@ -42,6 +42,11 @@ pub struct SchemaLocks<'a> {
 }
 
 impl SchemaLocks<'_> {
+    /// The set whose schema keys these are.
+    pub fn set(self) -> u32 {
+        self.set
+    }
+
     /// Whether another owner keeps writers out of a table or sequence, or waits to.
     pub fn is_closed(self, oid: u32) -> bool {
         let schema = RelationId::schema(self.set);

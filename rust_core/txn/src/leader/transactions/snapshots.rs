@@ -6,7 +6,7 @@
 //!   serialization failure if the transaction has seen a state in which the write was valid.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, GroupId, Result, sqlstate};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
@@ -74,7 +74,8 @@ impl GroupLeader {
         snapshot: &Reader,
     ) -> StorageCheck {
         let active = self.active.get(&request).expect("a request in hand is active");
-        if active.scope.read_ts.is_none() {
+        // A gateway sends a shard only statements whose tables are as old as their snapshot.
+        if active.scope.read_ts.is_none() || self.group > GroupId::ROWS {
             return StorageCheck::default();
         }
         let catalog = shared.catalog.snapshot();
@@ -88,7 +89,6 @@ impl GroupLeader {
             }
             Ok(Cached::Miss) | Err(_) => false,
         };
-        // A gateway sends a shard only statements whose tables are as old as their snapshot.
         let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
         let doubtful = local.filter(|it| !is_unchanged(it));
         let is_of_replica = active.scope.staleness.is_some();

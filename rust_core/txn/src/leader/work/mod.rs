@@ -16,7 +16,7 @@ use phantom_exec::StepBudget;
 use phantom_mvcc::{Mode, Overlay};
 use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::statement::Planned;
-use phantom_types::{Datum, EvalContext};
+use phantom_types::{Datum, EvalContext, SequenceValues};
 
 pub use self::replies::{Kept, Reply, Rows, SystemRows};
 pub use self::shards::{
@@ -267,6 +267,15 @@ pub struct Query {
     pub eval: EvalContext,
     /// Whether foreign key checks may be deferred to the commit. Set by the leader.
     pub defers: bool,
+    /// The values of sequences that the gateway has drawn for it. A shard's leader has no others.
+    pub values: Vec<SequenceValues>,
+}
+
+impl Query {
+    /// A query for which no values are drawn yet.
+    pub fn new(call: Call, eval: EvalContext, is_point: bool) -> Self {
+        Self { is_point, call, eval, defers: false, values: Vec::new() }
+    }
 }
 
 /// A plan with the values of its parameters.

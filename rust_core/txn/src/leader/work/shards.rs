@@ -18,6 +18,9 @@ pub type KeyRange = (Vec<u8>, Vec<u8>);
 pub enum ShardWork {
     /// Makes a timestamp safe to read at, on any replica.
     Fence(Box<Fence>),
+    /// Like a fence over one range, at a timestamp that the leader chooses: above the given one, and
+    /// above all acknowledged commits in that range.
+    Newest(Timestamp, KeyRange),
     /// Locks and compares the rows that a statement has computed at its gateway. The flag says
     /// whether it waits for locks.
     Apply(Arc<Apply>, bool),
@@ -228,6 +231,8 @@ pub enum ShardReply {
     /// A replica that has applied this index may be read. With the rows that others have locked,
     /// each with the lowest mode that would wait.
     Fenced(LogIndex, Vec<(Vec<u8>, Mode)>),
+    /// A replica that has applied this index may be read at this timestamp.
+    Newest(LogIndex, Timestamp),
     /// Values of sequences.
     Values(Vec<SequenceValues>),
     /// The state of a part.

@@ -357,6 +357,7 @@ impl LeaderScene {
                 self.tasks.insert(request, task);
                 shown
             }
+            Effect::References(_, request, _) => format!("references {request}"),
             Effect::Catalog(_, request) => format!("catalog {request}"),
             Effect::Reply(Origin { gateway, flow }, reply) => {
                 if let Reply::Kept(kept) = &reply {

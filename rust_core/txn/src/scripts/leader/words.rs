@@ -64,7 +64,7 @@ pub fn fragment(
         let planned = bound(&text.join(" "), version);
         let is_point = planned.point.is_some();
         let call = Call::Local { planned, parameters: Arc::from([]) };
-        Work::Query(Box::new(Query { is_point, call, eval: eval(), defers: false }))
+        Work::Query(Box::new(Query::new(call, eval(), is_point)))
     };
     let catalog = named(words, "catalog").unwrap_or(1);
     let mut fragment =

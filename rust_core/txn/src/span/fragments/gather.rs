@@ -5,18 +5,18 @@
 //! runs again unless its client has received rows. Dropping a `Gather` stops all of its tasks.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
+use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
 use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
 use phantom_query::bound::AnalysisMode;
 use phantom_query::catalog::Table;
-use phantom_replication::features::FRAGMENTS;
+use phantom_replication::features::{FRAGMENTS, PINNED};
 use phantom_replication::frame::Section;
 use phantom_runtime::Mailbox;
 use phantom_types::{Datum, EvalContext, Meter};
 
 use super::inbox::{Inbox, Parcel};
 use super::placing::{SILENCE_NS, assign, deal, key_ranges};
-use super::plan::{FragmentPlan, Plan, relations_read};
+use super::plan::{FragmentPlan, Plan};
 use super::storage::{KeyRange, TaskStorage};
 use super::wire::{Order, Reply, Request};
 use super::{Outgoing, Pushdown, TaskEvent, is_about_node, report};
@@ -53,6 +53,8 @@ pub struct Gather {
     shards: Arc<ShardedStorage>,
     inbox: Arc<Inbox>,
     read_ts: Timestamp,
+    /// The answers to the statement's fences.
+    fenced: Vec<(GroupId, LogIndex)>,
     /// For a peer's fragment: the number of its shards on all nodes.
     served_shards: Option<usize>,
     /// Whether tasks may leave this node, and the nodes that they must avoid.
@@ -94,7 +96,7 @@ impl Gather {
     pub fn start(
         (query, pushdown): (&Query, &Pushdown),
         input: &FragmentInput,
-        (shards, read_ts): (&Arc<ShardedStorage>, Timestamp),
+        (shards, read_ts, fenced): (&Arc<ShardedStorage>, Timestamp, Vec<(GroupId, LogIndex)>),
         flows: &mut Flows<'_, '_>,
     ) -> (Self, Arc<TaskStorage>) {
         let Pushdown { plan, served, lost } = pushdown;
@@ -114,7 +116,8 @@ impl Gather {
             shards: Arc::clone(shards),
             inbox: Arc::new(Inbox::new(plan.fragments.len(), report)),
             read_ts,
-            served_shards: served.map(|served| served.shard_count),
+            fenced,
+            served_shards: served.as_ref().map(|served| served.shard_count),
             may_leave: served.is_none() && staying.is_none(),
             lost: lost.clone(),
             has_lost_rows: false,
@@ -280,8 +283,7 @@ impl Gather {
 
     fn order(&self, at: usize, sets: &[u32], workers_max: usize, flows: &Flows<'_, '_>) -> Order {
         let FragmentPlan { query, encoded, split, driver, .. } = self.fragment(at);
-        let mut read = Set::new();
-        relations_read(query, &mut read);
+        let read = query.scanned();
         let sets_of = |(relation, table): (u16, &Arc<Table>)| {
             if split.contains(&relation) {
                 sets.to_vec()
@@ -294,7 +296,9 @@ impl Gather {
             // An older peer cannot read these settings.
             Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
         }
+        let has_feature = flows.context.replication.common_features() & PINNED != 0;
         Order {
+            fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
             catalog_version: flows.context.node.catalog.version(),
             read_ts: self.read_ts,
             query: encoded.clone(),
@@ -433,7 +437,7 @@ impl Gather {
     fn on_reply(&mut self, number: u64, reply: Reply, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get(&number).filter(|it| it.node != self.here) else { return };
         match reply {
-            Reply::Rows { count: 0, .. } => {}
+            Reply::Rows { count: 0, .. } | Reply::Fenced(_) => {}
             Reply::Rows { count, credit, bytes } => {
                 self.deliver(number, Rows::Remote { count, bytes }, credit, flows);
             }

@@ -9,8 +9,10 @@
 //! placing  shards to nodes and workers       inbox    rows on their way to the gateway's query
 //! storage  a task's view of the rows         report   the plan as EXPLAIN shows it
 //! peers    fragments of other gateways       wire     messages between nodes
+//! bundles  one message for a peer's fences
 //! ```
 
+mod bundles;
 mod gather;
 mod inbox;
 mod peers;
@@ -21,10 +23,11 @@ mod storage;
 mod wire;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Nanos, NodeId, Set, Timestamp};
+use phantom_base::{Error, GroupId, LogIndex, Nanos, NodeId, Set, Timestamp};
 use phantom_replication::frame::Section;
 use phantom_runtime::{Mailbox, Runtime};
 
+pub(super) use self::bundles::Bundles;
 pub(super) use self::gather::Gather;
 pub use self::plan::{Plan, encode_facts};
 pub use self::wire::is_fragment_message;
@@ -44,11 +47,12 @@ pub struct Pushdown {
 }
 
 /// The parameters that a peer's gateway has set for the tasks on this node.
-#[derive(Clone, Copy)]
 struct Served {
     read_ts: Timestamp,
     /// The number of the fragment's shards on all nodes.
     shard_count: usize,
+    /// The answers to the gateway's fences.
+    fenced: Vec<(GroupId, LogIndex)>,
 }
 
 impl Pushdown {
@@ -59,7 +63,12 @@ impl Pushdown {
 
     /// The timestamp at which a peer's statement reads.
     pub(super) fn read_ts(&self) -> Option<Timestamp> {
-        self.served.map(|served| served.read_ts)
+        self.served.as_ref().map(|served| served.read_ts)
+    }
+
+    /// The answers to the fences of a peer's statement.
+    pub(super) fn fenced(&self) -> Option<&[(GroupId, LogIndex)]> {
+        self.served.as_ref().map(|served| served.fenced.as_slice())
     }
 }
 

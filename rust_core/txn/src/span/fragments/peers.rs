@@ -5,7 +5,7 @@
 //! the link closes.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, NodeId, Result, sqlstate};
+use phantom_base::{Error, Map, NodeId, Result, sqlstate};
 use phantom_mvcc::Overlay;
 use phantom_query::bound::{self, DERIVED, Derived, Expr, ExprKind, JoinTree, Rows, Target, codec};
 use phantom_replication::frame::Section;
@@ -18,6 +18,7 @@ use crate::catalog::Catalog;
 use crate::cbor::Read;
 use crate::columns;
 use crate::gateway::{self, Delivery, FlowEvent, Gateway, MESSAGE_BYTES_MAX, Owner, TaskId};
+use crate::leader::work::Work;
 use crate::leader::{read_parameters, stale_schema, use_local_names};
 use crate::span::{self, Caller, Event, Query, Spans};
 
@@ -36,7 +37,15 @@ impl Spans {
         let (id, request) = Request::decode(message)?;
         let owner = Owner::Peer(peer, id);
         match request {
-            Request::Run(_) if self.by_owner.contains_key(&owner) => {}
+            Request::Run(_) | Request::Fence(_) if self.by_owner.contains_key(&owner) => {}
+            Request::Fence(fences) => {
+                let works: Map<_, _> = fences.into_iter().collect();
+                let works = works.into_iter().map(|(group, it)| (group, Work::Shard(it)));
+                let works: Vec<_> = works.collect();
+                if !works.is_empty() {
+                    self.submit(owner, span::Request::Each(Caller::default(), works), gateway);
+                }
+            }
             Request::Run(order) => match serve(*order, catalog) {
                 Ok(query) => self.submit(owner, span::Request::Query(Box::new(query)), gateway),
                 Err(error) => self.reply_to_peer(peer, id, FlowEvent::Failed(error)),
@@ -73,6 +82,7 @@ impl Spans {
             }
             FlowEvent::Failed(error) => Reply::Failed(error),
             FlowEvent::RowsRead(count) => Reply::RowsRead(count),
+            FlowEvent::Fenced(answers) => Reply::Fenced(answers),
             FlowEvent::Finished(..) => Reply::Done,
             _ => Reply::Failed(Error::internal("a fragment has done more than read")),
         };
@@ -154,10 +164,11 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         reason: String::new(),
     };
     let plan = Arc::new(Plan { fragments: vec![fragment], ..Plan::spanning("") });
-    let served = Served { read_ts: order.read_ts, shard_count: order.shard_count };
+    let served =
+        Served { read_ts: order.read_ts, shard_count: order.shard_count, fenced: order.fenced };
     let pushdown = Some(Pushdown { served: Some(served), ..Pushdown::new(plan) });
-    let (caller, changed_tables) = (Caller::default(), Vec::new());
-    Ok(Query { caller, planned, parameters, eval, defers: false, changed_tables, pushdown })
+    let (caller, changed_tables, values) = (Caller::default(), Vec::new(), Vec::new());
+    Ok(Query { caller, planned, parameters, eval, defers: false, changed_tables, pushdown, values })
 }
 
 /// The query that returns the rows of fragment 0 as they are.

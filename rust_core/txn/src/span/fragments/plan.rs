@@ -20,8 +20,7 @@ use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{
-    AnalysisMode, Expr, ExprKind, JoinTree, Query, Rows, codec, extreme_aggregates,
-    listing_aggregates,
+    AnalysisMode, Expr, ExprKind, Query, Rows, codec, extreme_aggregates, listing_aggregates,
 };
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::same_keys;
@@ -105,6 +104,20 @@ impl Plan {
         }
         planned
     }
+
+    /// The one set to which these parameters pin all scans of distributed tables, if there is one.
+    pub fn only_set(&self, planned: &Planned, scope: &Scope<'_>) -> Option<u32> {
+        let mut only = None;
+        for (relation, table) in planned.scanned_tables().filter(|(_, it)| it.is_distributed()) {
+            let (_, values) = self.pins.iter().find(|(pinned, _)| *pinned == relation)?;
+            for set in sets_of(table, values, scope)? {
+                if *only.get_or_insert(set) != set {
+                    return None;
+                }
+            }
+        }
+        only
+    }
 }
 
 /// The sets that hold rows with these values in the distribution column; at least one.
@@ -129,19 +142,6 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
         sets.insert(sharding.first_set);
     }
     Some(sets)
-}
-
-/// The tables that a query and those inside it read.
-pub(super) fn relations_read(query: &Query, into: &mut Set<u16>) {
-    let mut pending: Vec<&JoinTree> = query.from.iter().collect();
-    while let Some(tree) = pending.pop() {
-        match tree {
-            JoinTree::Relation(relation) => _ = into.insert(*relation),
-            JoinTree::Join { left, right, .. } => pending.extend([left.as_ref(), right]),
-            JoinTree::Derived(_) => {}
-        }
-    }
-    query.for_each_query(&mut |inside| relations_read(inside, into));
 }
 
 /// Reads a part of a statement, which shares the statement's tables and parameters.

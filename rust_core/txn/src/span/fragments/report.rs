@@ -7,7 +7,7 @@ use phantom_query::bound::Query;
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
-use super::plan::{FragmentPlan, Plan, relations_read};
+use super::plan::{FragmentPlan, Plan};
 
 /// The shards that remain after pruning are listed up to this number.
 const LISTED_MAX: usize = 8;
@@ -60,8 +60,7 @@ fn describe_fragment(
 }
 
 fn tables_read<'t>(query: &Query, tables: &'t [Arc<Table>]) -> Vec<(u16, &'t Table)> {
-    let mut relations = Set::new();
-    relations_read(query, &mut relations);
+    let relations = query.scanned();
     let table = |relation: u16| Some((relation, &**tables.get(usize::from(relation))?));
     relations.into_iter().filter_map(table).collect()
 }

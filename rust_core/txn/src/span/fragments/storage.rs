@@ -100,9 +100,7 @@ impl Storage for TaskStorage {
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
-        let set = table.read_sets().next();
-        let set = set.ok_or_else(|| Error::internal("a table is read in no shard"))?;
-        self.shards.of_set(table, set)?.is_as_new_as(table)
+        self.shards.is_as_new_as(table)
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {

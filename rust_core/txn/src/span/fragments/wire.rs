@@ -2,23 +2,29 @@
 //!
 //! ```text
 //! message  FC | [tag, job, task, ..]
-//! request  [0, .., order] | [1, .., bytes] credit | [2, ..] cancel
+//! request  [0, .., order] | [1, .., bytes] credit | [2, ..] cancel | [3, .., [[group, fence]..]]
 //! order    [catalog version, read at, query, [value | null..], eval, [[set..]..], [split relation..],
-//!           driving relation, shard count, workers]       one list of sets for each relation
+//!           driving relation, shard count, workers]       one list of sets for each relation;
+//!          then the [[group, index]..] that the gateway has fenced, if there are any
 //! reply    [0, .., count, credit, rows] | [1, .., workers, [line..]] summary | [2, ..] done | [3, .., error]
-//!          | [4, .., count] rows read
+//!          | [4, .., count] rows read | [5, .., [[group, index]..]] fenced
 //! ```
 //!
 //! Only members that have announced the feature `FRAGMENTS` receive them.
 
 use minicbor::decode::Error as Wrong;
 use minicbor::{Decoder, Encoder};
-use phantom_base::{Error, Timestamp};
+use phantom_base::{Error, GroupId, LogIndex, Timestamp};
 use phantom_types::EvalContext;
 
-use crate::cbor::{Out, Read, WRITES, Written, counted, list, maybe, write_list, write_maybe};
+use crate::cbor::{
+    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, write_list, write_maybe,
+};
 use crate::gateway::TaskId;
-use crate::gateway::wire::{read_error, read_eval, write_error, write_eval};
+use crate::gateway::wire::{
+    read_error, read_eval, read_request, write_error, write_eval, write_request,
+};
+use crate::leader::work::ShardWork;
 
 /// The first byte of these messages. No CBOR array and no envelope begins with it.
 const FRAGMENT: u8 = 0xFC;
@@ -34,6 +40,8 @@ pub enum Request {
     /// The gateway has consumed rows worth this much credit.
     Credit(usize),
     Cancel,
+    /// Fences of groups that the receiver leads.
+    Fence(Vec<(GroupId, ShardWork)>),
 }
 
 /// One node's share of a fragment.
@@ -51,6 +59,8 @@ pub struct Order {
     /// The number of the fragment's shards on all nodes.
     pub shard_count: usize,
     pub workers_max: usize,
+    /// The answers to the gateway's fences, which the node need not repeat.
+    pub fenced: Vec<(GroupId, LogIndex)>,
 }
 
 /// A message for a gateway.
@@ -68,6 +78,8 @@ pub enum Reply {
     },
     /// The number of rows that one of its tasks has scanned.
     RowsRead(u64),
+    /// The index at which each group was fenced.
+    Fenced(Vec<(GroupId, LogIndex)>),
     Done,
     Failed(Error),
 }
@@ -95,7 +107,14 @@ fn open(content: &[u8]) -> Read<(TaskId, (u8, u64), Decoder<'_>)> {
 impl Request {
     pub fn encode(&self, id: TaskId) -> Vec<u8> {
         match self {
-            Self::Run(order) => encode(id, (0, 10), |out| order.write(out)),
+            Self::Run(order) => {
+                encode(id, (0, 10 + u64::from(!order.fenced.is_empty())), |out| order.write(out))
+            }
+            Self::Fence(fences) => encode(id, (3, 1), |out| {
+                write_list(fences, out, |(group, it), out| {
+                    write_request(it, out.array(2)?.u64(group.0)?)
+                })
+            }),
             Self::Credit(bytes) => encode(id, (1, 1), |out| out.encode(bytes).map(drop)),
             Self::Cancel => encode(id, (2, 0), |_| Ok(())),
         }
@@ -104,7 +123,8 @@ impl Request {
     pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
         let (id, kind, mut input) = open(content)?;
         let request = match kind {
-            (0, 10) => Self::Run(Box::new(Order::read(&mut input)?)),
+            (0, 10 | 11) => Self::Run(Box::new(Order::read(&mut input, kind.1 == 11)?)),
+            (3, 1) => Self::Fence(list(&mut input, read_fence)?),
             (1, 1) => Self::Credit(input.decode()?),
             (2, 0) => Self::Cancel,
             other => return Err(Wrong::message(format!("request {other:?} of a fragment"))),
@@ -119,10 +139,11 @@ impl Order {
         write_list(&self.parameters, out, |value, out| write_maybe(value.as_deref(), out))?;
         write_eval(&self.eval, true, out)?;
         out.encode(&self.sets)?.encode(&self.split)?.u16(self.driver)?;
-        out.encode(self.shard_count)?.encode(self.workers_max).map(drop)
+        out.encode(self.shard_count)?.encode(self.workers_max)?;
+        if self.fenced.is_empty() { Ok(()) } else { write_fenced(&self.fenced, out) }
     }
 
-    fn read(input: &mut Decoder<'_>) -> Read<Self> {
+    fn read(input: &mut Decoder<'_>, is_fenced: bool) -> Read<Self> {
         Ok(Self {
             catalog_version: input.u64()?,
             read_ts: Timestamp(input.u64()?),
@@ -134,6 +155,7 @@ impl Order {
             driver: input.u16()?,
             shard_count: input.decode()?,
             workers_max: input.decode()?,
+            fenced: if is_fenced { read_fenced(input)? } else { Vec::new() },
         })
     }
 }
@@ -148,6 +170,7 @@ impl Reply {
                 encode(id, (1, 2), |out| out.encode(workers)?.encode(task_plan).map(drop))
             }
             Self::RowsRead(count) => encode(id, (4, 1), |out| out.u64(*count).map(drop)),
+            Self::Fenced(answers) => encode(id, (5, 1), |out| write_fenced(answers, out)),
             Self::Done => encode(id, (2, 0), |_| Ok(())),
             Self::Failed(error) => encode(id, (3, 1), |out| write_error(error, out)),
         }
@@ -164,6 +187,7 @@ impl Reply {
                 let workers = input.decode()?;
                 Self::Summary { workers, task_plan: list(&mut input, |it| Ok(it.str()?.into()))? }
             }
+            (5, 1) => Self::Fenced(read_fenced(&mut input)?),
             (2, 0) => Self::Done,
             (4, 1) => Self::RowsRead(input.u64()?),
             (3, 1) => Self::Failed(read_error(&mut input)?),
@@ -171,4 +195,20 @@ impl Reply {
         };
         Ok((id, reply))
     }
+}
+
+fn read_fence(input: &mut Decoder<'_>) -> Read<(GroupId, ShardWork)> {
+    expect_fields(input, 2)?;
+    match (GroupId(input.u64()?), read_request(input)?) {
+        fence @ (_, ShardWork::Fence(_)) => Ok(fence),
+        _ => Err(Wrong::message("a bundle of other requests than fences")),
+    }
+}
+
+fn write_fenced(answers: &[(GroupId, LogIndex)], out: &mut Out<'_>) -> Written {
+    write_list(answers, out, |(group, index), out| out.encode((group.0, index.0)).map(drop))
+}
+
+fn read_fenced(input: &mut Decoder<'_>) -> Read<Vec<(GroupId, LogIndex)>> {
+    list(input, |input| input.decode().map(|(group, index)| (GroupId(group), LogIndex(index))))
 }

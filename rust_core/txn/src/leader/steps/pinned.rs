@@ -1,0 +1,243 @@
+//! A query that its gateway has pinned to one shard runs at that shard's leader, like a query of local tables.
+//!
+//! - The gateway has proved that all scans of distributed tables stay in the shard. Lookups, writes and
+//!   locks are checked here. If one leaves the shard, the query has no effect, and its gateway runs it
+//!   over all shards.
+//! - Local and reference tables are read from this node's replica, at the same timestamp. The query is
+//!   admitted twice for that. After the first time the clock is above every acknowledged commit that the
+//!   query must see in the shard. The leader of those tables then chooses a later timestamp, which covers
+//!   its own commits too, and the query is admitted again at that one.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, GroupId, Result, Timestamp, mark, mutant, sqlstate};
+use phantom_exec::{
+    Fetch, Finished, KeySpan, Neighbours, RowSource, Storage, StoredRow, VectorSearch,
+};
+use phantom_mvcc::key::set_of_group;
+use phantom_mvcc::{Overlay, Reader, View};
+use phantom_query::bound::LockStrength;
+use phantom_query::catalog::Table;
+use phantom_sql::statement::Planned;
+
+use crate::leader::active::{Job, Stage};
+use crate::leader::shared::stale_schema;
+use crate::leader::storage::{GroupStorage, TakenRows, relation_in};
+use crate::leader::work::KeyRange;
+use crate::leader::{Context, Effect, GroupLeader, RequestId};
+
+const LEAVES_ITS_SHARD: &str = "the statement needs rows outside the shard that it was sent to";
+
+/// The internal error that makes a gateway run a statement over all shards. The client does not see it.
+pub fn leaves_its_shard() -> Error {
+    Error::new(sqlstate::SERIALIZATION_FAILURE, LEAVES_ITS_SHARD)
+}
+
+/// Whether an error, raised here or at a peer, is `leaves_its_shard`.
+pub fn has_left_its_shard(error: &Error) -> bool {
+    error.sqlstate == sqlstate::SERIALIZATION_FAILURE && error.message == LEAVES_ITS_SHARD
+}
+
+/// The shard of a query.
+pub struct Pin {
+    pub set: u32,
+    /// The local and reference tables that the query scans.
+    references: Vec<Arc<Table>>,
+    /// The timestamp at which this node's replica of them is up to date.
+    pub references_at: Option<Timestamp>,
+}
+
+impl Pin {
+    /// `None` for a query without distributed tables.
+    pub fn of(planned: &Planned, set: u32) -> Option<Self> {
+        planned.tables.iter().any(|table| table.is_distributed()).then(|| {
+            let references = planned.scanned_references().cloned().collect();
+            Self { set, references, references_at: None }
+        })
+    }
+
+    /// Whether all writes and locks lie in the shard.
+    pub fn holds(&self, finished: &Finished) -> bool {
+        finished.writes.iter().all(|write| write.table.set_of(&write.key) == self.set)
+            && finished.locks.iter().all(|row| row.table.set_of(&row.key) == self.set)
+    }
+
+    /// One range over the local and reference tables.
+    fn range(&self) -> Option<KeyRange> {
+        let relations = self.references.iter().map(|table| relation_in(table.colocation, table));
+        Some((relations.clone().min()?.prefix().to_vec(), relations.max()?.end().to_vec()))
+    }
+}
+
+impl GroupLeader {
+    /// Makes an admitted query wait for its local and reference tables, unless they are ready.
+    pub(in crate::leader) fn awaits_references(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+    ) -> bool {
+        let group = self.group;
+        let active = self.get(request);
+        let Job::Steps(job) = &active.job else { return false };
+        let pin = job.pin.as_ref().filter(|pin| pin.references_at.is_none());
+        let Some(range) = pin.and_then(Pin::range) else { return false };
+        mark!("a_pinned_query_reads_reference_tables");
+        active.stage = Stage::References;
+        context.effects.push_back(Effect::References(group, request, range));
+        true
+    }
+
+    /// Admits a query again, at the timestamp of its local and reference tables.
+    pub(in crate::leader) fn references_are_ready(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        at: Result<Timestamp>,
+    ) {
+        match at {
+            Ok(at) if context.replica.observe(at) => {
+                let pin = self.steps_job(request).pin.as_mut();
+                pin.expect("only a pinned query waits for them").references_at = Some(at);
+                self.ask_barrier(context, request, Stage::Barrier);
+            }
+            Ok(_) => self.return_to_gateway(context, request),
+            Err(error) => self.fail(context, request, error),
+        }
+    }
+
+    /// The storage that a query's executor reads, given that of its group. A query in a shard that only
+    /// reads also loses its global indexes, so that it never leaves the shard after it has sent rows.
+    pub(super) fn confine(
+        &mut self,
+        context: &Context<'_>,
+        request: RequestId,
+        own: &Arc<GroupStorage>,
+        tables: &mut [Arc<Table>],
+    ) -> Result<Arc<dyn Storage>> {
+        let snapshot = self.get(request).scope.read_ts;
+        let job = self.steps_job(request);
+        let Some(pin) = &job.pin else { return Ok(own.clone()) };
+        let (set, is_write) = (pin.set, job.planned.query.is_write());
+        for table in tables.iter_mut().filter(|table| !is_write && table.has_global_index()) {
+            *table = Arc::new(table.narrowed(|it| it == set));
+        }
+        let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
+        let references = pin.references_at.map(open).transpose()?;
+        let storage = |own, newest| PinnedStorage { set, is_write, own, references: None, newest };
+        let newest = own.shared_newest().map(|newest| Box::new(storage(newest, None)));
+        Ok(Arc::new(PinnedStorage { references, ..storage(Arc::clone(own), newest) }))
+    }
+}
+
+/// Opens this node's replica of local and reference tables.
+fn open_references(
+    context: &Context<'_>,
+    tables: &[Arc<Table>],
+    at: Timestamp,
+) -> Result<GroupStorage> {
+    let (shared, set) = (&*context.shared, set_of_group(GroupId::ROWS));
+    let unwritten = Arc::<Overlay>::default();
+    let version = |table: &Table| shared.catalog.schema_version(set, table.oid, &unwritten);
+    if tables.iter().any(|table| version(table) != Some(table.version)) {
+        return Err(stale_schema());
+    }
+    let at = if mutant!("references_read_at_their_newest") { Timestamp::MAX } else { at };
+    let reading = shared.horizon.read_replica(GroupId::ROWS, at, &Arc::default());
+    let reading = reading.ok_or_else(leaves_its_shard)?;
+    let view = View::new(Reader::new(Arc::clone(&shared.engine), reading), &unwritten);
+    let storage =
+        GroupStorage::over(set, (view, None), TakenRows::new(), Arc::default(), (false, None));
+    Ok(storage.searching(&shared.indexes))
+}
+
+/// The rows of one shard, and of the local and reference tables.
+struct PinnedStorage {
+    set: u32,
+    /// A read wants no rows of other shards. A write may, to check a constraint.
+    is_write: bool,
+    own: Arc<GroupStorage>,
+    references: Option<GroupStorage>,
+    newest: Option<Box<Self>>,
+}
+
+impl PinnedStorage {
+    fn of_table(&self, table: &Table) -> Result<&GroupStorage> {
+        if table.is_distributed() {
+            return Ok(&self.own);
+        }
+        self.references.as_ref().ok_or_else(leaves_its_shard)
+    }
+
+    fn of_key(&self, table: &Table, key: &[u8]) -> Result<&GroupStorage> {
+        if self.is_write && table.is_distributed() && table.set_of(key) != self.set {
+            return Err(leaves_its_shard());
+        }
+        self.of_table(table)
+    }
+
+    fn of_span(&self, table: &Table, (start, end): KeySpan<'_>) -> Result<&GroupStorage> {
+        if table.is_global_index() && table.sets_of_span(start, end) != (self.set..self.set + 1) {
+            return Err(leaves_its_shard());
+        }
+        self.of_table(table)
+    }
+}
+
+impl Storage for PinnedStorage {
+    fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.of_key(table, key)?.get(table, key)
+    }
+
+    fn newest(&self) -> Option<&dyn Storage> {
+        self.newest.as_deref().map(|newest| newest as &dyn Storage)
+    }
+
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
+        self.of_key(table, key)?.get_cached(table, key)
+    }
+
+    fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
+        self.own.is_taken(table, key, strength)
+    }
+
+    fn is_as_new_as(&self, table: &Table) -> Result<bool> {
+        self.of_table(table)?.is_as_new_as(table)
+    }
+
+    fn written(&self, _table: &Table) -> Option<Vec<Vec<u8>>> {
+        None // The transaction may have written in other shards too.
+    }
+
+    fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.of_key(table, key)?.before(table, key)
+    }
+
+    fn is_own(&self, version: Timestamp) -> bool {
+        self.own.is_own(version)
+    }
+
+    fn size_bytes(&self, table: &Table, span: KeySpan<'_>) -> Result<u64> {
+        self.of_table(table)?.size_bytes(table, span)
+    }
+
+    fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        self.of_table(table).ok()?.nearest(table, search)
+    }
+
+    fn scan(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.of_span(table, (start, end))?.scan(table, start, end)
+    }
+
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.of_span(table, (start, end))?.scan_back(table, start, end)
+    }
+}
