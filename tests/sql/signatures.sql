@@ -65,3 +65,8 @@ CREATE EXTENSION IF NOT EXISTS plpgsql
 CREATE EXTENSION plpgsql
 
 SELECT extname, extversion, extnamespace::regnamespace FROM pg_extension WHERE extname = 'plpgsql'
+
+# Correlated subqueries over catalogs run often enough to get a transient index.
+SELECT count(*) FROM pg_proc p WHERE pronargs = 99 OR NOT EXISTS (SELECT FROM pg_proc q WHERE q.oid = p.oid)
+
+SELECT bool_and(proname = (SELECT q.proname FROM pg_proc q WHERE q.oid = p.oid)) FROM pg_proc p

@@ -1,4 +1,6 @@
 //! Storage for system relations: generated rows, layered over the storage of user tables.
+//!
+//! A generated row's key is its position, by which a transient index finds it again.
 
 use std::collections::btree_map::Entry;
 
@@ -10,6 +12,8 @@ use phantom_types::{CatalogView, EncodedRows};
 
 use crate::path::Place;
 use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
+
+const KEY_BYTES: usize = size_of::<usize>();
 
 /// The rows of the system relations that a query reads, by OID. They are fixed while it runs.
 #[derive(Default)]
@@ -55,8 +59,10 @@ pub(crate) struct Before<'a> {
 
 impl Storage for Before<'_> {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        assert_ne!(table.colocation, NO_COLOCATION, "{} has no keys", table.name);
-        self.stored.get(table, key)
+        let Some(rows) = self.system.0.get(&table.oid) else { return self.stored.get(table, key) };
+        let position = usize::from_be_bytes(key.try_into().expect("a scan has made the key"));
+        let stored = |bytes: &Vec<u8>| StoredRow { bytes: bytes.clone(), version: Timestamp::MIN };
+        Ok(rows.get(position).map(stored))
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
@@ -69,7 +75,7 @@ impl Storage for Before<'_> {
     }
 
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
-        self.stored.prefetch(table, places)
+        if table.colocation == NO_COLOCATION { Ok(()) } else { self.stored.prefetch(table, places) }
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
@@ -87,7 +93,9 @@ impl Storage for Before<'_> {
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
         match self.system.0.get(&table.oid) {
-            Some(rows) => Ok(Box::new(Scan { rows: Arc::clone(rows), next: 0 })),
+            Some(rows) => {
+                Ok(Box::new(Scan { rows: Arc::clone(rows), next: 0, key: [0; KEY_BYTES] }))
+            }
             None => self.stored.scan(table, start, end),
         }
     }
@@ -106,12 +114,14 @@ impl Storage for Before<'_> {
 struct Scan {
     rows: EncodedRows,
     next: usize,
+    key: [u8; KEY_BYTES],
 }
 
 impl RowSource for Scan {
     fn next(&mut self) -> Result<Option<ScannedRow<'_>>> {
         let row = self.rows.get(self.next);
+        self.key = self.next.to_be_bytes();
         self.next += 1;
-        Ok(row.map(|bytes| ScannedRow { key: &[], bytes, version: Timestamp::MIN }))
+        Ok(row.map(|bytes| ScannedRow { key: &self.key, bytes, version: Timestamp::MIN }))
     }
 }
