@@ -206,6 +206,9 @@ impl Store for KeyStore<'_> {
     fn shard_of(&mut self, mode: &Mode, id: &[u8]) -> Option<u32> {
         self.resolve(mode);
         let (table, _) = self.access.table.as_ref()?;
+        if table.sets().len() == 1 {
+            return Some(table.sets().start);
+        }
         Some(table.set_of(&codec::key::lookup(&[Datum::Bytes(id.into())])?))
     }
 

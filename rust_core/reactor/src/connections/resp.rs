@@ -7,7 +7,7 @@ use std::sync::Arc;
 use phantom_base::{Map, Nanos};
 use phantom_node::core::{KeyAccess, NodeCore};
 use phantom_node::session::SessionId;
-use phantom_wire::resp::{LaneId, RespSession, Shared, Usage};
+use phantom_wire::resp::{RespSession, Shared, SlotId, Usage};
 
 use super::ending::Ending;
 use super::socket::Socket;
@@ -21,8 +21,8 @@ const LOADING: &[u8] = b"-LOADING PhantomDB is starting up\r\n";
 #[derive(Debug, Default)]
 pub struct Listener {
     shared: Shared,
-    /// The internal sessions of the combiner's lanes.
-    lanes: Map<LaneId, KeyAccess>,
+    /// The internal sessions of the combiner's slots.
+    slots: Map<SlotId, KeyAccess>,
     /// The catalog version at which the bindings were last compared.
     pub catalog_version: u64,
     /// How often the bindings have changed.
@@ -200,23 +200,23 @@ impl Connections {
 
     /// Starts the statements for the SETs that connections have submitted. Call before the core is polled.
     pub(super) fn start_rounds(&mut self) {
-        let (Some(core), Listener { shared, lanes, .. }) = (&mut self.core, &mut self.resp) else {
+        let (Some(core), Listener { shared, slots, .. }) = (&mut self.core, &mut self.resp) else {
             return;
         };
-        for lane in shared.busy_lanes() {
-            let access = lanes.entry(lane.clone()).or_insert_with(KeyAccess::of_lane);
-            shared.start_round(&lane, &mut core.key_store(access));
+        while let Some(slot) = shared.ready_slot() {
+            let access = slots.entry(slot.clone()).or_insert_with(KeyAccess::of_lane);
+            shared.start_round(&slot, &mut core.key_store(access));
         }
     }
 
     /// Gives connections the outcomes of those statements. Call after the core was polled.
     pub(super) fn finish_rounds(&mut self) {
-        for lane in self.resp.shared.busy_lanes() {
-            let (Some(core), Some(access)) = (&mut self.core, self.resp.lanes.get_mut(&lane))
+        for slot in self.resp.shared.busy_slots() {
+            let (Some(core), Some(access)) = (&mut self.core, self.resp.slots.get_mut(&slot))
             else {
                 continue;
             };
-            let ended = self.resp.shared.finish_round(&lane, &mut core.key_store(access));
+            let ended = self.resp.shared.finish_round(&slot, &mut core.key_store(access));
             let Some((connections, outcome)) = ended else { continue };
             for id in connections {
                 self.change_resp(ConnId::of(id), |_, session| session.end_round(outcome.clone()));

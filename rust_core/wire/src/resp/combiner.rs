@@ -4,6 +4,10 @@
 //! statement in flight, and the SETs that arrive meanwhile form its next *round*. Of two SETs of a key
 //! in one round only the later is stored, as if it had followed at once.
 //!
+//! A full round gains nothing by waiting, so it starts in a further *slot* of its lane. It is then
+//! computed while the earlier rounds wait for a lookup or a sync. A connection is in one round at a
+//! time, so rounds may end in any order.
+//!
 //! Pipelines whose keys are in several shards share one further lane. Its rounds commit across
 //! shards, and are atomic, so each pipeline keeps its order.
 //!
@@ -21,6 +25,8 @@ use crate::caller::Parameter;
 
 /// SETs of different connections that are this close in time count as concurrent, in milliseconds.
 const CONCURRENT_MS: u64 = 10;
+/// The most rounds that the lane of a shard has in flight.
+const SLOTS: u8 = 3;
 
 /// The SETs that can share a statement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +36,10 @@ pub struct LaneId {
     /// `None` for the pipelines that span shards.
     pub(super) shard: Option<u32>,
 }
+
+/// The place of one round in flight. Each has a session of its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SlotId(LaneId, u8);
 
 /// A key's id, its value, and its time to live in milliseconds.
 pub type Write<'a> = (&'a [u8], &'a [u8], Option<i64>);
@@ -44,8 +54,18 @@ struct Round {
 #[derive(Debug, Default)]
 struct Lane {
     waiting: VecDeque<Round>,
-    /// The connections of the round in flight, and whether its statement could start.
-    running: Option<(Vec<u64>, bool)>,
+    /// By slot, the connections of a round in flight, and whether its statement could start.
+    running: Map<u8, (Vec<u64>, bool)>,
+}
+
+impl Lane {
+    /// The slot in which the next round can start now, if there is one.
+    fn free_slot(&self, id: &LaneId) -> Option<u8> {
+        // Rounds that span shards could deadlock with each other.
+        let has_full_round = self.waiting.len() > 1 && id.shard.is_some();
+        let may_start = has_full_round || self.running.is_empty() && !self.waiting.is_empty();
+        (0..SLOTS).find(|slot| may_start && !self.running.contains_key(slot))
+    }
 }
 
 /// The lanes that have work.
@@ -82,21 +102,31 @@ impl Combiner {
 }
 
 impl Shared {
-    /// The lanes with a round that waits or is in flight.
-    pub fn busy_lanes(&self) -> Vec<LaneId> {
-        self.combiner.lanes.keys().cloned().collect()
+    /// The slots with a round in flight.
+    pub fn busy_slots(&self) -> Vec<SlotId> {
+        let mut slots = Vec::new();
+        for (id, lane) in &self.combiner.lanes {
+            slots.extend(lane.running.keys().map(|slot| SlotId(id.clone(), *slot)));
+        }
+        slots
     }
 
-    /// Whether `start_round` has work in some lane.
+    /// A slot in which a round can start now, if there is one.
+    pub fn ready_slot(&self) -> Option<SlotId> {
+        let mut lanes = self.combiner.lanes.iter();
+        lanes.find_map(|(id, lane)| lane.free_slot(id).map(|slot| SlotId(id.clone(), slot)))
+    }
+
+    /// Whether `ready_slot` finds one.
     pub fn can_start_round(&self) -> bool {
-        self.combiner.lanes.values().any(|lane| lane.running.is_none())
+        self.combiner.lanes.iter().any(|(id, lane)| lane.free_slot(id).is_some())
     }
 
-    /// Starts a lane's next round, unless one is in flight. `store` is the lane's own.
-    pub fn start_round(&mut self, id: &LaneId, store: &mut dyn Store) {
-        let lane = self.combiner.lanes.get_mut(id).filter(|lane| lane.running.is_none());
-        let Some(lane) = lane else { return };
-        let round = lane.waiting.pop_front().expect("a lane without work is removed");
+    /// Starts a round in the slot that `ready_slot` has returned. `store` is the slot's own.
+    pub fn start_round(&mut self, slot: &SlotId, store: &mut dyn Store) {
+        let SlotId(id, number) = slot;
+        let lane = self.combiner.lanes.get_mut(id).expect("a ready slot has a lane");
+        let round = lane.waiting.pop_front().expect("a ready slot has a round");
         let mut parameters = Vec::with_capacity(1 + 3 * round.rows.len());
         parameters.push(Parameter::Int8(store.draw().cast_signed()));
         for (id, (value, ttl_ms)) in &round.rows {
@@ -104,24 +134,26 @@ impl Shared {
             parameters.extend([Parameter::Binary(id), Parameter::Binary(value), ttl]);
         }
         let text = self.texts.get(Shape::Upsert, id.database, round.rows.len());
-        lane.running = Some((round.connections, store.start(&id.role, text, &parameters)));
+        let has_started = store.start(&id.role, text, &parameters);
+        lane.running.insert(*number, (round.connections, has_started));
     }
 
-    /// Ends a lane's round if its statement has. Returns the connections, which must each be given
+    /// Ends a slot's round if its statement has. Returns the connections, which must each be given
     /// the outcome with `RespSession::end_round`.
     pub fn finish_round(
         &mut self,
-        id: &LaneId,
+        slot: &SlotId,
         store: &mut dyn Store,
     ) -> Option<(Vec<u64>, Result<(), Error>)> {
+        let SlotId(id, number) = slot;
         let lane = self.combiner.lanes.get_mut(id)?;
-        let outcome = if lane.running.as_ref()?.1 {
+        let outcome = if lane.running.get(number)?.1 {
             store.take_result()?.results.map(drop)
         } else {
             Err(Error::new(sqlstate::CONNECTION_FAILURE, "the statement could not start"))
         };
-        let (connections, _) = lane.running.take()?;
-        if lane.waiting.is_empty() {
+        let (connections, _) = lane.running.remove(number)?;
+        if lane.waiting.is_empty() && lane.running.is_empty() {
             self.combiner.lanes.remove(id);
         }
         Some((connections, outcome))

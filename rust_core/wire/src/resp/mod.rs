@@ -29,7 +29,8 @@ mod usage;
 
 use std::sync::Arc;
 
-pub use combiner::LaneId;
+use combiner::LaneId;
+pub use combiner::SlotId;
 use phantom_base::Map;
 pub use phantom_types::functions::cache::key_id;
 pub use session::RespSession;

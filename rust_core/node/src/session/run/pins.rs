@@ -19,6 +19,11 @@ use phantom_types::{Datum, EvalContext, Meter};
 /// keys again, so they must not depend on anything that is drawn.
 pub fn set_of_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<u32> {
     let point = planned.point.as_ref()?;
+    if let [table] = planned.tables.as_slice()
+        && table.sets().len() == 1
+    {
+        return Some(table.sets().start);
+    }
     let rows =
         if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
