@@ -29,6 +29,8 @@ def test_changed_tables_of_any_database_and_owner_are_analysed(tmp_path):
                 CREATE ROLE owner; CREATE SCHEMA "My Own" AUTHORIZATION owner;
                 SET ROLE owner; SET search_path = "My Own";
                 CREATE TABLE few (id int); INSERT INTO few SELECT generate_series(1, 40);
+                CREATE TABLE manual (id int) WITH (autovacuum_enabled = false);
+                INSERT INTO manual SELECT generate_series(1, 100);
                 CREATE TABLE t (id int PRIMARY KEY, a int, b int);
                 CREATE INDEX t_a ON t (a); CREATE INDEX t_b ON t (b);
                 INSERT INTO t SELECT n, 1, n FROM generate_series(1, 3000) n
@@ -45,7 +47,12 @@ def test_changed_tables_of_any_database_and_owner_are_analysed(tmp_path):
             before = metric(node, "phantomdb_keys_read_total")
             assert db.execute(query, prepare=True).fetchall() == [(1,)]
             assert metric(node, "phantomdb_keys_read_total") - before < 100
-            assert counted(db, "few") == -1
+            assert (counted(db, "few"), counted(db, "manual")) == (-1, -1)
+
+            db.execute("ALTER TABLE few SET (autovacuum_analyze_threshold = 10)")
+            db.execute("ALTER TABLE manual RESET (autovacuum_enabled)")
+            wait_counted(node, db, "few", 40)
+            wait_counted(node, db, "manual", 100)
 
 
 @pytest.mark.slow

@@ -94,6 +94,9 @@ def test_sessions_beyond_the_limit_are_refused_until_a_slot_is_free(tmp_path: Pa
     with lone_node(tmp_path, 'ulimit -n 64; exec "$@"') as node, ExitStack() as stack:
         [limit] = re.findall(r"serving at most (\d+) sessions", node.log.read_text())
         sessions = [stack.enter_context(Frontend.connect(node.pg.port)) for _ in range(int(limit))]
+        shown = "RESET ALL; SELECT setting, vartype FROM pg_settings WHERE name = 'max_connections'"
+        assert sessions[0].query(shown).values() == [(limit, "integer")]
+        assert sessions[0].query("SHOW max_connections").values() == [(limit,)]
         for _ in range(5):
             with Frontend.connect(node.pg.port) as refused:
                 error = refused.greeting.error

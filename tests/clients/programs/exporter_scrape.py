@@ -56,6 +56,7 @@ def check(port):
             assert total(samples, "pg_stat_activity_count", DATABASE, 'state="idle"') >= 1
             assert total(samples, "pg_locks_count", DATABASE) >= 0
             assert total(samples, "pg_settings_work_mem_bytes") > 0
+            assert total(samples, "pg_settings_max_connections") >= 50
             assert total(samples, "pg_stat_database_numbackends", DATABASE) >= 1
 
 
