@@ -1,17 +1,21 @@
 """`phantomdb recover`, after most nodes are killed and deleted. These follow the runbook."""
 
 import hashlib
+import json
 import shutil
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 from kit import bank
-from kit.backups import attempt, run
+from kit.backups import attempt, back_up, run
 from kit.cluster import running_cluster, session, wait_until
 from kit.members import wait_members, wait_voters
 from kit.rebalancing import wait_moved
 from kit.runbooks import command_of
+from kit.spread import distribute
 from kit.steady import settled
+from upgrade import record, surfaces, workload
+from upgrade.test_clusters import check_answers, check_rules, extract
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Source
@@ -145,6 +149,65 @@ def test_a_survivor_that_lags_in_some_shards_keeps_its_cut_across_a_restart_and_
         assert (report["cut"], report["may_be_torn"]) == (None, True)
         assert early <= {it for (it,) in db.execute("SELECT number FROM transfers")}
         wait_repaired(new.nodes[0])
+
+
+def test_idle_and_unused_shards_hold_back_neither_collection_nor_the_cut(tmp_path):
+    with running_cluster(tmp_path / "old", command=PATIENT) as old:
+        survivor, *others = old.nodes
+        with session(survivor) as db:
+            for table, shards in (("idle", 2), ("dropped", 4)):
+                db.execute(f"CREATE TABLE {table} (k int PRIMARY KEY)")
+                distribute(db, table, "k", shards=shards)
+            db.execute("DROP TABLE dropped; INSERT INTO idle VALUES (1), (2), (3)")
+        written = now(survivor)
+        # Versions are kept for a minute. Polling would not do: a feed holds them back itself.
+        survivor.watch(90)
+        feed = attempt("feed", "idle", "--once", "--from", written, "--address", survivor.admin)
+        assert "72000" in feed.stderr
+        late = now(survivor)
+        wait_frontiers(old)
+        lose(others)
+        survivor.kill()
+    with recovered(tmp_path / "new", [survivor]) as (new, report), session(new.nodes[0]) as db:
+        assert int(report["ts"]) > late
+        assert db.execute("SELECT count(*) FROM idle").fetchone() == (3,)
+
+
+def check_everything(home, answers, of_surfaces):
+    with running_cluster(home, nodes=1, command=PATIENT, **surfaces.LISTENERS) as new:
+        [node] = new.nodes
+        wait_repaired(node)
+        check_answers(node, answers)
+        # Scaling policies belong to the lost nodes.
+        assert surfaces.read(node) == of_surfaces | {"policies": []}
+        for schema in workload.SCHEMAS:
+            check_rules(node, schema)
+        back_up(node, home / "backups")
+
+
+def test_every_kind_of_object_is_recovered_without_an_unfinished_migration(tmp_path):
+    with running_cluster(tmp_path / "old", command=PATIENT, **surfaces.LISTENERS) as old:
+        survivor, *others = old.nodes
+        answers, of_surfaces = record.write(old), surfaces.read(survivor)
+        with closing(session(survivor)) as db:
+            db.execute("BEGIN")
+            db.execute("ALTER TABLE logged.accounts ALTER balance TYPE bigint, ADD more serial")
+            wait_frontiers(old)
+            lose(others)
+            survivor.kill()
+    run("recover", survivor.directory, "--data", tmp_path / "new/n1", "--yes")
+    check_everything(tmp_path / "new", answers, of_surfaces)
+
+
+def test_the_directory_of_a_release_without_frontiers_needs_latest(tmp_path):
+    release = record.HERE / "487e69d7"
+    answers = extract(release / "killed.tar.xz", tmp_path / "old")
+    command = ("recover", tmp_path / "old/n1", "--data", tmp_path / "new/n1", "--yes")
+    refused = attempt(*command)
+    assert (refused.returncode, "--latest" in refused.stderr) == (3, True), refused
+    run(*command, "--latest")
+    of_surfaces = json.loads((release / "killed-surfaces.json").read_text())
+    check_everything(tmp_path / "new", answers, of_surfaces)
 
 
 def wait_repaired(node):
