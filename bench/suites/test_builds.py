@@ -50,3 +50,19 @@ def test_against_another_build(tmp_path):
         print("\n| Processor time of an operation | Other build | Installed build | Ratio |")
         for name, run in LOADS.items():
             compare(name, run, nodes)
+
+
+@pytest.mark.timeout(1_800)
+def test_the_cost_of_statement_statistics(tmp_path):
+    """The same build twice, of which the first node counts no statements."""
+    uncounted = (*COMMAND, "--tracked-statements", "0")
+    with (
+        running_cluster(tmp_path / "off", nodes=1, command=uncounted) as off,
+        running_cluster(tmp_path / "on", nodes=1) as on,
+    ):
+        nodes = off.nodes + on.nodes
+        for node in nodes:
+            pgbench.initialize(node.pg.port, "dtpg", scale=1)
+        print("\n| Processor time of an operation | Not counted | Counted | Ratio |")
+        for name in ("select, prepared", "select, simple"):
+            compare(name, LOADS[name], nodes)
