@@ -18,6 +18,7 @@ import pytest
 from kit.availability import get
 from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, running_cluster, session, wait_ready, wait_until
 from kit.gauges import metric
+from kit.runbooks import quoted_in
 from kit.shims.troubled import Trouble
 from kit.steady import settled
 
@@ -82,7 +83,8 @@ def terms(node: NodeProcess) -> list[int]:
 
 def is_off_by(node: NodeProcess, seconds: float) -> bool:
     """Whether a node shows that its wall clock is about so far ahead."""
-    return abs(metric(node, "phantomdb_clock_offset_seconds") - seconds) < HOUR_S
+    offset = metric(node, quoted_in("A clock is wrong", "phantomdb_clock_offset_seconds"))
+    return abs(offset - seconds) < HOUR_S
 
 
 def make_table(cluster: Cluster) -> None:
@@ -141,6 +143,26 @@ def test_a_restart_under_a_wrong_clock_and_after_it_serves_within_seconds(
                 insert = "INSERT INTO rows VALUES ($1) ON CONFLICT DO NOTHING"
                 settled(partial(db.execute, insert, (row,)))
             cluster.watch(1.0)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_a_wrong_clock_shows_in_one_node_and_is_corrected_without_a_restart(tmp_path: Path) -> None:
+    trouble = Trouble(tmp_path, clocks=True)
+    trouble.move_clock(["n1", "n2", "n3"], seconds=0)
+    with running_cluster(tmp_path, command=trouble.command) as cluster:
+        make_table(cluster)
+        right, _, wrong = cluster.nodes
+        with session(right) as here, session(wrong) as there:
+            for row, seconds in enumerate((8 * HOUR_S, 0)):
+                trouble.move_clock([wrong.name], seconds=seconds)
+                wait_until(wrong, "the metric follows", partial(is_off_by, wrong, seconds))
+                assert is_off_by(right, 0)
+                [(own,)], [(other,)] = there.execute("SELECT now()"), here.execute("SELECT now()")
+                assert abs((own - other).total_seconds() - seconds) < HOUR_S
+                insert = "INSERT INTO rows VALUES ($1) ON CONFLICT DO NOTHING"
+                settled(partial(there.execute, insert, (row,)))
+            assert here.execute("SELECT count(*) FROM rows").fetchone() == (2,)
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ from kit.cluster import (
 from kit.disks import SmallDisk, small_disks
 from kit.gauges import metric
 from kit.ledger import TRANSIENT, Clients, Ledger, check, prepare
+from kit.runbooks import quoted_in
 from kit.steady import settled
 
 from phantomdb.client import view
@@ -37,7 +38,8 @@ SHORT = 200 * MIB
 ALMOST_NOTHING = 20 * MIB
 #: A node whose disk is full lets others lead; where nobody does, it answers so.
 TOLERATED = TRANSIENT | {"53100"}
-DISK_FULL = "53100"
+RUNBOOK = "A disk is full"
+DISK_FULL = quoted_in(RUNBOOK, "53100")
 
 
 @contextmanager
@@ -250,14 +252,22 @@ def test_rows_and_tables_can_be_removed_while_all_disks_are_full(tmp_path: Path)
         for disk in disks.values():
             disk.fill(leave=SHORT)
         for node in cluster.nodes:
-            wait_for_state(cluster, node, "degraded")
+            wait_for_state(cluster, node, quoted_in(RUNBOOK, "degraded"))
+        delete, truncate, drop = (quoted_in(RUNBOOK, it) for it in ("DELETE", "TRUNCATE", "DROP"))
         with pytest.raises(psycopg.errors.DiskFull):
             run("INSERT INTO logs VALUES (0, 0)")
         for sql, left in (
-            ("DELETE FROM logs WHERE k = 1", 99_999),
-            ("DELETE FROM logs WHERE k > 10", 9),  # More than one entry holds.
-            ("TRUNCATE logs", 0),
+            (f"{delete} FROM logs WHERE k = 1", 99_999),
+            (f"{delete} FROM logs WHERE k > 10", 9),  # More than one entry holds.
+            (f"{truncate} logs", 0),
         ):
             run(sql)
             assert settled(lambda: db.execute("SELECT count(*) FROM logs").fetchone()) == (left,)
-        run("DROP TABLE logs")
+        run(f"{drop} TABLE logs")
+
+        # The other cure: once other files are removed, the state clears by itself.
+        for disk in disks.values():
+            disk.empty()
+        for node in cluster.nodes:
+            wait_for_state(cluster, node, "running")
+        run("CREATE TABLE logs AS SELECT 1 AS k")

@@ -25,6 +25,7 @@ from kit.cluster import (
     wait_until,
 )
 from kit.gauges import metric
+from kit.runbooks import quoted_in
 from kit.shims.troubled import Trouble
 
 from phantomdb.client import view
@@ -32,6 +33,7 @@ from phantomdb.tools.processes import STOP_S, Cluster, NodeProcess
 
 #: Longer than any test runs, in milliseconds.
 FOR_EVER_MS = 600_000
+RUNBOOK = "A disk is slow"
 
 
 def readiness(node: NodeProcess) -> dict[str, Any]:
@@ -54,7 +56,8 @@ def fill(cluster: Cluster) -> None:
 def hang(trouble: Trouble, node: NodeProcess) -> None:
     """Let the disk of a node hang until it is told otherwise, and wait until it says so."""
     trouble.slow_syncs([node.name], ms=FOR_EVER_MS)
-    wait_until(node, "it is stalled", lambda: readiness(node)["state"] == "stalled")
+    stalled = quoted_in(RUNBOOK, "stalled")
+    wait_until(node, "it is stalled", lambda: readiness(node)["state"] == stalled)
 
 
 @pytest.mark.slow
@@ -70,7 +73,7 @@ def test_a_node_whose_disk_hangs_is_not_ready_and_says_so(tmp_path: Path) -> Non
         assert (told["status"], told["ready"]) == (503, False)
         assert "its disk has not answered for" in told["why"]
         # The metric is rounded down, so it may show exactly the limit at first.
-        pending = partial(metric, leader, "phantomdb_disk_pending_ms")
+        pending = partial(metric, leader, quoted_in(RUNBOOK, "phantomdb_disk_pending_ms"))
         wait_until(leader, "the metric shows the stall", lambda: pending() > 1_000)
         seen_by = others[0]
         wait_until(seen_by, "others say so", lambda: state_of(seen_by, leader) == "stalled")
@@ -129,7 +132,7 @@ def test_a_write_that_a_hung_disk_has_ends_by_its_timeout_as_unknown(tmp_path: P
             trouble.slow_syncs([node.name], ms=FOR_EVER_MS)
             with pytest.raises(psycopg.Error) as told:
                 db.execute("INSERT INTO rows VALUES (4)")
-            assert told.value.sqlstate == "40003"
+            assert told.value.sqlstate == quoted_in(RUNBOOK, "40003")
             trouble.slow_syncs([node.name], ms=0)
         wait_ready(node)
         with session(node) as db:

@@ -1,12 +1,14 @@
 """The runbooks' steps, with the commands as they are written there.
 
-`ELSEWHERE` names the tests of those that need a failing device or many lost nodes.
+Those that need a failing device, an injected fault or many lost nodes are beside the other tests of
+that fault. They too take their commands, codes and messages from the runbook.
 """
 
 import re
 import shutil
 from pathlib import Path
 
+import psycopg
 import pytest
 import redis
 from kit.applications import dsn_of
@@ -24,17 +26,6 @@ from phantomdb.tools.processes import COMMAND
 
 pytestmark = pytest.mark.timeout(600)
 PATIENT = (*COMMAND, "--network", "shared")
-ELSEWHERE = {
-    "Quorum is lost": "fault/test_recover.py",
-    "A shard has no leader": "fault/test_abandon.py",
-    "The serving process restarts": "integration/test_serving_process.py",
-    "A disk is full": "fault/test_full_disk.py",
-    "A disk is slow": "fault/test_hung_disk.py",
-    "A clock is wrong": "fault/test_clocks.py",
-    "A statement fails with an internal error": "integration/test_panics.py",
-    "Statements run out of memory": "fault/test_sql_memory.py",
-    "The control plane is unresponsive": "integration/test_operators.py",
-}
 
 
 def step(title, beginning, *more, **places):
@@ -61,9 +52,9 @@ def three(tmp_path):
 
 def test_every_runbook_has_a_test():
     titles = re.findall(r"^## (.*)", RUNBOOKS.read_text(), re.MULTILINE)
-    here = re.findall(r'title = "(.*)"', Path(__file__).read_text())
-    assert not set(titles) - set(here) - set(ELSEWHERE)
-    assert all((Path(__file__).parents[1] / it).exists() for it in ELSEWHERE.values())
+    texts = (it.read_text() for it in Path(__file__).parents[1].rglob("test_*.py"))
+    readers = "".join(it for it in texts if "from kit.runbooks import" in it)
+    assert [it for it in titles if f'"{it}"' not in readers] == []
 
 
 def test_a_node_is_down(three):
@@ -124,6 +115,24 @@ def test_the_cache_is_full(alone):
             assert cache.get("k0")
             cache.execute_command(*cure.split())
             wait_until(alone, "it takes writes", lambda: not is_refused())
+
+
+def test_statements_run_out_of_memory(tmp_path):
+    title = "Statements run out of memory"
+    option = quoted_in(title, "--sql-memory")
+    unspillable = """SELECT max(n) FROM (SELECT row_number() OVER (ORDER BY repeat(i::text, 200)) n
+        FROM generate_series(1, 30000) i) numbered"""
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=16 << 20) as cluster:
+        [node] = cluster.nodes
+        with session(node) as db, pytest.raises(psycopg.Error) as raised:
+            db.execute(f"CREATE TABLE result AS {unspillable}")
+        assert raised.value.sqlstate == quoted_in(title, "53200")
+        assert option in str(raised.value.diag.message_hint)
+        node.stop()
+        node.start(option, "256MiB")
+        node.wait_ready()
+        run_sql([node], f"CREATE TABLE result AS {unspillable}")
+        assert rows(node, "TABLE result") == [(30000,)]
 
 
 def test_backups_have_stopped_and_then_are_given_up(alone, tmp_path):

@@ -11,6 +11,7 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
 from kit.frontend import Frontend, cancel, query
 from kit.gauges import metric
+from kit.runbooks import quoted_in
 from kit.steady import settled
 from kit.stuck_node import Stuck
 
@@ -22,6 +23,7 @@ STATEMENTS = 50
 PLANNED = "SELECT count(*) FROM stuck WHERE v >= 0 AND k > $1"
 #: 10^12 rows: it does not end before it is cancelled.
 ENDLESS = "SELECT count(*) FROM stuck a, stuck b, stuck c, stuck d WHERE a.k + b.k + c.k + d.k < -1"
+RUNBOOK = "The control plane is unresponsive"
 
 pytestmark = pytest.mark.parametrize("holds_lock", [False, True], ids=["lock free", "lock held"])
 
@@ -67,6 +69,8 @@ def test_elections_are_held(tmp_path: Path, holds_lock: bool) -> None:  # noqa: 
                 sql = "SELECT v FROM stuck WHERE k = 1"
                 assert settled(lambda: db.execute(sql).fetchone()) == (0,)
         assert leader_of(cluster, ROWS_GROUP, without=[leader]) in others
+        counter = quoted_in(RUNBOOK, "phantomdb_elections_alone_total")
+        assert sum(metric(node, counter) for node in others) > 0
 
 
 @pytest.mark.timeout(120)
@@ -98,8 +102,9 @@ def test_others_lead_and_who_waits_for_a_decision_is_told(
         fill(cluster)
         leader = leader_of(cluster, ROWS_GROUP)
         with stuck.these([leader]), session(leader) as db:
-            with pytest.raises(psycopg.errors.CannotConnectNow, match="control plane"):
+            with pytest.raises(psycopg.Error, match="control plane") as raised:
                 db.execute(PLANNED, (0,))
+            assert raised.value.sqlstate == quoted_in(RUNBOOK, "57P03")
             leader_of(cluster, ROWS_GROUP, without=[leader])
             # The session lives, what needs no decision is answered, and what does is told at once.
             assert settled(lambda: db.execute("SELECT v FROM stuck WHERE k = 1").fetchone()) == (0,)

@@ -10,6 +10,7 @@ import pytest
 from kit import panics
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.gauges import metric
+from kit.runbooks import quoted_in
 
 SETUP = """
     CREATE TABLE t (k int PRIMARY KEY, n int);
@@ -70,6 +71,18 @@ def test_a_panic_fails_only_its_statement(lone, name):
     wait_until(lone, "it is logged", lambda: len(panics.contained(lone)) == before + 1)
     assert metric(lone, "phantomdb_contained_panics_total") == before + 1
     assert_nothing_is_left(lone)
+
+
+def test_the_log_has_the_line_that_the_runbook_asks_for(lone):
+    title = "A statement fails with an internal error"
+    searched = quoted_in(title, "contained a panic")
+    before = lone.log.read_text().count(searched)
+    with session(lone) as db:
+        panics.inject(lone, "point plan")
+        with pytest.raises(psycopg.Error, match="internal error in the") as raised:
+            db.execute("UPDATE t SET n = n + 1 WHERE k = 1")
+    assert raised.value.sqlstate == quoted_in(title, "XX000")
+    wait_until(lone, "it is logged", lambda: lone.log.read_text().count(searched) == before + 1)
 
 
 def test_a_panic_aborts_the_transaction_but_not_what_precedes_a_savepoint(lone):

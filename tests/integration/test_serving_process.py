@@ -15,10 +15,12 @@ from kit.cluster import leader_of, running_cluster, session, wait_until
 from kit.console import fetch
 from kit.gauges import metric
 from kit.resp import Raw
+from kit.runbooks import quoted_in
 from kit.search import client_of, corpus, load, search_metric, send
 from kit.serving import FAULTY, child_of, children_of, is_alive
 
 RESTARTS = "phantomdb_serving_restarts_total"
+RUNBOOK = "The serving process restarts"
 WAITS = "SELECT count(*) FROM pg_locks WHERE NOT granted"
 
 
@@ -53,6 +55,12 @@ def restart(node):
     old = child_of(node)
     old.kill()
     wait_replaced(node, old)
+
+
+def is_logged(node, cause):
+    """Whether the log has a restart for a cause that the runbook lists."""
+    event, cause = (quoted_in(RUNBOOK, it) for it in ("serving_restarted", cause))
+    return f"{event}: the process {cause}" in node.log.read_text()
 
 
 def wait_computing(node, child):
@@ -112,7 +120,7 @@ def test_a_process_killed_during_exec_leaves_no_write_and_no_lock(node):
     with Raw(node.resp.port) as raw:
         assert raw("HGET", "held:a", "n") == b"0", "the new process knows the bound tables"
     assert metric(node, "phantomdb_resp_commands_total") > commands, "counters go on"
-    assert "serving_restarted: the process ended by signal 9" in node.log.read_text()
+    assert is_logged(node, "ended by signal 9")
 
 
 @pytest.mark.slow
@@ -192,7 +200,7 @@ def test_sql_metrics_and_leaderships_go_on_while_the_processes_are_stuck(tmp_pat
             assert (status, "unknown" in reply["error"]) == (500, True)
             wait_replaced(each, old)
             assert metric(each, RESTARTS) == 1
-            assert "the process computed for too long" in each.log.read_text()
+            assert is_logged(each, "computed for too long")
         assert terms(cluster) == before
         with Raw(node.resp.port) as subscriber, Raw(cluster.nodes[1].resp.port) as publisher:
             subscriber("SUBSCRIBE", "news")
