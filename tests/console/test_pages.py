@@ -100,6 +100,27 @@ def test_showing_a_plan_does_not_run_the_statement(furnished):
         assert '"planned" does not exist' in text_of(furnished, page)
 
 
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT count(1), jsonb_build_object('a', max(k), 'b', 2) FROM {t}",
+        "SELECT date_trunc('day', at), k % 7 FROM {t} GROUP BY date_trunc('day', at), k % 7",
+        "SELECT sum(CASE s WHEN 'a' THEN 1 END), max(CASE k WHEN 1 THEN 'a' ELSE s END) FROM {t}",
+        "SELECT FROM {t}, generate_series(1, 5) n WHERE k = n + 60 * 60 AND at > date '2030-01-01'",
+        'UPDATE {t} SET "$1" = 1 WHERE k=-1 OR k > -2',
+    ],
+)
+def test_a_statement_whose_constants_gave_it_types_has_a_plan(furnished, query):
+    table = f"typed_{len(query)}"
+    with session(furnished) as db:
+        db.execute(f'CREATE TABLE {table} (k int, s text, at timestamptz, "$1" int)')
+        db.execute(query.format(t=table).encode())
+        listed = "SELECT concat_ws('.', dbid, userid, queryid) FROM pg_stat_statements WHERE query"
+        [(key,)] = db.execute(f"{listed} ~ '^(SELECT|UPDATE).* {table}'")
+        assert f"Scan on {table}" in text_of(furnished, f"statement?id={key}")
+        db.execute(f"DROP TABLE {table}")
+
+
 def test_the_overview_shows_stuck_sagas(furnished):
     assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "")
 

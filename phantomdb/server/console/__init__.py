@@ -6,6 +6,7 @@ pages      the list of pages, and the facts that each one loads
 sources    reads facts from admin routes, SQL and the node, each under a time limit
 queries    the facts that come from SQL
 statements the counters and plans of statements
+parameters guesses the types of a normalized statement's parameters, for its plan
 surfaces   the facts about search indexes and the cache
 problems   turns facts into problems, each with the commands that mend it
 samples    the last ten minutes of statements, latencies and errors

@@ -2,7 +2,8 @@
 
 import re
 
-from phantomdb.base.errors import Refused
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.server.console.parameters import Template
 from phantomdb.server.console.queries import ROWS_MAX
 from phantomdb.server.console.sources import Json, Sources
 
@@ -23,11 +24,8 @@ _STATEMENTS = """
     FROM pg_stat_statements"""
 _ONE = f"SELECT * FROM ({_STATEMENTS}) s WHERE concat_ws('.', dbid, userid, queryid) = $1"
 _HAS_PLAN = re.compile(r"[( ]*(select|insert|update|delete|with|values|table)\b", re.IGNORECASE)
-#: A quoted name, or a parameter with the type that was written before its constant.
-_PARAMETER = re.compile(
-    r'"[^"]*"|(?:\b(interval|date|time|timestamp|timestamptz) )?(?<![\w$])\$(\d{1,5})',
-    re.IGNORECASE,
-)
+#: The most guesses about a statement's parameters.
+_GUESSES_MAX = 20
 
 
 async def listed(sources: Sources, order: str) -> list[Json]:
@@ -46,14 +44,17 @@ async def plan(sources: Sources, statement: Json) -> list[str]:
         return []
     if statement["database"] is None:
         raise Refused("its database has been dropped")
-    numbers = [0]
-
-    def as_cast(found: re.Match[str]) -> str:
-        numbers.append(int(found[2] or 0))
-        return f"${found[2]}::{found[1]}" if found[1] else found[0]
-
-    # The options are explicit, so that the user's text cannot add any.
-    text = "EXPLAIN (ANALYZE false) " + _PARAMETER.sub(as_cast, statement["text"])
-    nulls, database = [None] * max(numbers), statement["database"]
-    rows = await sources.rows(text, *nulls, database=database, has_default_path=True)
-    return [line for row in rows for line in row.values()]
+    template, guesses = Template(statement["text"]), 0
+    while True:
+        # The options are explicit, so that the user's text cannot add any.
+        text, nulls = f"EXPLAIN (ANALYZE false) {template.text}", [None] * template.count
+        try:
+            rows = await sources.rows(
+                text, *nulls, database=statement["database"], has_default_path=True
+            )
+        except PhantomError as error:
+            guesses += 1
+            if guesses > _GUESSES_MAX or not template.adapt(error.sqlstate, error.message):
+                raise
+        else:
+            return [line for row in rows for line in row.values()]
