@@ -28,7 +28,7 @@ SELECT pg_get_function_arguments(2108), pg_get_function_result(2108), pg_get_fun
 # oidvector
 SELECT count(*) FROM pg_proc WHERE proname = 'lower' AND proargtypes = ARRAY['text'::regtype]::oidvector
 
-SELECT ARRAY[23, 25]::oidvector, ARRAY[1, 2]::int2vector
+SELECT ARRAY[23, 25]::oidvector::text, ARRAY[1, 2]::int2vector::text
 
 # Names of types, and names with a database.
 SELECT format_type(1042, -1), format_type(1042, NULL), format_type(1014, -1), format_type(1042, 7), format_type(869, NULL)
@@ -39,7 +39,7 @@ SELECT count(*) FROM pg_settings WHERE short_desc IS NULL
 
 CREATE TABLE signed (k int PRIMARY KEY, s serial)
 
-SELECT (quote_ident(current_database()) || '.public.signed')::regclass
+SELECT (quote_ident(current_database()) || '.public.signed')::regclass::text
 
 SELECT to_regclass('elsewhere.public.signed')
 
@@ -48,9 +48,9 @@ SELECT pg_database_size('postgres') >= 0, pg_database_size(oid) >= 0 FROM pg_dat
 SELECT pg_database_size('nosuch')
 
 # The views of statistics list their objects.
-SELECT schemaname, relname, indexrelname, indexrelid::regclass FROM pg_stat_user_indexes WHERE relname = 'signed'
+SELECT schemaname, relname, indexrelname, indexrelid::regclass::text FROM pg_stat_user_indexes WHERE relname = 'signed'
 
-SELECT relid::regclass FROM pg_stat_user_tables JOIN pg_statio_all_tables USING (relid) WHERE relid = 'signed'::regclass
+SELECT relid::regclass::text FROM pg_stat_user_tables JOIN pg_statio_all_tables USING (relid) WHERE relid = 'signed'::regclass
 
 SELECT relname FROM pg_statio_user_sequences WHERE relname = 'signed_s_seq'
 

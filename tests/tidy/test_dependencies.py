@@ -131,7 +131,9 @@ def imports(folder: str) -> dict[str, set[str]]:
             if isinstance(node, ast.ImportFrom) and node.level == 0:
                 modules = [node.module or ""]
             for module in {module.split(".")[0] for module in modules}:
-                is_beside = (path.parent / f"{module}.py").exists()
+                is_beside = any(
+                    (path.parent / f"{module}{it}.py").exists() for it in ("", "/__init__")
+                )
                 if module not in sys.stdlib_module_names | own and not is_beside:
                     package = MODULES.get(module, plain(module))
                     found.setdefault(package, set()).add(path.relative_to(ROOT).as_posix())
@@ -229,7 +231,9 @@ def test_our_python_imports_only_what_has_a_line() -> None:
 @pytest.mark.parametrize("folder", ["tests", "bench", "rust_core"])
 def test_tests_import_only_what_has_a_line(folder: str) -> None:
     # These get environments of their own, which folders of `tests/clients` pin.
-    programs = {path.stem for path in ROOT.glob(f"{folder}/clients/*/*.txt")}
+    pinned = list(ROOT.glob(f"{folder}/clients/*/*.txt"))
+    lines = [line for path in pinned for line in path.read_text().splitlines()]
+    programs = {path.stem for path in pinned} | names([it for it in lines if "==" in it])
     assert set(imports(folder)) <= set(PYTHON) | programs
 
 
