@@ -1,6 +1,7 @@
 """Commands read as many rows as Redis documents steps, and a pipeline shares its commits."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 from kit.gauges import metric
@@ -120,3 +121,15 @@ def test_no_reader_sees_a_later_set_of_a_pipeline_without_the_earlier(cache_node
             assert (seen := values("a")) == sorted(seen, reverse=True)
     assert [it.result() for it in writing] == [None] * 4
     assert [values(name) for name in "abcd"] == [[61] * 4 + [60] * 4] * 4
+
+
+def test_pipelines_that_fill_several_rounds_at_once_lose_no_write(cache_node, raw, database):
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Raw(cache_node.resp.port)) for _ in range(30)]
+        assert {it("SELECT", database) for it in clients} == {"+OK"}
+        own = [[f"{number}:{at}" for at in range(20)] for number in range(len(clients))]
+        for value in range(4):
+            for client, keys in zip(clients, own, strict=True):
+                client.socket.sendall(b"".join(frame("SET", it, value) for it in ("hot", *keys)))
+        assert {it.read() for it in clients for _ in range(4 * 21)} == {"+OK"}
+    assert raw("MGET", "hot", *(it for keys in own for it in keys)) == [b"3"] * 601
