@@ -63,7 +63,7 @@ _COUNTERS = {
     "query_plans": "Distributed plans that the planner made. A repeated statement needs none.",
     "fragment_retries": "Fragments that a node lost or refused, and that were due to run again.",
     "commit_recoveries": "Commits across shards that this node took over from their coordinator.",
-    "leader_requests": "Requests that statements sent to the leaders of groups, apart from commits.",
+    "leader_requests": "Requests that statements sent to group leaders, apart from commits.",
     "peer_requests": "Messages of statements and commits to other nodes, in a cluster with shards.",
     "remote_shard_reads": "Requests for rows of shards that this node had no usable replica of.",
     "shard_deadlocks": "Deadlocks across shards that were broken at a leader on this node.",

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind, Query, Subquery, SubqueryKind};
-use phantom_query::equality::membership;
+use phantom_query::membership::membership;
 use phantom_types::{Datum, TypeId};
 
 use super::derived::parameterized;
