@@ -346,7 +346,7 @@ class Node:
         return cast("bytes", found)
 
     async def churn(self, *, of_all: bool) -> list[list[Any]]:
-        """Return the fields of `planning.churn.Churn` for the written tables, or for all."""
+        """Return the fields of `cluster.churn.Churn` for the written tables, or for all."""
         found = await self._reactor.ask(lambda token: self._core.churn(token, of_all))
         return cast("list[list[Any]]", cbor2.loads(cast("bytes", found)))
 

@@ -1,4 +1,4 @@
-"""Runs ANALYZE on the tables that have changed enough (`planning.churn`).
+"""Runs ANALYZE on the tables that have changed enough (`cluster.churn`).
 
 Only the node that leads the local tables does so. New statistics raise the catalog's version, so
 cached plans follow them.
@@ -10,7 +10,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.control.planning.churn import Churn, due, pause_s
+from phantomdb.control.cluster.churn import Churn, due, pause_s
 from phantomdb.core import Node
 
 logger = logging.getLogger("phantomdb.node.analyzer")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from phantomdb.control.planning.churn import Churn, due, pause_s
+from phantomdb.control.cluster.churn import Churn, due, pause_s
 
 MIB = 1 << 20
 
