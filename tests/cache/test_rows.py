@@ -2,12 +2,14 @@
 
 import itertools
 import json
+import re
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
 from kit.certified import certified_cluster, made_certificates
-from kit.cluster import wait_until
+from kit.cluster import STATEMENT_S, wait_until
 from kit.resp import Raw, client, login_role, memory_limit
 
 from phantomdb.server.node.world import RealWorld
@@ -247,6 +249,34 @@ def test_the_sweeper_deletes_expired_keys_and_orphaned_items_alone(cache_node, c
     counts = "SELECT (SELECT count(*) FROM kv.keys0), (SELECT count(*) FROM kv.items0)"
     wait_until(cache_node, "rows are swept", lambda: db.execute(counts).fetchone() == (2, 300))
     assert cache.lrange("kept", 0, -1) == [b"%d" % number for number in range(300)]
+
+
+@pytest.mark.slow
+def test_the_sweeper_spares_the_items_of_a_dump_whose_keys_are_not_restored_yet(
+    cache_node, raw, db
+):
+    url = f"postgresql://postgres@{db.info.host}:{db.info.port}/postgres"
+
+    def psql(script):
+        command = ["psql", "--quiet", "--set", "ON_ERROR_STOP=1", url]
+        subprocess.run(command, input=script, text=True, check=True, timeout=STATEMENT_S)
+
+    def is_swept():
+        return db.execute("SELECT count(*) FROM kv.items0").fetchone() == (0,)
+
+    raw.pipeline([["SELECT", 4], ["RPUSH", "list", *range(300)], ["SELECT", 0]])
+    command = ["pg_dump", "--clean", "--table", "kv.*4", url]
+    dump = subprocess.check_output(command, text=True, timeout=STATEMENT_S)
+    at = dump.index("COPY kv.keys4")
+    # Each half of the dump would have one of psql's paired restrictions.
+    first, second = (re.sub(r"(?m)^\\(un)?restrict.*", "", it) for it in (dump[:at], dump[at:]))
+    psql(first)
+    for _ in range(3):  # So that a whole walk over the databases lies between the halves.
+        raw.pipeline([["RPUSH", "garbage", *range(300)], ["DEL", "garbage"]])
+        wait_until(cache_node, "database 0 is swept", is_swept)
+    psql(second)
+    assert raw.pipeline([["SELECT", 4], ["LINDEX", "list", 299]]) == ["+OK", b"299"]
+    db.execute("DROP TABLE kv.keys4, kv.items4")
 
 
 @pytest.mark.slow

@@ -2,6 +2,9 @@
 
 Commands already ignore both, so sweeping only frees space. Each delete repeats its condition, and a
 generation never returns, so two sweepers at once do no harm.
+
+A restore of a dump loads the items before their keys, and adds the primary keys last. So no items
+are deleted while the table of keys has no primary key.
 """
 
 from typing import cast
@@ -18,6 +21,8 @@ STEP_ROWS = 2_000
 #: After a step, the sweeper rests for this many times its duration, unless it found much garbage.
 REST_FACTOR = 50
 AWAITED_REST_FACTOR = 5
+
+_PRIMARY_KEY = "SELECT 1 FROM pg_constraint WHERE conrelid = $1::text::regclass AND contype = 'p'"
 
 
 class Sweeper:
@@ -67,7 +72,10 @@ class Sweeper:
             sizes = integer_rows(await self._pool.query(owner, row_id, generation))
             if sizes:
                 total_bytes += sizes[0][0]
-            else:
+            elif not (await self._pool.query(_PRIMARY_KEY, f"kv.keys{number}")).rows:
+                return
+            # A restore may have ended since the first look.
+            elif not (await self._pool.query(owner, row_id, generation)).rows:
                 await self._delete_items(number, row_id, generation)
             await _rest(began, REST_FACTOR if sizes else 1)
         self.large_bytes[number] = total_bytes
