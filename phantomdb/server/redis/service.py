@@ -36,7 +36,7 @@ from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import Tables
-from phantomdb.server.redis.topology import Topology
+from phantomdb.server.redis.topology import Listener, Topology
 from phantomdb.server.redis.waiters import Waiters
 
 logger = logging.getLogger("phantomdb.caching.service")
@@ -102,6 +102,7 @@ class CacheService:
             execute.COMMANDS | evaluator.commands,
             dispatch.COMMANDS,
         )
+        self._server.topology.on_switch = self._publish_switch
 
     async def run(self, task_status: trio.TaskStatus[None]) -> None:
         """Run until cancelled. Has started after one attempt to create and read the settings."""
@@ -196,14 +197,15 @@ class CacheService:
                 client.kill()
 
     async def _announce(self) -> None:
-        """Send peers this node's address, and tell clients of Sentinel about a new primary."""
-        server = self._server
-        server.topology.announce()
-        name = server.maintenance.settings.values["sentinel-master-name"].encode()
-        if name and (switch := server.topology.take_switch()):
-            addresses = (b"%b %d" % (it.host, it.port) for it in switch)
-            server.broker.deliver(b"+switch-master", b" ".join([name, *addresses]))
+        self._server.topology.announce()
         await trio.sleep(ANNOUNCE_S)
+
+    def _publish_switch(self, former: Listener, new: Listener) -> None:
+        """Tell clients of Sentinel about a new primary."""
+        server = self._server
+        if name := server.maintenance.settings.values["sentinel-master-name"].encode():
+            addresses = (b"%b %d" % (it.host, it.port) for it in (former, new))
+            server.broker.deliver(b"+switch-master", b" ".join([name, *addresses]))
 
     def _notify_removal(self, number: int, event: str, keys: list[bytes]) -> None:
         """Publish the keyspace notifications that the settings enable."""

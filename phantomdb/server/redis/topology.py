@@ -34,26 +34,29 @@ class Topology:
         self.own = Listener(self._name_of(node.id), host.encode(), port)
         self._known = {node.id: self.own}
         self._primary: Listener | None = None
+        #: Called with the former and the new primary.
+        self.on_switch: Callable[[Listener, Listener], None] = lambda _former, _new: None
         peers.handlers["listener"] = self._on_listener
 
     def announce(self) -> None:
-        """Send this node's address to the others."""
+        """Send this node's address to the others, and look for a new primary."""
         self._peers.notify("listener", [self.own.host, self.own.port])
+        self.live()
 
     def live(self) -> list[Listener]:
-        """Return the listeners, the primary first; none if this node reaches no majority."""
+        """Return the listeners, the primary first; none if this node reaches no majority.
+
+        Every call checks for a switch, so a client never learns of a primary whose loss goes
+        unannounced.
+        """
         if 2 * (self._links() + 1) <= len(self._node.members):
             return []
         numbers = sorted({self._node.id, *self._peers.serving()})
-        return [self._known[it] for it in numbers if it in self._known]
-
-    def take_switch(self) -> tuple[Listener, Listener] | None:
-        """Return the former and the new primary, if that has changed since the last call."""
-        former = self._primary
-        self._primary = next(iter(self.live()), former)
-        if former is None or self._primary is None or self._primary == former:
-            return None
-        return former, self._primary
+        listeners = [self._known[it] for it in numbers if it in self._known]
+        former, self._primary = self._primary, listeners[0]
+        if former is not None and former != self._primary:
+            self.on_switch(former, self._primary)
+        return listeners
 
     def _name_of(self, number: int) -> bytes:
         return b"%032x%08x" % (self._node.cluster, number)
