@@ -57,14 +57,18 @@ def rows_read(node, raw, text, size):
     return min(counts)
 
 
+def check_costs(node, raw, size):
+    whole = {it: rows_read(node, raw, it, size) / size for it in WHOLE}
+    assert {it: ratio for it, ratio in whole.items() if not 1 <= ratio < 1.2} == {}
+    counts = {it: rows_read(node, raw, it, size) for it in BOUNDED}
+    assert {it: count for it, count in counts.items() if count > BOUNDED[it]} == {}
+
+
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("size", [1_000, pytest.param(100_000, marks=pytest.mark.slow)])
 def test_commands_read_only_the_rows_that_they_need(cache_node, raw, size):
     fill(raw, size)
-    whole = {it: rows_read(cache_node, raw, it, size) / size for it in WHOLE}
-    assert {it: ratio for it, ratio in whole.items() if not 1 <= ratio < 1.2} == {}
-    counts = {it: rows_read(cache_node, raw, it, size) for it in BOUNDED}
-    assert {it: count for it, count in counts.items() if count > BOUNDED[it]} == {}
+    check_costs(cache_node, raw, size)
 
 
 def test_the_first_member_is_found_without_passing_those_that_were_removed(cache_node, raw):
@@ -82,6 +86,18 @@ def database(request, raw, db):
     raw("CONFIG", "SET", "key-shards", SHARDS)
     yield 7
     db.execute("DROP TABLE kv.keys7, kv.items7")
+
+
+@pytest.mark.slow
+def test_statistics_of_the_tables_make_no_command_read_more(cache_node, raw, db, database):
+    analyze = f"ANALYZE kv.keys{database}, kv.items{database}"
+    db.execute(analyze)  # These are outdated at once.
+    fill(raw, 10_000)
+    check_costs(cache_node, raw, 10_000)
+    raw("FLUSHDB")
+    fill(raw, 10_000)
+    db.execute(analyze)
+    check_costs(cache_node, raw, 10_000)
 
 
 def commits(node):
