@@ -117,8 +117,9 @@ def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
         expect(tab.locator("main > header .badge")).to_have_text("Cluster healthy", timeout=WAIT_MS)
         second.kill()
         expect(tab.locator(".cells .down").first).to_be_visible(timeout=WAIT_MS)
-        wait_until(asked, "one problem", lambda: "1 problem" in fetch(asked, "/ui")[1])
+        wait_until(asked, "one problem", lambda: "1 problem" in fetch(asked, "/ui/nodes")[1])
         texts = visit_all(tab, asked, "dead", paths)
+        assert "2 problems" in texts[""], "the overview also counts the stuck saga"
         assert all(f"{second.name} is unreachable" in text for text in texts.values())
         assert f"phantomdb node remove {second.name} --address {asked.admin}" in texts["nodes"]
 
