@@ -121,6 +121,16 @@ def test_a_statement_whose_constants_gave_it_types_has_a_plan(furnished, query):
         db.execute(f"DROP TABLE {table}")
 
 
+def test_a_statement_whose_text_was_cut_gets_no_plan_of_its_beginning(furnished):
+    with session(furnished) as db:
+        db.execute("CREATE TABLE lengthy (k int)")
+        db.execute(f"DELETE FROM lengthy WHERE {' OR '.join(['k IS NULL'] * 400)}".encode())
+        listed = "SELECT concat_ws('.', dbid, userid, queryid) FROM pg_stat_statements WHERE query"
+        [(key,)] = db.execute(f"{listed} ~ '^DELETE FROM lengthy'")
+        assert "too long to be kept whole" in text_of(furnished, f"statement?id={key}")
+        db.execute("DROP TABLE lengthy")
+
+
 def test_the_overview_shows_stuck_sagas(furnished):
     assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "")
 

@@ -26,6 +26,8 @@ _ONE = f"SELECT * FROM ({_STATEMENTS}) s WHERE concat_ws('.', dbid, userid, quer
 _HAS_PLAN = re.compile(r"[( ]*(select|insert|update|delete|with|values|table)\b", re.IGNORECASE)
 #: The most guesses about a statement's parameters.
 _GUESSES_MAX = 20
+#: The core cuts texts at 4,000 bytes, and then drops a split character and a trailing blank.
+_CUT_TEXT_BYTES_MIN = 3_996
 
 
 async def listed(sources: Sources, order: str) -> list[Json]:
@@ -44,6 +46,9 @@ async def plan(sources: Sources, statement: Json) -> list[str]:
         return []
     if statement["database"] is None:
         raise Refused("its database has been dropped")
+    if len(statement["text"].encode()) >= _CUT_TEXT_BYTES_MIN:
+        # Its beginning may be valid SQL with another plan.
+        raise Refused("its text is too long to be kept whole")
     template, guesses = Template(statement["text"]), 0
     while True:
         # The options are explicit, so that the user's text cannot add any.
