@@ -32,8 +32,8 @@ impl StatusBoard {
     /// Writes [version, [status..], [dropped group..]] for the groups that have changed after a version.
     pub fn since(&self, version: u64) -> Vec<u8> {
         let entries = self.0.lock();
-        let changes = entries.changes.range(version.saturating_add(1)..).map(|(_, change)| change);
-        let (dropped, changed): (Vec<_>, Vec<_>) = changes.partition(|(_, it)| it.is_empty());
+        let newer = entries.changes.range(version.saturating_add(1)..).map(|(_, change)| change);
+        let (dropped, changed): (Vec<_>, Vec<_>) = newer.partition(|(_, it)| it.is_empty());
         let mut out = minicbor::Encoder::new(Vec::new());
         let head =
             out.array(3).and_then(|out| out.u64(entries.version)?.array(changed.len() as u64));

@@ -177,6 +177,7 @@ pub struct LockingCursor {
 
 /// A query that is ready to run or send, with its dependencies and any point plan.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Planned {
     /// The query.
     pub query: Arc<Query>,

@@ -258,6 +258,7 @@ fn show_event(event: FlowEvent) -> String {
             unreachable!("only spanning jobs report these")
         }
         FlowEvent::Kept(kept) => format!("kept {}", kept.count),
+        FlowEvent::Fenced(indexes) => format!("fenced {indexes:?}"),
         FlowEvent::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
     }
 }

@@ -220,7 +220,7 @@ impl Statement {
         }
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
         let read_ts = snapshot.unwrap_or(fences.at());
-        let fenced = fences.indexes();
+        let indexes = fences.indexes();
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
         let clock_ms = flows.context.replication.clock_now().ms();
         let node = &mut *flows.context.node;
@@ -249,7 +249,7 @@ impl Statement {
         let mut rows: Arc<dyn Storage> = storage.clone();
         if let Some(pushdown) = &self.query.pushdown {
             let (gather, gathered) =
-                Gather::start((&self.query, pushdown), &input, (&storage, read_ts, fenced), flows);
+                Gather::start((&self.query, pushdown), &input, (&storage, read_ts, indexes), flows);
             (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
         }
         let running = Running::spanning(input, rows, check, part_bytes, cancelled);

@@ -38,6 +38,7 @@ fn json() -> impl Strategy<Value = String> {
     })
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each type")]
 fn value(ty: TypeId) -> BoxedStrategy<Datum> {
     let value = match ty {
         TypeId::BOOL => any::<bool>().prop_map(Datum::Bool).boxed(),

@@ -11,6 +11,7 @@ use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
     /// Handles a result that the gateway has received for a session's statement.
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of event")]
     pub fn on_flow_event(
         &mut self,
         services: &mut TxnServices<'_>,

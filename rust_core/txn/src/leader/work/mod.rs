@@ -401,6 +401,7 @@ pub enum Expected {
 
 /// A message from a gateway to a leader.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly every message is a request")]
 pub enum ToLeader {
     /// Runs a request.
     Run(Fragment),
