@@ -95,3 +95,34 @@ def test_cursors_take_turns_over_many_rows(sessions):
     own.execute("DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id FOR SHARE")
     for count in (1, 1500, 2000):
         assert ids(own, f"FETCH {count} FROM c") == ids(own, f"FETCH {count} FROM plain") != []
+
+
+@pytest.mark.parametrize("limit", ["", "LIMIT 5"])
+def test_the_table_of_an_open_cursor_cannot_be_changed(sessions, limit):
+    own, _ = sessions
+    own.execute(f"DECLARE c CURSOR FOR SELECT id FROM jobs ORDER BY id {limit} FOR UPDATE")
+    assert ids(own, "FETCH 1 FROM c") == [1]
+    for change in (
+        "ALTER TABLE jobs ADD note text",
+        "ALTER TABLE jobs ALTER id TYPE bigint",
+        "ALTER TABLE jobs ADD CHECK (id > 0)",
+        "CREATE INDEX ON jobs (state)",
+        "TRUNCATE parts, jobs",
+        "DROP TABLE jobs",
+        "DROP SCHEMA public CASCADE",
+    ):
+        with pytest.raises(psycopg.errors.ObjectInUse, match='"jobs"'), own.transaction():
+            own.execute(change)
+    own.execute("COMMENT ON TABLE jobs IS 'queue'; GRANT SELECT ON jobs TO PUBLIC")
+    own.execute("ALTER TABLE parts ADD note text")
+    assert ids(own, "FETCH 2 FROM c") == [2, 3]
+    own.execute("CLOSE c; ALTER TABLE jobs ADD note text")
+
+
+def test_an_open_cursor_does_not_keep_a_table_past_its_commit(sessions):
+    own, _ = sessions
+    own.execute("CREATE TEMP TABLE batch (id int PRIMARY KEY) ON COMMIT DROP")
+    own.execute("INSERT INTO batch VALUES (1), (2)")
+    own.execute("DECLARE c CURSOR FOR SELECT id FROM batch FOR UPDATE")
+    own.commit()
+    assert ids(own, "SELECT to_regclass('batch')") == [None]

@@ -4,10 +4,12 @@
 //! routes  cached routes of queries          schema        schema changes
 //! rows    the catalog rows that they write  distribution  calls that distribute a table
 //! calls   functions that the control plane runs
+//! cursors changes that open cursors forbid
 //! ```
 
 pub(super) mod builds;
 mod calls;
+mod cursors;
 mod distribution;
 mod key_casts;
 pub mod routes;

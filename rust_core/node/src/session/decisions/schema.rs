@@ -38,6 +38,7 @@ use super::super::slow::Wait;
 use super::super::state::{Again, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
 use super::WRITES;
+use super::cursors::check_unused;
 use super::rows::{emptied, puts, schema_put, shard_puts};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
@@ -190,6 +191,11 @@ impl Sessions {
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
         let Some(change) = running.procedure.change_mut() else { return };
+        if let Some(Body::Schema(bound)) = body
+            && let Err(error) = check_unused(&session.pg, bound, &change.catalog, &objects)
+        {
+            return self.fail_running(services, id, error);
+        }
         let needed = needs(&objects) | super::key_casts::needs(&change.catalog, &objects);
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return self.fail_running(services, id, refused.to_client_error());

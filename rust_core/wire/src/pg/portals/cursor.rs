@@ -126,7 +126,9 @@ impl PgSession {
         let portal = Portal::new(query.clone(), Vec::new(), formats);
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
-        let portal = Portal { rest: Some(Rest { candidates, ..Rest::default() }), life, ..portal };
+        let rest = Some(Rest { candidates, ..Rest::default() });
+        let is_locking_cursor = life == Life::Transaction && query.takes_locks();
+        let portal = Portal { rest, life, is_locking_cursor, ..portal };
         if let Err(error) = self.add_portal(name, portal) {
             self.fail(&error, &after);
             return;

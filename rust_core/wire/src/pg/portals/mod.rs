@@ -53,6 +53,8 @@ pub(super) struct Portal {
     pub depth: usize,
     /// Its lifetime.
     pub life: Life,
+    /// Whether it is a cursor whose query has a locking clause.
+    pub is_locking_cursor: bool,
 }
 
 /// A portal's lifetime.
@@ -111,7 +113,7 @@ impl Portal {
     /// Creates a portal that has not run, and that lasts until its transaction ends.
     pub fn new(statement: Arc<Prepared>, parameters: Vec<Datum>, result_formats: Vec<i16>) -> Self {
         let (rest, depth, life) = (None, 0, Life::Transaction);
-        Self { statement, parameters, result_formats, rest, depth, life }
+        Self { statement, parameters, result_formats, rest, depth, life, is_locking_cursor: false }
     }
 
     /// Whether it holds a utility statement rather than a query.
@@ -191,6 +193,17 @@ impl PgSession {
         for portal in self.portals.values_mut().filter(|it| it.life == Life::SessionOnceCommitted) {
             (portal.life, portal.depth) = (Life::Session, 0);
         }
+    }
+
+    /// The OIDs of the tables that open locking cursors read, each with its cursor's name.
+    pub fn tables_of_locking_cursors(&self) -> Vec<(&str, u32)> {
+        let mut found = Vec::new();
+        for (name, portal) in self.portals.iter().filter(|(_, it)| it.is_locking_cursor) {
+            if let Some(planned) = portal.statement.query() {
+                found.extend(planned.tables.iter().map(|table| (name, table.oid)));
+            }
+        }
+        found
     }
 
     /// The size of all rows buffered for portals, in bytes.

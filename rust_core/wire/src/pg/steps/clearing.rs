@@ -83,6 +83,8 @@ impl PgSession {
         if steps.is_empty() {
             self.ask(Request::Commit, Activity::Committing { tag, after });
         } else {
+            // A cursor that ends with this commit must not prevent ON COMMIT DROP.
+            self.keep_portals(|portal| !portal.is_locking_cursor);
             self.run_steps(&steps, Activity::Clearing { tag, after });
         }
     }

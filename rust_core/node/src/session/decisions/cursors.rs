@@ -1,0 +1,55 @@
+//! Refuses a schema change of a table that one of the session's locking cursors uses.
+//!
+//! Such a cursor keeps only keys, and runs a query for each FETCH. A changed table would give it
+//! other rows. Other cursors have buffered their rows before a schema change starts.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{CatalogSnapshot, Object, Table};
+use phantom_sql::schema::{Action, SchemaChange};
+use phantom_txn::catalog::OwnObjects;
+use phantom_wire::pg::PgSession;
+
+/// Checks the descriptors that a change would write over the catalog.
+///
+/// # Errors
+/// `55006` if it alters, indexes, empties or drops the table of an open locking cursor.
+pub(super) fn check_unused(
+    pg: &PgSession,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+) -> Result<()> {
+    for (cursor, oid) in pg.tables_of_locking_cursors() {
+        let written = objects.iter().find(|(changed, _)| *changed == oid);
+        let (Some(old), Some((_, new))) = (catalog.table_by_oid(oid), written) else { continue };
+        let is_kept = new.as_ref().and_then(Object::table).is_some_and(|new| reads_alike(old, new));
+        if !is_kept || is_target(change, oid) {
+            let message = format!(
+                "cannot {} \"{}\" because it is being used by active queries in this session",
+                change.tag(),
+                old.name
+            );
+            let hint = format!("Close the cursor \"{cursor}\" first.");
+            return Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_hint(hint));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a query's text finds the same rows and columns under both descriptors.
+fn reads_alike(old: &Table, new: &Table) -> bool {
+    (&old.schema, &old.name, old.storage_id) == (&new.schema, &new.name, new.storage_id)
+        && old.columns == new.columns
+}
+
+/// Whether a change that writes the table's descriptor is an ALTER TABLE or a CREATE INDEX of it.
+fn is_target(change: &SchemaChange, oid: u32) -> bool {
+    match change {
+        SchemaChange::AlterTable(alter) => {
+            alter.bound.as_ref().is_some_and(|table| table.oid == oid)
+                && !matches!(alter.actions.as_slice(), [Action::Comment(_)])
+        }
+        SchemaChange::CreateIndex(_) => true,
+        _ => false,
+    }
+}
