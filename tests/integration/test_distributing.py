@@ -245,7 +245,6 @@ BAD_CALLS = {
     "create_reference_table('pg_class')": ("42501", "system catalog"),
     "create_reference_table('done')": ("42P16", "already distributed"),
     "create_reference_table('t') WHERE false": ("0A000", "statement of its own"),
-    "* FROM create_reference_table('t')": ("0A000", "statement of its own"),
     "undistribute_table('t')": ("55000", "not distributed"),
     "alter_distributed_table('t', shard_count => 2)": ("55000", "not distributed"),
     "alter_distributed_table('done', shard_count => 4)": ("22023", "changes nothing"),

@@ -87,8 +87,10 @@ def test_statistics_views_have_true_values_or_null(db):
 
 
 def test_a_database_is_as_large_as_its_own_tables(db, sharding_node):
-    [(own, table)] = rows(db, "SELECT pg_database_size(current_database()), pg_table_size('t')")
-    assert own == table > 0
+    # Sizes are estimates, so even an empty table may count a part of a file's block.
+    both = "pg_total_relation_size('t') + pg_total_relation_size('local')"
+    [(own, tables)] = rows(db, f"SELECT pg_database_size(current_database()), {both}")
+    assert own == tables > 0
     with fresh_database(sharding_node.pg.port, "other") as other, other.connect() as outside:
         sizes = "SELECT pg_database_size('fresh'), pg_database_size('other')"
         assert rows(outside, sizes) == [(own, 0)]
