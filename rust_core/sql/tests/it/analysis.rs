@@ -98,7 +98,7 @@ fn programs_and_people_are_told_of_times() {
     let explained = shown(&database.rows("EXPLAIN ANALYZE SELECT 1 FROM people LIMIT 2"));
     let wanted = "Limit (actual time=0.000..0.000 rows=2 loops=1); \
                   \u{20} ->  Seq Scan on people (actual time=0.000..0.000 rows=2 loops=1); \
-                  Planning Time: 0.000 ms; Execution Time: 0.000 ms";
+                  \u{20}       Keys Read: 2; Planning Time: 0.000 ms; Execution Time: 0.000 ms";
     assert_eq!(explained, wanted);
     let explained = shown(&database.rows("EXPLAIN (ANALYZE, FORMAT JSON) SELECT 1 FROM people"));
     let wanted = r#"[
@@ -107,6 +107,7 @@ fn programs_and_people_are_told_of_times() {
       "Node Type": "Seq Scan",
       "Relation Name": "people",
       "Alias": "people",
+      "Keys Read": "4",
       "Actual Startup Time": 0.000,
       "Actual Total Time": 0.000,
       "Actual Rows": 4,
