@@ -111,7 +111,7 @@ def test_the_table_of_an_open_cursor_cannot_be_changed(sessions, limit):
         "DROP TABLE jobs",
         "DROP SCHEMA public CASCADE",
     ):
-        with pytest.raises(psycopg.errors.ObjectInUse, match='"jobs(_pkey)?"'), own.transaction():
+        with pytest.raises(psycopg.errors.ObjectInUse, match=r'"jobs(_pkey)?"'), own.transaction():
             own.execute(change)
     own.execute("COMMENT ON TABLE jobs IS 'queue'; GRANT SELECT ON jobs TO PUBLIC")
     own.execute("ALTER TABLE parts ADD note text")
