@@ -98,6 +98,41 @@ def test_drawn_expressions(db, peer):
     assert 200 < errors < 1_500
 
 
+def packed(draw, kind, size):
+    """Return a `halfvec` or a `sparsevec`. -0 is left out, because a `halfvec` stores it as 0."""
+    numbers = draw.choices(["0", "0", "1", "-2.5", "0.1", "7", "300.7", "65504", "7e4"], k=size)
+    indexes = draw.sample(range(1, size + 1 + (draw.random() < 0.1)), size)
+    pairs = ",".join(f"{at}:{it}" for at, it in zip(indexes, numbers, strict=True) if it != "0")
+    dense, sparse = f"'[{','.join(numbers)}]'", f"'{{{pairs}}}/{size}'::sparsevec"
+    forms = (f"{dense}::vector", f"{dense}::halfvec", sparse, f"ARRAY[{','.join(numbers)}]")
+    return f"{draw.choice(forms)}::{kind}({size})"
+
+
+@pytest.mark.parametrize("kind", ["halfvec", "sparsevec"])
+def test_drawn_expressions_of_other_kinds(db, peer, kind):
+    draw = random.Random(1)
+    forms = [
+        *DISTANCES,
+        "{}",
+        "l2_norm({})",
+        "l2_normalize({})",
+        "{}::vector",
+        "{} < {}",
+        "{} = {}",
+    ]
+    if kind == "halfvec":
+        forms += ["{} + {}", "{} - {}", "{} || {}", "subvector({}, 2, 2)", "vector_dims({})"]
+    with peer.connect() as theirs:
+        for _ in range(1_000):
+            size = draw.choice([1, 2, 3, 5])
+            sql = "SELECT " + draw.choice(forms).format(*(packed(draw, kind, size) for _ in "ab"))
+            expected, found = outcome(theirs, sql), outcome(db, sql)
+            if isinstance(expected, float):
+                assert found == pytest.approx(expected, rel=1e-4, abs=1e-5, nan_ok=True), sql
+            else:
+                assert found == expected, sql
+
+
 def test_dumps_move_both_ways(db, database, peer):
     def move(source, target, *options):
         dump = [pgvector_programs() / "pg_dump", "--no-owner", *options, "-d", source.url]
@@ -114,10 +149,13 @@ def test_dumps_move_both_ways(db, database, peer):
         )
         assert done.returncode == 0, done.stderr
 
-    shown = "SELECT indexdef, (SELECT v::text FROM t) FROM pg_indexes WHERE tablename = 't'"
+    shown = """SELECT indexdef, (SELECT concat(v, h, s) FROM t) FROM pg_indexes
+        WHERE tablename = 't' ORDER BY 1"""
     with peer.connect() as theirs:
         theirs.execute("""
-            CREATE TABLE t (v vector(2)); INSERT INTO t VALUES ('[0.1,2]');
+            CREATE TABLE t (v vector(2), h halfvec(2), s sparsevec(9));
+            INSERT INTO t VALUES ('[0.1,2]', '[0.1,2]', '{2:1}/9');
+            CREATE INDEX nearer ON t USING ivfflat (h halfvec_cosine_ops) WITH (lists = 1);
             CREATE INDEX near ON t USING hnsw (v vector_ip_ops) WITH (m = 8)
         """)
         expected = theirs.execute(shown).fetchall()

@@ -7,7 +7,7 @@ import pgvector.asyncpg
 import pgvector.psycopg
 import pytest
 import sqlalchemy as sa
-from pgvector import Vector
+from pgvector import HalfVector, SparseVector, Vector
 from pgvector.sqlalchemy import VECTOR, avg
 
 POINTS = {1: [1.0, 1.0, 1.0], 2: [2.0, 2.0, 2.0], 3: [1.0, 1.0, 2.5]}
@@ -49,6 +49,16 @@ assert (index["type"], index["options"]) == ("hnsw", ["m=8"])
 
 def listed(vector):
     return vector.to_list() if isinstance(vector, Vector) else list(vector)
+
+
+@pytest.mark.parametrize("placeholder", ["t", "b"])
+def test_psycopg_with_half_and_sparse_vectors(db, placeholder):
+    pgvector.psycopg.register_vector(db)
+    db.execute("CREATE TABLE items (h halfvec(3), s sparsevec(70000), many halfvec[])")
+    half, sparse = HalfVector([1.5, -2, 0]), SparseVector({0: 1.5, 69_999: -2}, 70_000)
+    row = half, sparse, [half]
+    db.execute("INSERT INTO items VALUES (%s, %s, %s)".replace("%s", f"%{placeholder}"), row)
+    assert db.execute("SELECT * FROM items", binary=placeholder == "b").fetchall() == [row]
 
 
 @pytest.mark.parametrize("placeholder", ["%t", "%b"])

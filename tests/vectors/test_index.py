@@ -52,6 +52,43 @@ def test_explain_says_where_the_index_is_used(line):
     assert "hnsw" not in plan(NEAR)
 
 
+@pytest.mark.parametrize(
+    ("kind", "clause"),
+    [
+        ("halfvec", "hnsw (embedding halfvec_l2_ops)"),
+        ("halfvec", "ivfflat (embedding halfvec_l2_ops)"),
+        ("vector", "ivfflat (embedding vector_l2_ops) WITH (lists='100')"),
+    ],
+)
+def test_halfvec_and_ivfflat_are_searched_by_an_index(db, kind, clause):
+    db.execute(f"CREATE TABLE items (id int PRIMARY KEY, bucket int, embedding {kind}(3)); {LINE}")
+    db.execute(f"CREATE INDEX near ON items USING {clause}; SET ivfflat.probes = 10")
+    assert (searches(db, NEAR), ids(db, NEAR)) == (["hnsw"], [1, 2, 3])
+    assert ids(db, "SELECT pg_get_indexdef('near'::regclass)")[0].endswith(f"USING {clause}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("operator", ["<->", "<=>"])
+@pytest.mark.parametrize(
+    ("dimensions", "clusters", "noise"), [(16, 1, 1e-5), (16, 1, 1e-2), (16, 5, 1e-3), (48, 2, 0)]
+)
+def test_near_copies_do_not_hide_other_rows(db, operator, dimensions, clusters, noise):
+    draw = random.Random(1).gauss
+    rows = [[draw(0, 1) for _ in range(dimensions)] for _ in range(4_040)]
+    rows[:1_500] = [[it + draw(0, noise) for it in rows[n % clusters]] for n in range(1_500)]
+    db.execute(TABLE.format(dimensions))
+    with db.cursor().copy("COPY items (id, bucket, embedding) FROM STDIN") as copy:
+        for at, row in enumerate(rows[:4_000]):
+            copy.write_row((at, 0, text(row)))
+    db.execute(f"CREATE INDEX ON items USING hnsw (embedding {CLASSES[operator]})")
+    shares = []
+    for row in rows[4_000:]:
+        query = f"SELECT embedding {operator} '{text(row)}' FROM items ORDER BY 1 LIMIT 10"
+        farthest = scanned(db, query)[-1]
+        shares += [it <= farthest + 0.01 for it in ids(db, query)]
+    assert sum(shares) / len(shares) > 0.9
+
+
 @pytest.mark.parametrize("shards", [0, 3])
 def test_drawn_queries_among_writes_equal_a_scan(database, db, shards):
     draw = random.Random(shards)

@@ -24,8 +24,24 @@ ANSWERS = {
     "ARRAY['[1]'::vector, NULL, '[1,2]']": '{[1],NULL,"[1,2]"}',
     "public.l2_distance('[1]'::public.vector, '[3]')": "2",
     "'[1]' OPERATOR(public.<->) '[2]'::vector": "1",
+    "ruvector_l2_distance('[0,0]'::ruvector, '[3,4]') + ruvector_l1_distance('[0]', '[-2]')": "7",
+    "ruvector_cosine_distance('[1,0]', '[0,1]') + ruvector_inner_product('[2]', '[3]')": "7",
+    "pg_typeof(ruvector_l2_distance('[1]', '[1]'))": "real",
+    "'[0.1,65519,1e-8]'::halfvec(3)": "[0.099975586,65504,0]",
+    "'[0,0]'::halfvec <-> '[3,4]'::vector": "5",
+    "('[1,2]'::halfvec + '[3,4]')::vector": "[4,6]",
+    "'{3:-2, 1:1.5, 2:0}/1000000000'::public.sparsevec": "{1:1.5,3:-2}/1000000000",
+    "'{1:3}/3'::sparsevec <-> '{3:4}/3'": "5",
+    "'[0,2,0]'::vector::sparsevec::halfvec": "[0,2,0]",
+    "'{2:-1}/3'::sparsevec < '{}/3' AND '{2:1}/3'::sparsevec < '{1:1}/3'": "true",
 }
 ERRORS = {
+    "SELECT '[65520]'::halfvec": '22003 "65520" is out of range for type halfvec',
+    "SELECT '[1]'::halfvec <=> '[1,2]'": "22000 different halfvec dimensions 1 and 2",
+    "SELECT '{4:1}/3'::sparsevec": "22000 sparsevec index out of bounds",
+    "SELECT '{1:1}/16001'::sparsevec::vector": "54000 vector cannot have more than 16000",
+    "CREATE INDEX ON t USING hnsw (v halfvec_l2_ops)": '42804 operator class "halfvec_l2_ops"',
+    "CREATE INDEX ON t USING ivfflat (v) WITH (m = 8)": '22023 unrecognized parameter "m"',
     "SELECT '[1,2]'::vector(3)": "22000 expected 3 dimensions, not 2",
     "SELECT '[1,2]'::vector <-> '[1]'": "22000 different vector dimensions 2 and 1",
     "SELECT '[NaN]'::vector": "22000 NaN not allowed in vector",
@@ -50,11 +66,9 @@ ERRORS = {
     "DROP EXTENSION vector": "2BP01 cannot drop extension vector",
 }
 ABSENT = [
-    "CREATE INDEX ON t USING ivfflat (v vector_l2_ops) WITH (lists = 10)",
     "CREATE INDEX ON t USING hnsw (v vector_l1_ops)",
     "CREATE INDEX ON t USING hnsw (v vector_l2_ops) WHERE id > 0",
-    "CREATE TABLE u (v halfvec(3))",
-    "SELECT '{1:1}/3'::public.sparsevec",
+    "CREATE INDEX ON t USING hnsw (v sparsevec_l2_ops)",
 ]
 
 
@@ -88,6 +102,17 @@ def test_vectors_are_grouped_sorted_and_summed_across_shards(db):
     groups = db.execute("SELECT v, count(*) FROM t GROUP BY v ORDER BY v").fetchall()
     assert groups == [("[-1,2]", 10), ("[0,2]", 10), ("[1,2]", 10), (None, 1)]
     assert db.execute("SELECT count(*) FROM t WHERE v > '[-1,2]'").fetchone() == (20,)
+
+
+@pytest.mark.parametrize("kind", ["halfvec", "sparsevec"])
+def test_other_kinds_of_vectors_are_keys_and_cross_shards(db, kind):
+    db.execute(f"CREATE TABLE t (id int PRIMARY KEY, v {kind}(2)); CREATE INDEX ON t (v)")
+    db.execute("SELECT create_distributed_table('t', 'id', shard_count => 4)")
+    db.execute("INSERT INTO t SELECT n, ARRAY[n % 3 - 1, 2] FROM generate_series(1, 30) n")
+    groups = db.execute("SELECT v::vector, count(*) FROM t GROUP BY v ORDER BY v").fetchall()
+    assert groups == [("[-1,2]", 10), ("[0,2]", 10), ("[1,2]", 10)]
+    assert db.execute("SELECT count(*) FROM t WHERE v > '[-1,2]'::vector").fetchone() == (20,)
+    assert refusal(db, "INSERT INTO t VALUES (0, ARRAY[1])").sqlstate == "22000"
 
 
 def test_copy_takes_and_gives_the_binary_form(db):

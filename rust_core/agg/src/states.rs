@@ -622,7 +622,7 @@ fn keep_extreme(state: &mut Datum, value: ValueRef<'_>, greater: bool, heap_byte
 fn text_bytes(value: ValueRef<'_>) -> usize {
     match value {
         ValueRef::Text(text) | ValueRef::Padded(text) => text.len(),
-        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => bytes.len(),
+        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) | ValueRef::Packed(_, bytes) => bytes.len(),
         ValueRef::Array(array) => array.size_bytes(),
         _ => 0,
     }

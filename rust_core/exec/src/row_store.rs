@@ -96,7 +96,9 @@ pub(crate) fn value_bytes(value: ValueRef<'_>) -> usize {
         ValueRef::Lsn(_) => size_of::<u64>(),
         ValueRef::Uuid(_) | ValueRef::Interval(_) => 16,
         ValueRef::Text(text) | ValueRef::Padded(text) | ValueRef::Json(text) => text.len() + 4,
-        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => bytes.len() + 4,
+        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) | ValueRef::Packed(_, bytes) => {
+            bytes.len() + 4
+        }
         ValueRef::Array(array) => array.size_bytes() + 4,
         ValueRef::Vector(vector) => vector.len() * 4 + 4,
     }

@@ -45,6 +45,9 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<payload::Payload>()?;
     module.add_class::<restore::Restorer>()?;
     module.add_class::<search::SearchMapping>()?;
+    module.add_class::<search::SearchAnalyzer>()?;
+    module.add_class::<search::SearchHighlighter>()?;
+    module.add_function(wrap_pyfunction!(search::read_point, module)?)?;
     module.add_class::<security::Security>()?;
     module.add_class::<serving::Serving>()?;
     module.add_class::<survivor::Survivor>()?;

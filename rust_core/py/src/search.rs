@@ -1,5 +1,8 @@
-//! The mappings of search indexes, for checking documents before they are written.
+//! The mappings and analyzers of search indexes, for checking documents and for highlighting.
 
+use std::sync::Arc;
+
+use phantom_index::search::{Analyzer, Highlighter, Mapping, Point};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -7,15 +10,18 @@ use pyo3::pybacked::PyBackedBytes;
 /// An error, and the paths without a field with their first values as JSON.
 type Finding = (Option<String>, Vec<(String, String)>);
 
+fn or_value_error<T>(result: phantom_base::Result<T>) -> PyResult<T> {
+    result.map_err(|error| PyValueError::new_err(error.message.clone()))
+}
+
 #[pyclass(frozen, module = "phantomdb._core")]
-pub struct SearchMapping(phantom_index::search::Mapping);
+pub struct SearchMapping(Arc<Mapping>);
 
 #[pymethods]
 impl SearchMapping {
     #[new]
     fn new(text: &str) -> PyResult<Self> {
-        let mapping = phantom_index::search::Mapping::parse(text);
-        mapping.map(Self).map_err(|error| PyValueError::new_err(error.message.clone()))
+        or_value_error(Mapping::parse(text)).map(|mapping| Self(Arc::new(mapping)))
     }
 
     fn check(&self, documents: Vec<PyBackedBytes>) -> Vec<Option<Finding>> {
@@ -23,4 +29,45 @@ impl SearchMapping {
         let shown = findings.map(|it| (it.error, it.unmapped.into_iter().collect::<Vec<_>>()));
         shown.map(|it| (it.0.is_some() || !it.1.is_empty()).then_some(it)).collect()
     }
+}
+
+#[pyclass(frozen, module = "phantomdb._core")]
+pub struct SearchAnalyzer(Arc<Analyzer>);
+
+#[pymethods]
+impl SearchAnalyzer {
+    #[new]
+    fn new(text: &str) -> PyResult<Self> {
+        or_value_error(Analyzer::parse(text)).map(Self)
+    }
+
+    fn tokens(&self, text: &str, most: usize) -> PyResult<Vec<(String, u32, u32, u32)>> {
+        let tokens = or_value_error(self.0.tokens(text))?.into_iter().take(most);
+        Ok(tokens.map(|it| (it.text.into_owned(), it.start, it.end, it.position)).collect())
+    }
+}
+
+#[pyclass(frozen, module = "phantomdb._core")]
+pub struct SearchHighlighter(Highlighter);
+
+#[pymethods]
+impl SearchHighlighter {
+    #[new]
+    fn new(mapping: &SearchMapping, query: &[u8]) -> PyResult<Self> {
+        or_value_error(Highlighter::new(Arc::clone(&mapping.0), query)).map(Self)
+    }
+
+    fn marks(
+        &self,
+        field: usize,
+        text: &str,
+        takes_any_field: bool,
+    ) -> PyResult<Vec<(u32, u32, String)>> {
+        or_value_error(self.0.marks(field, text, takes_any_field))
+    }
+}
+
+#[pyfunction]
+pub fn read_point(json: &[u8]) -> Option<(f64, f64)> {
+    Point::parse(json).map(|point| (point.lat, point.lon))
 }

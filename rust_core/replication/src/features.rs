@@ -34,8 +34,10 @@
 /// 134217728 frontiers, shards that are founded again, and statement statistics
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// 137438953472 statements that are pinned to a shard, and fences of many groups
+/// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
 /// ```
 pub const FEATURES: u64 = 1
+    | SEARCH_TYPES
     | PINNED
     | KEY_LISTS
     | SUMS
@@ -107,6 +109,8 @@ pub const CATALOG_BARRIERS: u64 = 16_777_216;
 pub const RECOVERY: u64 = 134_217_728;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 pub const CACHE: u64 = 131_072;
+/// Feature bit: search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`.
+pub const SEARCH_TYPES: u64 = 1 << 44;
 /// Feature bit: search indexes.
 pub const SEARCH: u64 = 262_144;
 /// Feature bit: the type `vector`, and its indexes.

@@ -269,6 +269,12 @@ fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
     }
 }
 
+/// Orders vectors element by element, then the shorter first.
+pub(crate) fn compare_vectors(a: &[f32], b: &[f32]) -> Ordering {
+    let mut orders = a.iter().zip(b).map(|(a, b)| compare_floats((*a).into(), (*b).into()));
+    orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
+}
+
 /// PostgreSQL's order of floats: NaN is the greatest and equals itself, -0 equals 0.
 pub fn compare_floats(a: f64, b: f64) -> Ordering {
     a.partial_cmp(&b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))

@@ -6,7 +6,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::bad_request;
-use super::mapping::Analyzer;
+use super::geo::{Area, Point};
+use super::text::Functions;
 
 /// The limit on `skip + size`.
 const HITS_MAX: usize = 10_000;
@@ -34,6 +35,8 @@ pub struct Request {
     pub(super) source: Option<bool>,
     pub(super) track_scores: bool,
     pub(super) aggs: Vec<Agg>,
+    /// Nested levels, each with a query. Every hit lists its objects there that match.
+    pub(super) inner: Vec<(usize, Query)>,
 }
 
 impl Request {
@@ -90,12 +93,21 @@ pub enum Query {
     Ids {
         ids: Vec<String>,
     },
+    /// Documents by id, each with its score.
+    Scored {
+        hits: Vec<(String, f32)>,
+    },
     Exists {
         field: usize,
     },
     Prefix {
         field: usize,
         value: String,
+    },
+    /// The terms that a regular expression matches as a whole.
+    Pattern {
+        field: usize,
+        pattern: String,
     },
     Term {
         field: usize,
@@ -107,7 +119,29 @@ pub enum Query {
     },
     Range(Range),
     Match(Match),
+    /// A `Match` with `fuzziness`. Its own name makes an older release refuse it.
+    Fuzzy(Match),
+    /// A `Match` whose last word is a prefix.
+    BoolPrefix(Match),
     Phrase(Match),
+    PhrasePrefix(Match),
+    Within {
+        field: usize,
+        area: Area,
+    },
+    Nearest(Nearest),
+    /// The documents with a matching object in a level. Without a `mode`, they score 0.
+    Nested {
+        level: usize,
+        query: Box<Query>,
+        mode: Option<Combine>,
+    },
+    /// Each function applies to the documents that pass the filter at its position.
+    Functions {
+        query: Box<Query>,
+        filters: Vec<Option<Query>>,
+        functions: Functions,
+    },
     Bool(Bool),
     /// The best score, plus `tie` times the others.
     Best {
@@ -143,7 +177,66 @@ pub struct Match {
     /// A count or a percentage of the terms; a negative value gives how many may be missing.
     pub minimum: Option<String>,
     pub slop: u32,
-    pub analyzer: Option<Analyzer>,
+    /// A name or a definition.
+    pub analyzer: Option<Value>,
+    pub fuzziness: Option<Fuzziness>,
+    /// The most terms that the prefix of a phrase stands for.
+    pub expansions: usize,
+    /// Whether the words of a synonym may be anywhere, rather than in a phrase.
+    pub splits_synonyms: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Fuzziness {
+    /// The fewest characters of a word with one edit, and with two.
+    pub lengths: [usize; 2],
+    pub prefix_length: usize,
+    /// Whether swapping two neighbours is one edit.
+    pub transposes: bool,
+    /// The most terms that a word stands for.
+    pub expansions: usize,
+}
+
+/// The `count` documents of a shard whose vectors are nearest, among those that pass `filter`.
+#[derive(Debug, Deserialize)]
+pub struct Nearest {
+    pub field: usize,
+    pub vector: Vec<f32>,
+    pub count: usize,
+    /// How many each graph is asked for.
+    pub candidates: usize,
+    pub filter: Option<Box<Query>>,
+    pub min_score: Option<f32>,
+}
+
+/// How several scores become one.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Combine {
+    Avg,
+    Sum,
+    Max,
+    Min,
+    Multiply,
+    First,
+}
+
+impl Combine {
+    /// Each score comes with its share of the divisor of `Avg`.
+    pub fn of(self, scores: impl Iterator<Item = (f64, f64)>) -> Option<f64> {
+        let combine = |left: f64, right: f64| match self {
+            Self::Avg | Self::Sum => left + right,
+            Self::Max => left.max(right),
+            Self::Min => left.min(right),
+            Self::Multiply => left * right,
+            Self::First => left,
+        };
+        let (score, divisor) = scores.reduce(|all, it| (combine(all.0, it.0), all.1 + it.1))?;
+        match self {
+            Self::Avg => (divisor != 0.0).then(|| score / divisor),
+            _ => Some(score),
+        }
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -163,6 +256,8 @@ pub enum SortBy {
     Score,
     Id,
     Field,
+    /// That of a field's points from `origin`.
+    Distance,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -175,6 +270,9 @@ pub struct Sort {
     pub max: bool,
     pub missing_first: bool,
     pub missing: Option<Value>,
+    pub origin: Point,
+    /// The unit of a distance.
+    pub unit_m: f64,
 }
 
 /// An aggregation. Options that its kind does not have are absent.
@@ -198,6 +296,7 @@ pub struct Agg {
     pub ranges: Vec<(Option<f64>, Option<f64>)>,
     pub filters: Vec<Query>,
     pub other: bool,
+    pub level: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -214,6 +313,8 @@ pub enum AggKind {
     Dates,
     Ranges,
     Filters,
+    /// One bucket of the documents of `level`, which lies above or below that of the parent.
+    Level,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]

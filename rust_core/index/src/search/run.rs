@@ -2,11 +2,14 @@
 //!
 //! ```text
 //! reply  {"total": n, "max_score": score | null, "aggs": [state..],
-//!         "hits": [[id, score | null, [sort value..], version, seq_no, source | null]..]}
+//!         "hits": [[id, score | null, [sort value..], version, seq_no, source | null, inner?]..]}
+//! inner  for each of the request's: [[[offset in each level from the outermost..], score]..]
 //! ```
 
+use std::collections::btree_map::Entry;
+
 use phantom_base::sync::Arc;
-use phantom_base::{Clock, Error, Nanos, Result, sqlstate};
+use phantom_base::{Clock, Error, Map, Nanos, Result, sqlstate};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::RelationId;
 use serde_json::{Value, json};
@@ -14,11 +17,40 @@ use serde_json::{Value, json};
 use super::aggregate::Aggregations;
 use super::request::{Request, SortBy};
 use super::sort::{Best, Hit, Key, compare};
-use super::text::{Documents, Plan, TextBody, text_of};
-use crate::derived::{Generation, Part};
+use super::text::{Compiler, Documents, Plan, TextBody, text_of};
+use crate::derived::{Generation, Part, Segment};
 
 /// The limit on the documents of a reply, in bytes.
 const REPLY_BYTES_MAX: usize = 32 << 20;
+
+/// Finds the nested objects of hits that match a query.
+struct Inner {
+    plan: Plan,
+    /// From that of the objects up to the rows.
+    levels: Vec<usize>,
+    /// The matches in each segment that has had a hit.
+    matches: Map<usize, Vec<(u32, f32)>>,
+}
+
+impl Inner {
+    fn of(&mut self, hit: &Hit, segment: &Segment<TextBody>) -> Result<Value> {
+        if let Entry::Vacant(entry) = self.matches.entry(hit.part) {
+            entry.insert(self.plan.list(segment, true)?);
+        }
+        let (body, matches) = (segment.body(), &self.matches[&hit.part]);
+        let docs = body.descendants(&self.levels, hit.row as u32);
+        let own = &matches[matches.partition_point(|it| it.0 < docs.start)..];
+        let shown = own.iter().take_while(|it| it.0 < docs.end).map(|&(mut doc, score)| {
+            let mut offsets = Vec::new();
+            for level in self.levels.iter().filter_map(|it| body.level(*it)) {
+                let parent = level.parent(doc);
+                offsets.insert(0, std::mem::replace(&mut doc, parent) - level.first_child(parent));
+            }
+            json!([offsets, score])
+        });
+        Ok(shown.collect())
+    }
+}
 
 /// A search in progress.
 pub struct Search {
@@ -31,6 +63,7 @@ pub struct Search {
     has_scores: bool,
     query: Plan,
     post_filter: Option<Plan>,
+    inner: Vec<Inner>,
     keys: Vec<Key>,
     aggregations: Aggregations,
     next_part: usize,
@@ -50,17 +83,22 @@ impl Search {
         (reader, relation): (Reader, RelationId),
         request: Request,
     ) -> Result<Self> {
-        let (mapping, parts) = (&format.mapping, &generation.parts[..]);
+        let mapping = &format.mapping;
+        let compiler = Compiler { mapping, parts: &generation.parts, level: 0 };
         let is_by_score = request.sort.iter().any(|sort| sort.by == SortBy::Score);
         let has_scores = request.size > 0 && (is_by_score || request.track_scores)
             || request.min_score.is_some();
-        let post_filter =
-            request.post_filter.as_ref().map(|it| Plan::new(it, mapping, parts, false));
+        let post_filter = request.post_filter.as_ref().map(|it| compiler.plan(it, false));
+        let inner = request.inner.iter().map(|(level, query)| {
+            let plan = Compiler { level: *level, ..compiler }.plan(query, true)?;
+            Ok(Inner { plan, levels: mapping.levels_between(*level, 0)?, matches: Map::new() })
+        });
         Ok(Self {
-            query: Plan::new(&request.query, mapping, parts, has_scores)?,
+            query: compiler.plan(&request.query, has_scores)?,
+            inner: inner.collect::<Result<_>>()?,
             post_filter: post_filter.transpose()?,
             keys: Key::all(&request, mapping)?,
-            aggregations: Aggregations::new(&request.aggs, mapping)?,
+            aggregations: Aggregations::new(&request.aggs, compiler)?,
             format,
             generation,
             reader,
@@ -157,14 +195,20 @@ impl Search {
             let values =
                 self.keys.iter().zip(&hit.values).map(|(key, it)| key.json(it.as_ref(), id));
             let score = self.has_scores.then_some(hit.score);
-            hits.push(json!([
+            let mut shown = json!([
                 id,
                 score,
                 values.collect::<Value>(),
                 stored.version,
                 stored.seq_no,
                 source
-            ]));
+            ]);
+            if let Some(parts) = shown.as_array_mut().filter(|_| !self.inner.is_empty()) {
+                parts.push(
+                    self.inner.iter_mut().map(|it| it.of(hit, segment)).collect::<Result<_>>()?,
+                );
+            }
+            hits.push(shown);
         }
         let mut reply = json!({"total": self.total, "max_score": self.max_score});
         (reply["hits"], reply["aggs"]) = (hits.into(), self.aggregations.finish());

@@ -8,6 +8,7 @@ use phantom_base::Result;
 use serde_json::Value;
 
 use super::bad_request;
+use super::geo::Point;
 use super::mapping::{Mapping, Scalar};
 use super::request::{Request, Sort, SortBy};
 use super::text::{Column, Kind, TextBody, key_of};
@@ -36,8 +37,12 @@ pub struct Hit {
     pub values: Vec<Option<SortValue>>,
 }
 
+fn float_bits(value: f64) -> u64 {
+    Scalar::Float(value).bits().expect("it is a number")
+}
+
 fn score_bits(score: f32) -> u64 {
-    Scalar::Float(f64::from(score)).bits().expect("it is a number")
+    float_bits(score.into())
 }
 
 /// One sort key of a request.
@@ -45,6 +50,9 @@ pub struct Key {
     by: SortBy,
     field: usize,
     kind: Kind,
+    /// Those of a distance.
+    origin: Point,
+    unit_m: f64,
     is_descending: bool,
     takes_greatest: bool,
     missing_rank: u128,
@@ -65,6 +73,9 @@ impl Key {
                     number => SortValue::Number(number.bits().unwrap_or_default()),
                 },
                 (None, SortBy::Id) => SortValue::Bytes(key_of(value.as_str().ok_or_else(refused)?)),
+                (None, SortBy::Distance) => {
+                    SortValue::Number(float_bits(value.as_f64().ok_or_else(refused)?))
+                }
                 (None, _) => {
                     SortValue::Number(score_bits(value.as_f64().ok_or_else(refused)? as f32))
                 }
@@ -74,6 +85,8 @@ impl Key {
             by: sort.by,
             field: at,
             kind: field.map_or(Ok(Kind::Float), Kind::of)?,
+            origin: sort.origin,
+            unit_m: sort.unit_m,
             is_descending: sort.desc,
             takes_greatest: sort.max,
             missing_rank: if sort.missing_first { MISSING_FIRST } else { MISSING_LAST },
@@ -125,7 +138,8 @@ struct BoundKey<'a> {
 
 impl<'a> BoundKey<'a> {
     fn new(key: &'a Key, segment: &'a Segment<TextBody>) -> Result<Self> {
-        let column = if key.by == SortBy::Field { segment.body().column(key.field)? } else { None };
+        let has_column = matches!(key.by, SortBy::Field | SortBy::Distance);
+        let column = if has_column { segment.body().column(0, key.field)? } else { None };
         let mut bound = Self { key, column, missing_rank: key.missing_rank };
         bound.missing_rank = bound.rank_of_value(key.missing.as_ref(), segment);
         Ok(bound)
@@ -149,7 +163,15 @@ impl<'a> BoundKey<'a> {
             SortBy::Id => Some(doc.into()),
             SortBy::Field if self.key.takes_greatest => self.column?.of(doc).max(),
             SortBy::Field => self.column?.of(doc).min(),
+            SortBy::Distance => self.distance(doc),
         }
+    }
+
+    fn distance(&self, doc: u32) -> Option<u64> {
+        let Key { origin, unit_m, takes_greatest, .. } = *self.key;
+        let points = self.column?.of(doc).map(|bits| Point::decode(Kind::int(bits)));
+        let distances = points.map(|point| float_bits(origin.distance_m(point) / unit_m));
+        if takes_greatest { distances.max() } else { distances.min() }
     }
 
     #[inline]

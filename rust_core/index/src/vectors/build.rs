@@ -3,9 +3,15 @@
 //! All lists are allocated at the start. Searches read links without locks: a list that is being rewritten still names
 //! only nodes of its layer. A node is linked to only after its own lists are complete. On one thread a build is
 //! deterministic.
+//!
+//! Copies and near-copies of one vector, its *twins*, would link only to each other, and trap every search that
+//! reaches them. So each keeps half of its list for other nodes, and finds those through the twins before it. Nodes
+//! are inserted in a scattered order, so that others exist by then.
 
 use phantom_base::sync::{AtomicBool, AtomicU32, AtomicUsize, JobMutex, Ordering};
 use phantom_base::{Error, Result};
+use phantom_types::vector::distance::{Metric, l2_squared};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Options;
 use super::graph::{Graph, NONE, Near, Shape, Word};
@@ -14,12 +20,38 @@ use super::graph::{Graph, NONE, Near, Shape, Word};
 const STEP_ELEMENTS: usize = 2_048;
 const STEP_VECTORS_MAX: usize = 16;
 const LOCKS: usize = 4_096;
+/// A prime above any number of nodes, so its multiples visit each node once.
+const STRIDE: u64 = 2_654_435_761;
+/// Twins are at most a tenth as far apart as nodes usually are. This is the square of that.
+const TWIN_SHARE: f32 = 0.01;
+/// The pairs of nodes from which the usual distance is estimated.
+const SAMPLES: u16 = 256;
+
+/// The node that is inserted in a turn.
+fn scattered(turn: usize, count: usize) -> usize {
+    (turn as u64 * STRIDE % count as u64) as usize
+}
+
+/// The square of the distance that nine in ten pairs of vectors stay within.
+fn usual_squared(values: &[f32], dimensions: usize) -> f32 {
+    let count = values.len() / dimensions;
+    let vector = |draw: u16| {
+        let node = xxh3_64(&draw.to_le_bytes()) as usize % count;
+        &values[node * dimensions..][..dimensions]
+    };
+    let mut all: Vec<_> =
+        (0..SAMPLES).map(|it| l2_squared(vector(it), vector(it + SAMPLES))).collect();
+    all.sort_unstable_by(f32::total_cmp);
+    all[all.len() * 9 / 10]
+}
 
 /// A graph that is being built.
 pub struct Build {
     options: Options,
     shape: Shape,
     pub(super) values: Vec<f32>,
+    /// The square of the greatest distance between twins.
+    twin_squared_max: f32,
     links: Vec<AtomicU32>,
     /// A writer of a node's lists holds the lock with the node's number modulo `LOCKS`.
     locks: Vec<JobMutex<()>>,
@@ -32,9 +64,13 @@ pub struct Build {
 impl Build {
     pub(super) fn new(options: Options, values: Vec<f32>) -> Self {
         let shape = Shape::new(values.len() / options.dimensions, options.links);
+        // The measure of two equal vectors of length 1 is not exactly -1.
+        let rounding = if options.metric == Metric::Cosine { 1e-5 } else { 0.0 };
         Self {
             links: (0..shape.word_count()).map(|_| AtomicU32::new(NONE)).collect(),
             locks: (0..LOCKS).map(|_| JobMutex::new(())).collect(),
+            twin_squared_max: (TWIN_SHARE * usual_squared(&values, options.dimensions))
+                .max(rounding),
             options,
             shape,
             values,
@@ -54,7 +90,8 @@ impl Build {
         let count = STEP_ELEMENTS.div_ceil(self.options.dimensions).min(STEP_VECTORS_MAX);
         let first = self.taken.fetch_add(count, Ordering::Relaxed);
         let nodes = first..self.vector_count().min(first + count);
-        for node in nodes.clone().map(|it| it as u32).filter(|it| *it != self.shape.entry) {
+        let own = nodes.clone().map(|turn| scattered(turn, self.vector_count()) as u32);
+        for node in own.filter(|it| *it != self.shape.entry) {
             self.insert(node);
         }
         self.inserted.fetch_add(nodes.len(), Ordering::Release);
@@ -93,8 +130,9 @@ impl Build {
         let mut start = graph.descend(vector, level);
         let mut chosen = Vec::new();
         for layer in (0..=level).rev() {
-            let found =
+            let mut found =
                 graph.search(vector, (start, layer), self.options.build_candidates, |_| true);
+            self.add_exits(node, layer, &mut found);
             let kept = self.choose(node, layer, found);
             start = kept[0];
             chosen.push((layer, kept));
@@ -106,27 +144,55 @@ impl Build {
         }
     }
 
+    /// Whether a candidate is a copy or a near-copy of a node.
+    fn is_twin(&self, node: u32, candidate: Near) -> bool {
+        let graph = self.graph();
+        let squared = match self.options.metric {
+            Metric::L2 => candidate.measure(),
+            Metric::Cosine => 2.0 + 2.0 * candidate.measure(),
+            Metric::InnerProduct => l2_squared(graph.vector(node), graph.vector(candidate.node())),
+        };
+        squared <= self.twin_squared_max
+    }
+
+    /// If most candidates are twins of a node, adds the links by which they lead away.
+    fn add_exits(&self, node: u32, layer: usize, candidates: &mut Vec<Near>) {
+        let graph = self.graph();
+        let twins: Vec<_> = candidates.iter().filter(|it| self.is_twin(node, **it)).collect();
+        if 2 * twins.len() <= candidates.len() {
+            return;
+        }
+        let mut reached: Vec<_> =
+            twins.into_iter().flat_map(|twin| graph.neighbours(twin.node(), layer)).collect();
+        reached.sort_unstable();
+        reached.dedup();
+        let reached = reached.into_iter().filter(|it| *it != node);
+        let reached = reached.map(|it| graph.near(graph.vector(node), it));
+        candidates.extend(reached.filter(|it| !self.is_twin(node, *it)));
+    }
+
     /// Writes a node's list. A candidate is left out if it is nearer to a chosen one than to the node, so the links
     /// lead in different directions. Returns the chosen, the nearest first.
     fn choose(&self, node: u32, layer: usize, mut candidates: Vec<Near>) -> Vec<Near> {
         let (graph, list) = (self.graph(), &self.links[self.shape.list(node, layer)]);
         candidates.sort_unstable();
-        let mut kept: Vec<Near> = Vec::with_capacity(list.len());
-        let mut twins = 0;
+        candidates.dedup();
+        // Twins and the others. Twins take at most half of the list, and displace only each other.
+        let mut kinds: [Vec<Near>; 2] = Default::default();
         for candidate in candidates {
-            let vector = graph.vector(candidate.node());
-            // Copies of one vector must not fill each other's lists, or no link would lead away from them.
-            let is_twin = vector == graph.vector(node);
-            twins += usize::from(is_twin);
+            let (vector, is_twin) = (graph.vector(candidate.node()), self.is_twin(node, candidate));
+            let alike = &mut kinds[usize::from(!is_twin)];
             let covers =
                 |other: &Near| graph.near(vector, other.node()).measure() < candidate.measure();
-            if !(is_twin && twins > list.len() / 4 && !kept.is_empty() || kept.iter().any(covers)) {
-                kept.push(candidate);
+            if !(is_twin && alike.len() == list.len() / 2 || alike.iter().any(covers)) {
+                alike.push(candidate);
             }
-            if kept.len() == list.len() {
+            if kinds[0].len() + kinds[1].len() == list.len() {
                 break;
             }
         }
+        let mut kept = kinds.concat();
+        kept.sort_unstable();
         for (at, word) in list.iter().enumerate() {
             word.store(kept.get(at).map_or(NONE, |it| it.node()), Ordering::Relaxed);
         }

@@ -20,6 +20,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::Datum;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::vector::distance::{Metric, normalized};
+use phantom_types::vector::half;
 
 pub use self::build::Build;
 use self::graph::Shape;
@@ -98,6 +99,38 @@ impl Vectors {
     pub fn take_build(&self) -> Option<Arc<Build>> {
         self.begun.lock().take()?.upgrade()
     }
+
+    /// Adds the vector of the next row, if that has one.
+    pub(crate) fn push(&self, builder: &mut Builder, vector: Option<&[f32]>) -> Result<()> {
+        let before = builder.values.len();
+        if let Some(vector) = vector {
+            if vector.len() != self.options.dimensions {
+                return Err(Error::internal("a vector does not fit its index"));
+            }
+            match self.options.metric {
+                Metric::Cosine => builder.values.extend(normalized(vector).into_iter().flatten()),
+                Metric::L2 | Metric::InnerProduct => builder.values.extend_from_slice(vector),
+            }
+        }
+        builder.rows.extend((builder.values.len() > before).then_some(builder.row_count));
+        builder.row_count += 1;
+        Ok(())
+    }
+}
+
+/// The parts with flat vectors, if they have enough for a graph.
+pub(crate) fn due<F: Format>(
+    parts: &[Part<F::Body>],
+    vectors_of: impl Fn(&F::Body) -> Option<&VectorBody>,
+) -> Option<Vec<Part<F::Body>>> {
+    let flat_count = |part: &Part<F::Body>| {
+        let flat = vectors_of(part.segment.body()).filter(|it| !it.is_graph());
+        flat.map(|it| it.count.min(part.live_count()))
+    };
+    let mut flat: Vec<_> = parts.iter().filter(|part| flat_count(part).is_some()).collect();
+    flat.sort_by_key(|part| std::cmp::Reverse(flat_count(part)));
+    let chosen = fitting::<F>(flat.into_iter());
+    (chosen.iter().filter_map(flat_count).sum::<usize>() >= GRAPH_VECTORS_MIN).then_some(chosen)
 }
 
 impl Format for Vectors {
@@ -117,21 +150,13 @@ impl Format for Vectors {
     }
 
     fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
-        let Options { column, dimensions, metric, .. } = self.options;
+        let column = self.options.column;
         let value = self.layout.open(row)?.column(column)?;
-        let before = builder.values.len();
-        if let Datum::Vector(vector) = value.as_ref().unwrap_or(&self.layout.defaults()[column]) {
-            if vector.len() != dimensions {
-                return Err(Error::internal("a vector does not fit its index"));
-            }
-            match metric {
-                Metric::Cosine => builder.values.extend(normalized(vector).into_iter().flatten()),
-                Metric::L2 | Metric::InnerProduct => builder.values.extend_from_slice(vector),
-            }
+        match value.as_ref().unwrap_or(&self.layout.defaults()[column]) {
+            Datum::Vector(vector) => self.push(builder, Some(vector)),
+            Datum::Packed(_, packed) => self.push(builder, Some(&half::unpack(packed))),
+            _ => self.push(builder, None),
         }
-        builder.rows.extend((builder.values.len() > before).then_some(builder.row_count));
-        builder.row_count += 1;
-        Ok(())
     }
 
     fn work(&self, builder: &mut Builder) -> Result<bool> {
@@ -144,12 +169,7 @@ impl Format for Vectors {
     }
 
     fn overdue(&self, parts: &[Part<VectorBody>]) -> Option<Vec<Part<VectorBody>>> {
-        let vectors = |part: &Part<VectorBody>| part.segment.body().count.min(part.live_count());
-        let mut flat: Vec<_> =
-            parts.iter().filter(|part| !part.segment.body().is_graph()).collect();
-        flat.sort_by_key(|part| std::cmp::Reverse(vectors(part)));
-        let chosen = fitting::<Self>(flat.into_iter());
-        (chosen.iter().map(vectors).sum::<usize>() >= GRAPH_VECTORS_MIN).then_some(chosen)
+        due::<Self>(parts, |body| Some(body))
     }
 
     fn finish(&self, builder: Builder) -> Result<Vec<u8>> {

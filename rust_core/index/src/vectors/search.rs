@@ -8,6 +8,8 @@ use crate::derived::{Generation, Part};
 
 /// Scattered vectors are loaded this many at a time.
 const AHEAD_VECTORS: usize = 8;
+/// A search of a graph compares about this many vectors for each that it returns.
+const COMPARED_PER_RESULT: usize = 10;
 
 /// A vector whose neighbours are requested.
 pub struct Query {
@@ -65,19 +67,45 @@ impl Query {
         hits.into_iter().map(keyed).collect()
     }
 
+    /// At least the `count` nearest of the wanted rows of a body, with their measures and in no order. `share` is
+    /// the number of those rows, and of all.
+    pub(crate) fn nearest_wanted(
+        &self,
+        body: &VectorBody,
+        count: usize,
+        (wanted, all): (usize, usize),
+        is_wanted: impl Fn(usize) -> bool,
+    ) -> impl Iterator<Item = (f32, usize)> {
+        // The fewer rows are wanted, the more of the others a graph search compares.
+        let uses_graph = count * COMPARED_PER_RESULT * all < wanted * wanted;
+        let found = self.search_body(body, count, uses_graph, |node| is_wanted(body.row(node)));
+        found.into_iter().map(|near| (near.measure(), body.row(near.node())))
+    }
+
     fn search(&self, part: &Part<VectorBody>, count: usize) -> Vec<Near> {
-        let (body, dimensions) = (part.segment.body(), self.vector.len());
-        let values = body.values.as_chunks::<4>().0;
+        let body = part.segment.body();
         let is_whole = part.live_count() == part.segment.row_count();
         let is_live = |node: u32| is_whole || part.is_live(body.row(node));
-        // A search of a graph compares about ten vectors for each that it returns.
-        if let Some(shape) = body.shape.as_ref().filter(|_| count < part.live_count() / 10) {
+        self.search_body(body, count, count < part.live_count() / COMPARED_PER_RESULT, is_live)
+    }
+
+    fn search_body(
+        &self,
+        body: &VectorBody,
+        count: usize,
+        uses_graph: bool,
+        is_wanted: impl Fn(u32) -> bool,
+    ) -> Vec<Near> {
+        let (values, dimensions) = (body.values.as_chunks::<4>().0, self.vector.len());
+        if let Some(shape) = body.shape.as_ref().filter(|_| uses_graph) {
             let links = body.links.as_chunks::<4>().0;
             let graph = Graph { metric: self.metric, dimensions, shape, values, links };
-            return graph.search(&self.vector, (graph.descend(&self.vector, 0), 0), count, is_live);
+            let start = (graph.descend(&self.vector, 0), 0);
+            return graph.search(&self.vector, start, count, is_wanted);
         }
-        let live = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_live(*node));
-        live.map(|(vector, node)| Near::new(measure(self.metric, &self.vector, vector), node))
+        let wanted = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_wanted(*node));
+        wanted
+            .map(|(vector, node)| Near::new(measure(self.metric, &self.vector, vector), node))
             .collect()
     }
 

@@ -180,6 +180,8 @@ fn is_plain(ty: TypeId) -> bool {
             | TypeId::JSON
             | TypeId::JSONB
             | TypeId::VECTOR
+            | TypeId::HALFVEC
+            | TypeId::SPARSEVEC
     )
 }
 

@@ -262,6 +262,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     // Accepted for programs written for pgvector. A search here always goes on until it has enough rows.
     hidden(setting("hnsw.iterative_scan", Kind::Word(&["off", "relaxed_order", "strict_order"]), "off")),
     hidden(setting("hnsw.scan_mem_multiplier", Kind::Real(1.0, 1000.0), "1")),
+    // An index USING ivfflat is a graph, which has no lists to probe.
+    hidden(setting("ivfflat.iterative_scan", Kind::Word(&["off", "relaxed_order"]), "off")),
+    hidden(setting("ivfflat.max_probes", Kind::Integer(1, 32_768, Unit::None), "32768")),
+    hidden(setting("ivfflat.probes", Kind::Integer(1, 32_768, Unit::None), "1")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),

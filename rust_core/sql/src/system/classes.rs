@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::sync::OnceLock;
 
 use phantom_base::{Result, Set};
-use phantom_query::catalog::system::numbers::{BTREE, HEAP, HNSW, constraint_of, index_of};
+use phantom_query::catalog::system::numbers::{BTREE, HEAP, constraint_of, index_of};
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity, IndexKey,
@@ -334,7 +334,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("relname", index.name.into()),
                 ("relowner", table.access.owner.into()),
                 ("relnamespace", schema(catalog, table).into()),
-                ("relam", if index.hnsw.is_some() { HNSW } else { BTREE }.into()),
+                ("relam", index.hnsw.map_or(BTREE, super::extensions::hnsw_method).into()),
                 ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
                 ("relfilenode", index.storage_id.into()),
                 // The row count of a partial index is unknown.
@@ -423,9 +423,7 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let expressions = expressions.collect::<Vec<_>>().join(", ");
             let expressions = (!expressions.is_empty()).then_some(expressions);
             let condition = index.condition.map(|condition| condition.text(table, false));
-            let class = |of: &Column| {
-                index.hnsw.map_or_else(|| operator_class(of.ty), |it| hnsw_class(it.metric))
-            };
+            let class = |of: &Column| index.hnsw.map_or_else(|| operator_class(of.ty), hnsw_class);
             let option =
                 |key: &IndexKey| i64::from(key.descending) | i64::from(key.nulls_first) << 1;
             rows.add(&[

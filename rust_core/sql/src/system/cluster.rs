@@ -3,7 +3,7 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::{
-    AUTHIDS, BTREE, HEAP, HNSW, SCHEMAS as NAMESPACES, TYPES,
+    AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, SCHEMAS as NAMESPACES, TYPES,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Membership, Role};
@@ -206,7 +206,12 @@ pub fn pg_shadow(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The access methods of tables and indexes.
 pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let kinds = [(HEAP, "heap", 3, "t"), (BTREE, "btree", 330, "i"), (HNSW, "hnsw", 0, "i")];
+    let kinds = [
+        (HEAP, "heap", 3, "t"),
+        (BTREE, "btree", 330, "i"),
+        (HNSW, "hnsw", 0, "i"),
+        (IVFFLAT, "ivfflat", 0, "i"),
+    ];
     kinds.into_iter().try_for_each(|(oid, name, handler, kind)| {
         rows.add(&[
             ("oid", oid.into()),

@@ -1,10 +1,9 @@
 //! Extensions, and the rows that `vector` adds to other relations.
 
 use phantom_base::Result;
-use phantom_query::catalog::system::numbers::{HNSW, TYPES};
+use phantom_query::catalog::system::numbers::{HNSW, IVFFLAT, TYPES};
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{CatalogSnapshot, Hnsw, POSTGRES};
-use phantom_types::vector::distance::Metric;
 use phantom_types::{TypeId, vector};
 
 use crate::schema::{EXTENSIONS, Extension, PLPGSQL};
@@ -75,20 +74,25 @@ pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
     ])
 }
 
-/// The OID of an operator class of `hnsw`, and of its family.
-pub(super) fn hnsw_class(metric: Metric) -> u32 {
-    9462 + metric as u32
+/// The OID of a vector index's access method.
+pub(super) fn hnsw_method(hnsw: Hnsw) -> u32 {
+    if hnsw.is_ivfflat { IVFFLAT } else { HNSW }
 }
 
-/// Adds the operator classes of `hnsw` to `pg_opclass`.
+/// The OID of a vector index's operator class, and of its family.
+pub(super) fn hnsw_class(hnsw: Hnsw) -> u32 {
+    (if hnsw.is_ivfflat { 9450 } else { 9462 }) + 3 * u32::from(hnsw.is_half) + hnsw.metric as u32
+}
+
+/// Adds the operator classes of `hnsw` and `ivfflat` to `pg_opclass`.
 pub(super) fn add_hnsw_classes(rows: &mut Rows) -> Result<()> {
-    Metric::ALL.into_iter().try_for_each(|metric| {
+    Hnsw::classes(false).chain(Hnsw::classes(true)).try_for_each(|class| {
         rows.add(&[
-            ("oid", hnsw_class(metric).into()),
-            ("opcmethod", HNSW.into()),
-            ("opcname", metric.operator_class().into()),
-            ("opcfamily", hnsw_class(metric).into()),
-            ("opcintype", TypeId::VECTOR.into()),
+            ("oid", hnsw_class(class).into()),
+            ("opcmethod", hnsw_method(class).into()),
+            ("opcname", class.operator_class().as_str().into()),
+            ("opcfamily", hnsw_class(class).into()),
+            ("opcintype", class.column_type().into()),
             ("opcdefault", false.into()),
         ])
     })
@@ -100,14 +104,14 @@ pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, qualifier: &str) -> String {
         hnsw.options().map(|(name, value)| format!("{name}='{value}'")).collect();
     let with =
         if options.is_empty() { String::new() } else { format!(" WITH ({})", options.join(", ")) };
-    format!("USING hnsw ({column} {qualifier}{}){with}", hnsw.metric.operator_class())
+    format!("USING {} ({column} {qualifier}{}){with}", hnsw.method(), hnsw.operator_class())
 }
 
 /// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.
 pub(super) fn add_members(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let marker = Extension::of_vectors(catalog).and_then(|it| catalog.namespace(it.marker));
     let Some(marker) = marker else { return Ok(()) };
-    [TypeId::VECTOR, TypeId::VECTOR_ARRAY].into_iter().try_for_each(|ty| {
+    TypeId::ALL.into_iter().filter(|ty| ty.has_vectors()).try_for_each(|ty| {
         rows.add(&[
             ("classid", TYPES.into()),
             ("objid", ty.into()),

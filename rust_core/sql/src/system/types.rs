@@ -173,6 +173,8 @@ const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (10_069, "enum_ops", 3522, TypeId::ANYENUM),
     (10_088, "jsonb_ops", 4033, TypeId::JSONB),
     (9461, "vector_ops", 9461, TypeId::VECTOR),
+    (9457, "halfvec_ops", 9457, TypeId::HALFVEC),
+    (9458, "sparsevec_ops", 9458, TypeId::SPARSEVEC),
 ];
 
 /// The operator families that are not named after their only class.

@@ -122,7 +122,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(UUID);
             out.extend_from_slice(&value);
         }
-        ValueRef::Bytes(bytes) => encode_bytes(bytes, out),
+        ValueRef::Bytes(bytes) | ValueRef::Packed(_, bytes) => encode_bytes(bytes, out),
         ValueRef::Text(text) => {
             debug_assert!(!text.contains('\0'), "text has no NUL");
             out.extend_from_slice(text.as_bytes());
@@ -158,7 +158,7 @@ pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
         TypeId::CHAR => 2,
         TypeId::FLOAT4 | TypeId::FLOAT8 => 9,
         TypeId::UUID | TypeId::INTERVAL => 17,
-        TypeId::BYTEA | TypeId::JSON => bytes_len(key)?,
+        TypeId::BYTEA | TypeId::JSON | TypeId::HALFVEC | TypeId::SPARSEVEC => bytes_len(key)?,
         TypeId::NUMERIC => numeric_len(key)?,
         TypeId::VECTOR => key.iter().step_by(5).position(|byte| *byte == ELEMENTS_END)? * 5 + 1,
         // No stored key is longer, and the cut bounds the recursion.

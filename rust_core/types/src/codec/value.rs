@@ -29,7 +29,7 @@ pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
         | TypeId::PG_LSN => Some(8),
         TypeId::UUID | TypeId::INTERVAL => Some(16),
         TypeId::NUMERIC | TypeId::BYTEA | TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB => None,
-        _ if ty == TypeId::VECTOR || ty.is_text() || ty.is_array() => None,
+        _ if ty.has_vectors() || ty.is_text() || ty.is_array() => None,
         _ => panic!("no column has type {ty}"),
     }
 }
@@ -69,6 +69,7 @@ pub(super) fn write_fixed(value: ValueRef<'_>, width: usize, out: &mut Vec<u8>) 
         | ValueRef::Array(_)
         | ValueRef::Json(_)
         | ValueRef::Vector(_)
+        | ValueRef::Packed(..)
         | ValueRef::Jsonb(_) => panic!("{value:?} has no fixed width"),
     }
 }
@@ -110,7 +111,9 @@ pub(super) fn write_variable(value: ValueRef<'_>, out: &mut Vec<u8>) {
         ValueRef::Text(text) | ValueRef::Padded(text) | ValueRef::Json(text) => {
             out.extend_from_slice(text.as_bytes());
         }
-        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) => out.extend_from_slice(bytes),
+        ValueRef::Bytes(bytes) | ValueRef::Jsonb(bytes) | ValueRef::Packed(_, bytes) => {
+            out.extend_from_slice(bytes);
+        }
         ValueRef::Numeric(value) => value.write_stored(out),
         ValueRef::Array(array) => array::write(array, out),
         ValueRef::Vector(value) => vector::forms::write_stored(value, out),
@@ -125,6 +128,9 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         TypeId::NUMERIC => Numeric::read_stored(bytes).map(Datum::Numeric),
         TypeId::BYTEA => Some(Datum::Bytes(bytes.into())),
         TypeId::VECTOR => vector::forms::read_stored(bytes).map(Datum::Vector),
+        _ if ty.is_packed() => {
+            vector::is_packed_value(ty, bytes).then(|| Datum::Packed(ty, bytes.into()))
+        }
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),
         TypeId::JSONB => json::is_whole(bytes, 0).then(|| Datum::Jsonb(bytes.into())),

@@ -90,6 +90,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Bytes(value) => out.extend_from_slice(value),
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
+        ValueRef::Packed(ty, value) => vector::write_packed_binary(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
             array::write_binary(value, out, |element, out| write_binary(element, out));
@@ -151,6 +152,8 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::PG_LSN => Datum::Lsn(u64::from_be_bytes(reader.array().map_err(short)?)),
         TypeId::UUID => Datum::Uuid(reader.array().map_err(short)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
+        TypeId::HALFVEC => vector::half::read_binary(&mut reader, typmod)?,
+        TypeId::SPARSEVEC => vector::sparse::read_binary(&mut reader, typmod)?,
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_array() => {
             let element = |ty, bytes: &[u8]| read_binary(ty, typmod, bytes, parameter);

@@ -39,6 +39,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
         ValueRef::Vector(value) => vector::forms::write_text(value, out),
+        ValueRef::Packed(ty, value) => vector::write_packed_text(ty, value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
         ValueRef::Timestamp(micros) => write_timestamp(micros, format, out),
@@ -86,6 +87,8 @@ pub fn read_literal(
         TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
+        TypeId::HALFVEC => vector::half::read_text(text, typmod)?,
+        TypeId::SPARSEVEC => vector::sparse::read_text(text, typmod)?,
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {
             Datum::TimestampTz(fit_instant(read_instant(text, today())?, typmod))

@@ -19,6 +19,7 @@ pub(crate) mod lanes;
 pub(crate) mod like;
 pub(crate) mod names;
 pub(crate) mod numeric;
+pub(crate) mod packed;
 pub(crate) mod regex;
 pub(crate) mod rows;
 pub(crate) mod session;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::lanes::{Bool, Float8, Int4, Kind, Vector, binary, by_row};
-use crate::float::parse_real;
+use super::lanes::{Bool, Float4, Float8, Int4, Kind, Vector, binary, by_row};
+use crate::float::{compare_vectors, parse_real};
 use crate::vector::{self, check_dimensions, check_element, check_same, computed, distance};
 use crate::{Array, Column, Datum, Kernel, Meter, Nulls, TypeId, ValueRef, Values};
 
@@ -45,23 +45,38 @@ by_row! {
     ADD(Vector, Vector) -> Vector = |a, b| pairwise(a, b, |a, b| a + b);
     SUB(Vector, Vector) -> Vector = |a, b| pairwise(a, b, |a, b| a - b);
     MUL(Vector, Vector) -> Vector = |a, b| multiply(a, b);
-    CONCAT(Vector, Vector) -> Vector = |a, b| {
-        check_dimensions(a.len() + b.len()).map(|()| [&a[..], b].concat().into())
+    CONCAT(Vector, Vector) -> Vector = |a, b| concat(a, b);
+    EQ(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_eq());
+    NE(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_ne());
+    LT(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_lt());
+    LE(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_le());
+    GT(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_gt());
+    GE(Vector, Vector) -> Bool = |a, b| Ok(compare_vectors(a, b).is_ge());
+    CMP(Vector, Vector) -> Int4 = |a, b| Ok(compare_vectors(a, b) as i32);
+    // RuVector's distances have single precision.
+    L2_REAL(Vector, Vector) -> Float4 = |a, b| {
+        check_same(a.len(), b.len()).map(|()| distance::l2_squared(a, b).sqrt())
     };
-    EQ(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_eq());
-    NE(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_ne());
-    LT(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_lt());
-    LE(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_le());
-    GT(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_gt());
-    GE(Vector, Vector) -> Bool = |a, b| Ok(vector::compare(a, b).is_ge());
-    CMP(Vector, Vector) -> Int4 = |a, b| Ok(vector::compare(a, b) as i32);
+    COSINE_REAL(Vector, Vector) -> Float4 = |a, b| {
+        check_same(a.len(), b.len()).map(|()| distance::cosine(a, b) as f32)
+    };
+    INNER_PRODUCT_REAL(Vector, Vector) -> Float4 = |a, b| {
+        check_same(a.len(), b.len()).map(|()| distance::inner_product(a, b))
+    };
+    L1_REAL(Vector, Vector) -> Float4 = |a, b| {
+        check_same(a.len(), b.len()).map(|()| distance::l1(a, b))
+    };
     // The cast that applies a modifier.
     FIT(Vector, Int4) -> Vector = |a, typmod| {
         vector::check_typmod(a.len(), typmod).map(|()| Arc::clone(a))
     };
 }
 
-fn pairwise(a: &[f32], b: &[f32], combine: fn(f32, f32) -> f32) -> Result<Arc<[f32]>> {
+pub(super) fn concat(a: &[f32], b: &[f32]) -> Result<Arc<[f32]>> {
+    check_dimensions(a.len() + b.len()).map(|()| [a, b].concat().into())
+}
+
+pub(super) fn pairwise(a: &[f32], b: &[f32], combine: fn(f32, f32) -> f32) -> Result<Arc<[f32]>> {
     check_same(a.len(), b.len())?;
     computed(a.iter().zip(b).map(|(a, b)| combine(*a, *b)))
 }
@@ -78,25 +93,33 @@ fn multiply(a: &[f32], b: &[f32]) -> Result<Arc<[f32]>> {
 }
 
 /// `subvector(vector, start, count)`, which counts from 1 and clips like `substring`.
-pub(crate) const SUBVECTOR: Kernel = Kernel::scalar(|arguments, _| {
-    let whole = Vector::of(&arguments[0]);
-    let (start, count) = (i64::from(Int4::of(&arguments[1])), i64::from(Int4::of(&arguments[2])));
+pub(super) fn part(whole: &[f32], start: i32, count: i32) -> Result<Arc<[f32]>> {
     let clip = |position: i64| (position - 1).clamp(0, whole.len() as i64) as usize;
+    let (start, count) = (i64::from(start), i64::from(count));
     let part = whole.get(clip(start)..clip(start + count)).unwrap_or_default();
-    check_dimensions(part.len())?;
-    Ok(Datum::Vector(part.into()))
+    check_dimensions(part.len()).map(|()| part.into())
+}
+
+pub(crate) const SUBVECTOR: Kernel = Kernel::scalar(|it, _| {
+    part(Vector::of(&it[0]), Int4::of(&it[1]), Int4::of(&it[2])).map(Datum::Vector)
 });
 
-/// The cast from an array of numbers.
-pub(crate) const FROM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
-    let Datum::Array(array) = &arguments[0] else { panic!("{:?} is no array", arguments[0]) };
+/// The casts from an array of numbers, and to `real[]`.
+pub(crate) const FROM_ARRAY: Kernel =
+    Kernel::scalar(|arguments, _| elements_of(&arguments[0], false).map(Datum::Vector));
+pub(crate) const TO_ARRAY: Kernel =
+    Kernel::scalar(|arguments, _| Ok(array_of(Vector::of(&arguments[0]))));
+
+/// The elements of an array of numbers. A sparse vector may have more of them than a dense one.
+pub(super) fn elements_of(array: &Datum, is_sparse: bool) -> Result<Arc<[f32]>> {
+    let Datum::Array(array) = array else { panic!("{array:?} is no array") };
     if array.dimensions().len() > 1 {
         return Err(Error::new(sqlstate::DATA_EXCEPTION, "array must be 1-D"));
     }
     if array.elements().nulls().any() {
         return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls"));
     }
-    check_dimensions(array.len())?;
+    check_dimensions(if is_sparse { array.len().min(1) } else { array.len() })?;
     let element = |at| match array.elements().value(at) {
         ValueRef::Int4(value) => Ok(value as f32),
         ValueRef::Float4(value) => check_element(value),
@@ -104,13 +127,11 @@ pub(crate) const FROM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
         ValueRef::Numeric(value) => check_element(parse_real(&value.to_string())?),
         other => panic!("{other:?} is no element of a vector"),
     };
-    (0..array.len()).map(element).collect::<Result<_>>().map(Datum::Vector)
-});
+    (0..array.len()).map(element).collect()
+}
 
-/// The cast to `real[]`.
-pub(crate) const TO_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
-    let vector = Vector::of(&arguments[0]);
+pub(super) fn array_of(vector: &[f32]) -> Datum {
     let (values, nulls) = (Values::Float4(vector.to_vec()), Nulls::none(vector.len()));
     let elements = Column::from_parts(TypeId::FLOAT4, values, nulls);
-    Ok(Datum::Array(Array::list(TypeId::FLOAT4_ARRAY, elements).into()))
-});
+    Datum::Array(Array::list(TypeId::FLOAT4_ARRAY, elements).into())
+}

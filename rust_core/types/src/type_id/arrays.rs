@@ -70,6 +70,8 @@ arrays! {
     REGNAMESPACE_ARRAY = 4090 of REGNAMESPACE, "_regnamespace", "regnamespace[]";
     REGROLE_ARRAY = 4097 of REGROLE, "_regrole", "regrole[]";
     VECTOR_ARRAY = 9401 of VECTOR, "_vector", "vector[]";
+    HALFVEC_ARRAY = 9403 of HALFVEC, "_halfvec", "halfvec[]";
+    SPARSEVEC_ARRAY = 9405 of SPARSEVEC, "_sparsevec", "sparsevec[]";
 }
 
 const fn row(ty: TypeId) -> Option<&'static ArrayType> {

@@ -31,6 +31,8 @@ const NUMERIC_SCALE_LIMIT: i32 = 1000;
 pub(crate) const LENGTH_MAX: i32 = 10_485_760;
 /// The most dimensions of a `vector`.
 pub(crate) const VECTOR_DIMENSIONS_MAX: usize = 16_000;
+/// The same for a `sparsevec`.
+pub(crate) const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 const FRACTION_DIGITS_MAX: i32 = 6;
 
 /// A type, by its OID in `pg_type`. Values have only the types listed here and user-defined ones.
@@ -155,6 +157,10 @@ impl TypeId {
     pub const REGROLE: Self = Self(4096);
     /// `vector`, of pgvector. It has no fixed OID in PostgreSQL, so clients look it up by name.
     pub const VECTOR: Self = Self(9400);
+    /// `halfvec`, of pgvector.
+    pub const HALFVEC: Self = Self(9402);
+    /// `sparsevec`, of pgvector.
+    pub const SPARSEVEC: Self = Self(9404);
     /// `void`: the result of a function that is called for its side effects. Its value is an empty
     /// text.
     pub const VOID: Self = Self(2278);
@@ -198,7 +204,7 @@ impl TypeId {
     };
 
     /// All value types except arrays.
-    pub const PLAIN: [Self; 32] = [
+    pub const PLAIN: [Self; 34] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -231,6 +237,8 @@ impl TypeId {
         Self::PG_LSN,
         Self::VECTOR,
         Self::REGPROCEDURE,
+        Self::HALFVEC,
+        Self::SPARSEVEC,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -261,7 +269,10 @@ impl TypeId {
             Self::NUMERIC => ("numeric", "numeric", -1, Numeric, false),
             Self::UUID => ("uuid", "uuid", 16, User, false),
             Self::PG_LSN => ("pg_lsn", "pg_lsn", 8, User, false),
-            Self::VECTOR => ("vector", "vector", -1, User, false),
+            // It is preferred so that `vector_dims('[1]')` is not ambiguous among the three.
+            Self::VECTOR => ("vector", "vector", -1, User, true),
+            Self::HALFVEC => ("halfvec", "halfvec", -1, User, false),
+            Self::SPARSEVEC => ("sparsevec", "sparsevec", -1, User, false),
             Self::JSON => ("json", "json", -1, User, false),
             Self::JSONB => ("jsonb", "jsonb", -1, User, false),
             Self::REGPROC => ("regproc", "regproc", 4, Numeric, false),
@@ -314,7 +325,7 @@ impl TypeId {
         match name {
             "vector" | "ruvector" => Some(Self::VECTOR),
             "_vector" | "_ruvector" => Some(Self::VECTOR_ARRAY),
-            _ => None,
+            _ => Self::from_name(name).filter(|ty| ty.has_vectors()),
         }
     }
 
@@ -402,9 +413,14 @@ impl TypeId {
         if self.0 < FIRST_USER_OID { None } else { Some(Self(self.0 & !1)) }
     }
 
-    /// Whether it is `vector`, or an array of that.
+    /// Whether it is one of pgvector's types, or an array of one.
     pub fn has_vectors(self) -> bool {
-        matches!(self, Self::VECTOR | Self::VECTOR_ARRAY)
+        (Self::VECTOR..=Self::SPARSEVEC_ARRAY).contains(&self)
+    }
+
+    /// Whether its values are `Datum::Packed`.
+    pub fn is_packed(self) -> bool {
+        matches!(self, Self::HALFVEC | Self::SPARSEVEC)
     }
 
     /// Whether values of the type are whole numbers of 2, 4 or 8 bytes.
@@ -424,6 +440,8 @@ impl TypeId {
                 | Self::TIMESTAMPTZ
                 | Self::INTERVAL
                 | Self::VECTOR
+                | Self::HALFVEC
+                | Self::SPARSEVEC
         )
     }
 
@@ -458,7 +476,7 @@ impl TypeId {
             Self::TIMESTAMP => format!("timestamp({typmod}) without time zone"),
             Self::TIME => format!("time({typmod}) without time zone"),
             Self::INTERVAL => format_interval(typmod),
-            Self::VECTOR => format!("vector({typmod})"),
+            _ if self.has_vectors() => format!("{}({typmod})", self.sql_name()),
             _ => self.sql_name().to_owned(),
         }
     }
@@ -477,7 +495,7 @@ impl TypeId {
             (Self::NUMERIC, &[precision, scale]) => pack_numeric(precision, scale),
             (Self::NUMERIC, _) => Err(invalid("invalid NUMERIC type modifier")),
             (Self::VARCHAR, &[length]) => pack_length(length, "varchar"),
-            (Self::VECTOR, &[dimensions]) => pack_dimensions(dimensions),
+            (_, &[dimensions]) if self.has_vectors() => pack_dimensions(self, dimensions),
             (Self::BPCHAR, &[length]) => pack_length(length, "char"),
             (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) if digits < 0 => {
                 let (name, zone) = match self {
@@ -575,13 +593,17 @@ pub(crate) fn varchar_typmod(typmod: i32) -> Option<usize> {
 }
 
 /// The modifier of `vector(dimensions)`. Fails with 22023.
-fn pack_dimensions(dimensions: i32) -> Result<i32> {
+fn pack_dimensions(ty: TypeId, dimensions: i32) -> Result<i32> {
+    let most = if ty == TypeId::SPARSEVEC { SPARSE_DIMENSIONS_MAX } else { VECTOR_DIMENSIONS_MAX };
     let why = match usize::try_from(dimensions) {
-        Ok(1..=VECTOR_DIMENSIONS_MAX) => return Ok(dimensions),
         Ok(0) | Err(_) => "must be at least 1".to_owned(),
-        Ok(_) => format!("cannot exceed {VECTOR_DIMENSIONS_MAX}"),
+        Ok(count) if count > most => format!("cannot exceed {most}"),
+        Ok(_) => return Ok(dimensions),
     };
-    Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("dimensions for type vector {why}")))
+    Err(Error::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("dimensions for type {} {why}", ty.sql_name()),
+    ))
 }
 
 #[cfg(test)]

@@ -7,10 +7,10 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use crate::float::compare_floats;
+use crate::float::{compare_floats, compare_vectors};
 use crate::json::Json;
 use crate::type_id::TypeId;
-use crate::{Array, Interval, Numeric, vector};
+use crate::{Array, Interval, Numeric};
 
 /// One value. The column or expression determines the exact type of a `Text`.
 #[derive(Clone, Debug)]
@@ -65,6 +65,8 @@ pub enum Datum {
     Jsonb(Arc<[u8]>),
     /// `vector`
     Vector(Arc<[f32]>),
+    /// `halfvec` or `sparsevec`, as the `vector` module packs them.
+    Packed(TypeId, Arc<[u8]>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
 }
@@ -121,6 +123,8 @@ pub enum ValueRef<'a> {
     Jsonb(&'a Arc<[u8]>),
     /// `vector`
     Vector(&'a Arc<[f32]>),
+    /// `halfvec` or `sparsevec`
+    Packed(TypeId, &'a Arc<[u8]>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
 }
@@ -152,6 +156,7 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
             Datum::Json(text) => Self::Json(text),
             Datum::Jsonb(bytes) => Self::Jsonb(bytes),
             Datum::Vector(vector) => Self::Vector(vector),
+            Datum::Packed(ty, bytes) => Self::Packed(*ty, bytes),
             Datum::Registered(ty, oid) => Self::Registered(*ty, *oid),
         }
     }
@@ -189,6 +194,7 @@ impl ValueRef<'_> {
             Self::Array(value) => Datum::Array(Arc::clone(value)),
             Self::Json(text) => Datum::Json(Arc::from(text)),
             Self::Jsonb(bytes) => Datum::Jsonb(Arc::clone(bytes)),
+            Self::Packed(ty, bytes) => Datum::Packed(ty, Arc::clone(bytes)),
             Self::Vector(vector) => Datum::Vector(Arc::clone(vector)),
             Self::Registered(ty, oid) => Datum::Registered(ty, oid),
         }
@@ -229,12 +235,12 @@ impl ValueRef<'_> {
             // `json` has no comparison operator, but a sort by whole rows needs an order.
             (Self::Json(a), Self::Json(b)) => a.cmp(b),
             (Self::Jsonb(a), Self::Jsonb(b)) => Json::new(a).compare(Json::new(b)),
-            (Self::Vector(a), Self::Vector(b)) => vector::compare(a, b),
+            (Self::Vector(a), Self::Vector(b)) => compare_vectors(a, b),
             (Self::Float4(a), Self::Float4(b)) => compare_floats(a.into(), b.into()),
             (Self::Float8(a), Self::Float8(b)) => compare_floats(a, b),
             (Self::Numeric(a), Self::Numeric(b)) => a.compare(b),
             (Self::Text(a), Self::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
-            (Self::Bytes(a), Self::Bytes(b)) => a.cmp(b),
+            (Self::Bytes(a), Self::Bytes(b)) | (Self::Packed(_, a), Self::Packed(_, b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(&b),
             (Self::Lsn(a), Self::Lsn(b)) => a.cmp(&b),
             _ => match (self.as_i64(), other.as_i64()) {
@@ -260,7 +266,7 @@ impl Datum {
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Text(text) | Self::Padded(text) | Self::Json(text) => text.len(),
-            Self::Bytes(bytes) | Self::Jsonb(bytes) => bytes.len(),
+            Self::Bytes(bytes) | Self::Jsonb(bytes) | Self::Packed(_, bytes) => bytes.len(),
             Self::Array(array) => array.size_bytes(),
             Self::Vector(vector) => vector.len() * 4,
             Self::Numeric(value) => value.size_bytes() - size_of::<Numeric>(),
@@ -295,7 +301,7 @@ impl Datum {
             Self::Json(_) => ty == TypeId::JSON,
             Self::Jsonb(_) => ty == TypeId::JSONB,
             Self::Vector(_) => ty == TypeId::VECTOR,
-            Self::Registered(of, _) => ty == *of,
+            Self::Registered(of, _) | Self::Packed(of, _) => ty == *of,
         }
     }
 
@@ -351,7 +357,9 @@ impl PartialEq for Datum {
             (Self::Text(a), Self::Text(b))
             | (Self::Padded(a), Self::Padded(b))
             | (Self::Json(a), Self::Json(b)) => a == b,
-            (Self::Bytes(a), Self::Bytes(b)) | (Self::Jsonb(a), Self::Jsonb(b)) => a == b,
+            (Self::Bytes(a), Self::Bytes(b))
+            | (Self::Jsonb(a), Self::Jsonb(b))
+            | (Self::Packed(_, a), Self::Packed(_, b)) => a == b,
             (Self::Uuid(a), Self::Uuid(b)) => a == b,
             (Self::Lsn(a), Self::Lsn(b)) => a == b,
             (Self::Array(a), Self::Array(b)) => a == b,

@@ -33,6 +33,11 @@ impl Metric {
     pub const fn procedure(self) -> u32 {
         9410 + self as u32
     }
+
+    /// The same for `halfvec`.
+    pub const fn half_procedure(self) -> u32 {
+        9470 + self as u32
+    }
 }
 
 /// An element as it lies in memory: a float, or its little-endian bytes in a file.

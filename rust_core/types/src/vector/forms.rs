@@ -43,7 +43,7 @@ pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Arc<[f32]>> {
 }
 
 /// `None` if the text is no number. Unlike a `real`, an element that is too small becomes 0.
-fn read_element(text: &str) -> Option<Result<f32>> {
+pub(super) fn read_element(text: &str) -> Option<Result<f32>> {
     let value = text.parse().ok().or_else(|| parse_real(text).ok())?;
     if f32::is_infinite(value) && text.bytes().any(|byte| byte.is_ascii_digit()) {
         let message = format!("\"{text}\" is out of range for type vector");
@@ -64,8 +64,8 @@ pub(crate) fn write_text(vector: &[f32], out: &mut String) {
     out.push(']');
 }
 
-/// Reads the binary form. Fails with 08P01, or if the dimensions or elements are invalid.
-pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Arc<[f32]>> {
+/// Reads the start of the binary form, and returns the dimensions.
+pub(super) fn read_header(reader: &mut Reader<'_>, typmod: i32) -> Result<usize> {
     let count = usize::try_from(reader.i16_be().map_err(|_| too_short())?).unwrap_or(0);
     let unused = reader.i16_be().map_err(|_| too_short())?;
     check_dimensions(count)?;
@@ -73,6 +73,12 @@ pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Arc<[f
     if unused != 0 {
         return Err(bad_data(format!("expected unused to be 0, not {unused}")));
     }
+    Ok(count)
+}
+
+/// Reads the binary form. Fails with 08P01, or if the dimensions or elements are invalid.
+pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Arc<[f32]>> {
+    let count = read_header(reader, typmod)?;
     let (elements, _) = reader.take(count * 4).map_err(|_| too_short())?.as_chunks();
     let vector: Arc<[f32]> = elements.iter().copied().map(f32::from_be_bytes).collect();
     vector.iter().try_for_each(|value| check_element(*value).map(drop))?;

@@ -1,20 +1,24 @@
 //! pgvector's type `vector`: 1 to 16,000 finite `f32`, with pgvector's errors.
 //!
 //! ```text
-//! distance  the metrics            forms  text, binary and stored forms
+//! distance  the metrics            forms   text, binary and stored forms
+//! half      `halfvec`              sparse  `sparsevec`
 //! ```
 //!
-//! The type's modifier is the number of dimensions.
+//! A type's modifier is the number of dimensions. Values of `halfvec` and `sparsevec` are *packed* into bytes that
+//! compare like the values, so keys, hashes and columns treat them as they do `bytea`.
 
 pub mod distance;
 pub(crate) mod forms;
+pub mod half;
+pub(crate) mod sparse;
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::float::compare_floats;
+use self::sparse::Sparse;
+use crate::TypeId;
 
 /// The most dimensions of a vector.
 pub const DIMENSIONS_MAX: usize = crate::type_id::VECTOR_DIMENSIONS_MAX;
@@ -44,6 +48,35 @@ impl Default for SearchSettings {
 
 fn bad_data(message: impl Into<String>) -> Error {
     Error::new(sqlstate::DATA_EXCEPTION, message)
+}
+
+/// Makes an error about `vector` name another type.
+pub(crate) fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
+    result.map_err(|error| {
+        let message = error.message.replacen("vector", ty.sql_name(), 1);
+        Error::new(error.sqlstate, message).with_detail(error.detail.clone())
+    })
+}
+
+/// Whether bytes are a packed value of a type.
+pub(crate) fn is_packed_value(ty: TypeId, bytes: &[u8]) -> bool {
+    if ty == TypeId::HALFVEC { half::is_whole(bytes) } else { sparse::is_whole(bytes) }
+}
+
+/// Appends the text form of a packed value.
+pub(crate) fn write_packed_text(ty: TypeId, packed: &[u8], out: &mut String) {
+    match ty {
+        TypeId::HALFVEC => forms::write_text(&half::unpack(packed), out),
+        _ => Sparse::unpack(packed).write_text(out),
+    }
+}
+
+/// Appends the binary form of a packed value.
+pub(crate) fn write_packed_binary(ty: TypeId, packed: &[u8], out: &mut Vec<u8>) {
+    match ty {
+        TypeId::HALFVEC => half::write_binary(packed, out),
+        _ => Sparse::unpack(packed).write_binary(out),
+    }
 }
 
 /// Checks that a vector may have this many dimensions. Fails with 22000 or 54000.
@@ -86,10 +119,4 @@ pub fn computed(elements: impl Iterator<Item = f32>) -> Result<Arc<[f32]>> {
         return Ok(vector);
     }
     Err(Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
-}
-
-/// Orders vectors element by element, then the shorter first.
-pub(crate) fn compare(a: &[f32], b: &[f32]) -> Ordering {
-    let mut orders = a.iter().zip(b).map(|(a, b)| compare_floats((*a).into(), (*b).into()));
-    orders.find(|order| order.is_ne()).unwrap_or(a.len().cmp(&b.len()))
 }

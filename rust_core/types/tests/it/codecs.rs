@@ -60,6 +60,15 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
         )
         .prop_map(|elements| Datum::Vector(elements.into()))
         .boxed(),
+        TypeId::HALFVEC | TypeId::SPARSEVEC => [-9_i8..9, -2..2]
+            .prop_map(move |[a, b]| {
+                let text = match ty {
+                    TypeId::HALFVEC => format!("[{a}.5,{b}]"),
+                    _ => format!("{{1:{b},3:{a}}}/4"),
+                };
+                read_text(ty, NO_TYPMOD, &text, &crate::golden::context()).unwrap()
+            })
+            .boxed(),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::UUID => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         TypeId::VOID => Just(Datum::Text("".into())).boxed(),

@@ -64,6 +64,12 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         TypeId::VECTOR => [&[0.0][..], &[f32::MAX], &[1e-45], &[f32::MIN, -0.0], &[1.0; 100]]
             .map(|elements| Datum::Vector(elements.into()))
             .into(),
+        TypeId::HALFVEC => ["[0]", "[65504]", "[6e-8]", "[-65504,-0]"]
+            .map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap())
+            .into(),
+        TypeId::SPARSEVEC => ["{}/1", "{1:3e38}/1", "{1:1e-45,1000000000:-3e38}/1000000000"]
+            .map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap())
+            .into(),
         TypeId::PG_LSN => [0, u64::MAX].map(Datum::Lsn).into(),
         TypeId::UUID => [[0; 16], [0xFF; 16]].map(Datum::Uuid).into(),
         TypeId::BPCHAR => ["", " ", "a  ", "%"].map(|text| Datum::Padded(text.into())).into(),

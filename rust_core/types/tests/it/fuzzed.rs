@@ -42,6 +42,8 @@ const SAMPLES: &[(TypeId, &[&str])] = &[
     (TypeId::INT4_ARRAY, &["{{1,2},{NULL,4}}", "[-1:1]={1, 2, 3}"]),
     (TypeId::TEXT_ARRAY, &[r#"[2:3][1:1]={{"a\"b"},{ c d }}"#]),
     (TypeId::VECTOR, &["[1, -2.5, 3e10]"]),
+    (TypeId::HALFVEC, &["[1, -2.5, 65504]"]),
+    (TypeId::SPARSEVEC, &["{1:1.5, 3:-2}/5"]),
     (TypeId::PG_LSN, &["16/B374D848"]),
     (TypeId::REGTYPE, &["numeric(10, 2)[]", "pg_catalog.\"int4\"", "timestamp(3) with time zone"]),
 ];

@@ -103,13 +103,13 @@ impl NearestScan {
     fn advance(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         match &mut self.phase {
             Phase::Vector(input) => match input.step(cx)? {
-                Progress::Batch(batch) => {
-                    if let Some(Datum::Vector(vector)) =
-                        batch.columns().first().map(|it| it.datum(0))
-                    {
-                        self.vector = vector;
+                Progress::Batch(batch) => match batch.columns().first().map(|it| it.datum(0)) {
+                    Some(Datum::Vector(vector)) => self.vector = vector,
+                    Some(Datum::Packed(_, packed)) => {
+                        self.vector = phantom_types::vector::half::unpack(&packed);
                     }
-                }
+                    _ => {}
+                },
                 Progress::Yield => {}
                 Progress::Done => self.phase = Phase::Bounds,
             },

@@ -12,9 +12,9 @@ use super::dates::Intervals;
 use super::{Block, Collector, Source, Used, collectors};
 use crate::derived::Segment;
 use crate::search::bad_request;
-use crate::search::mapping::{Mapping, Scalar};
+use crate::search::mapping::Scalar;
 use crate::search::request::{Agg, AggKind, TermOrder};
-use crate::search::text::{Column, Kind, Plan, RowSet, TextBody, Values, float_of};
+use crate::search::text::{Column, Compiler, Kind, Plan, RowSet, TextBody, Values, float_of};
 
 const UNKNOWN: u32 = u32::MAX;
 /// The memory of a bucket, without the states of its aggregations.
@@ -67,12 +67,12 @@ enum Keys {
 }
 
 impl Keys {
-    fn new(agg: &Agg, mapping: &Mapping) -> Result<Self> {
+    fn new(agg: &Agg, compiler: Compiler<'_>) -> Result<Self> {
         if agg.kind == AggKind::Filters {
-            let plans = agg.filters.iter().map(|query| Plan::new(query, mapping, &[], false));
+            let plans = agg.filters.iter().map(|query| compiler.plan(query, false));
             return Ok(Self::Filters(plans.collect::<Result<_>>()?, Vec::new(), agg.other));
         }
-        let source = Source::new(agg, mapping)?;
+        let source = Source::new(agg, compiler.mapping)?;
         Ok(match agg.kind {
             AggKind::Histogram if agg.interval > 0.0 => {
                 Self::Histogram(source, agg.interval, agg.offset)
@@ -218,12 +218,12 @@ pub struct Buckets {
 }
 
 impl Buckets {
-    pub fn new(agg: &Agg, mapping: &Mapping) -> Result<Self> {
+    pub fn new(agg: &Agg, compiler: Compiler<'_>) -> Result<Self> {
         Ok(Self {
-            keys: Keys::new(agg, mapping)?,
+            keys: Keys::new(agg, compiler)?,
             order: if agg.kind == AggKind::Terms { agg.order } else { TermOrder::KeyAsc },
             size: agg.size.unwrap_or(usize::MAX),
-            children: collectors(&agg.aggs, mapping)?,
+            children: collectors(&agg.aggs, compiler)?,
             all: Vec::new(),
             numbers: Vec::new(),
             dense: Vec::new(),

@@ -5,22 +5,24 @@
 //!
 //! ```text
 //! metrics  counts, moments, percentiles and cardinality     buckets  terms, histograms, ranges and filters
-//! dates    the intervals of a date histogram
+//! dates    the intervals of a date histogram                  levels   nested objects, and their parents
 //! ```
 
 mod buckets;
 mod dates;
+mod levels;
 mod metrics;
 
 use phantom_base::{Error, Result, sqlstate};
 use serde_json::Value;
 
 use self::buckets::Buckets;
+use self::levels::Levels;
 use self::metrics::{Count, Distinct, Metric, Moments, Percentiles};
 use super::bad_request;
 use super::mapping::{Mapping, Scalar};
 use super::request::{Agg, AggKind};
-use super::text::{Column, Kind, TextBody, Values};
+use super::text::{Column, Compiler, Kind, TextBody, Values};
 use crate::derived::Segment;
 
 /// Limits on the buckets and the memory of one request in one shard.
@@ -53,6 +55,7 @@ impl Used {
 #[derive(Clone, Copy)]
 struct Block<'a> {
     body: &'a TextBody,
+    level: usize,
     docs: &'a [u32],
     buckets: &'a [u32],
     /// Whether all buckets are 0, as at the top level.
@@ -108,7 +111,7 @@ impl Source {
     }
 
     fn read<'a>(&mut self, block: Block<'a>) -> Result<Option<&'a Column>> {
-        let column = block.body.column(self.field)?;
+        let column = block.body.column(block.level, self.field)?;
         let after_last = column.map_or(0, Column::keyword_count) as u64;
         let missing = self.missing_number.or(self.missing_keyword.as_ref().map(|_| after_last));
         self.read.read(column, block.docs, missing);
@@ -123,16 +126,17 @@ impl Source {
     }
 }
 
-fn collectors(aggs: &[Agg], mapping: &Mapping) -> Result<Vec<Box<dyn Collector>>> {
+fn collectors(aggs: &[Agg], compiler: Compiler<'_>) -> Result<Vec<Box<dyn Collector>>> {
     let collector = |agg: &Agg| -> Result<Box<dyn Collector>> {
-        let source = || Source::new(agg, mapping);
+        let source = || Source::new(agg, compiler.mapping);
         Ok(match agg.kind {
             AggKind::Count => Box::new(Metric::new(source()?, Count::default())),
             AggKind::Moments => Box::new(Metric::new(source()?, Moments::<false>::default())),
             AggKind::Extended => Box::new(Metric::new(source()?, Moments::<true>::default())),
             AggKind::Values => Box::new(Metric::new(source()?, Percentiles::default())),
             AggKind::Distinct => Box::new(Metric::new(source()?, Distinct::new(agg.threshold))),
-            _ => Box::new(Buckets::new(agg, mapping)?),
+            AggKind::Level => Box::new(Levels::new(agg, compiler)?),
+            _ => Box::new(Buckets::new(agg, compiler)?),
         })
     };
     aggs.iter().map(collector).collect()
@@ -147,9 +151,9 @@ pub struct Aggregations {
 }
 
 impl Aggregations {
-    pub fn new(aggs: &[Agg], mapping: &Mapping) -> Result<Self> {
+    pub fn new(aggs: &[Agg], compiler: Compiler<'_>) -> Result<Self> {
         Ok(Self {
-            collectors: collectors(aggs, mapping)?,
+            collectors: collectors(aggs, compiler)?,
             used: Used::default(),
             zeros: Vec::new(),
         })
@@ -162,7 +166,7 @@ impl Aggregations {
     /// Takes a block of matches.
     pub fn collect(&mut self, body: &TextBody, docs: &[u32]) -> Result<()> {
         self.zeros.resize(docs.len(), 0);
-        let block = Block { body, docs, buckets: &self.zeros, is_top: true };
+        let block = Block { body, level: 0, docs, buckets: &self.zeros, is_top: true };
         self.collectors
             .iter_mut()
             .try_for_each(|collector| collector.collect(block, &mut self.used))

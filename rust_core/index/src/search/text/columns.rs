@@ -4,6 +4,7 @@
 use std::sync::OnceLock;
 
 use phantom_base::Result;
+use phantom_base::sync::Mutex;
 use serde_json::Value;
 use tantivy::columnar::{Cardinality, StrColumn};
 use tantivy::{SegmentReader, f64_to_u64, i64_to_u64, u64_to_f64, u64_to_i64};
@@ -11,6 +12,9 @@ use tantivy::{SegmentReader, f64_to_u64, i64_to_u64, u64_to_f64, u64_to_i64};
 use super::{RowSet, failed};
 use crate::search::bad_request;
 use crate::search::mapping::{Field, FieldType, Scalar};
+
+/// A column keeps the sets of this many ranges, at one bit for each document.
+const RANGES_KEPT: usize = 4;
 
 /// The type that a column's values encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +34,10 @@ impl Kind {
             FieldType::Keyword => Ok(Self::Keyword),
             FieldType::Double | FieldType::Float => Ok(Self::Float),
             FieldType::Long | FieldType::Boolean | FieldType::Date => Ok(Self::Int),
+            FieldType::GeoPoint | FieldType::Vector => Err(bad_request(format!(
+                "the field [{}] cannot be aggregated or sorted",
+                field.path
+            ))),
             FieldType::Text => Err(bad_request(format!(
                 "the text field [{}] cannot be aggregated or sorted; use a keyword field instead",
                 field.path
@@ -64,7 +72,7 @@ impl Scalar<'_> {
         match self {
             Self::Int(value) => Some(i64_to_u64(*value)),
             Self::Float(value) => Some(f64_to_u64(*value)),
-            Self::Text(_) => None,
+            Self::Text(_) | Self::Vector(_) => None,
         }
     }
 }
@@ -118,6 +126,8 @@ pub struct Column {
     dictionary: Option<StrColumn>,
     /// The dictionary, unpacked when an aggregation first needs it.
     keywords: OnceLock<Keywords>,
+    /// The latest ranges, the newest first. Dashboards and facets repeat one filter in many searches.
+    ranges: Mutex<Vec<(std::ops::RangeInclusive<u64>, RowSet)>>,
 }
 
 impl Column {
@@ -126,7 +136,12 @@ impl Column {
             return Ok(None);
         };
         let dictionary = reader.fast_fields().str(name).map_err(failed)?;
-        Ok(Some(Self { values, dictionary, keywords: OnceLock::new() }))
+        Ok(Some(Self {
+            values,
+            dictionary,
+            keywords: OnceLock::new(),
+            ranges: Mutex::new(Vec::new()),
+        }))
     }
 
     /// The values of a document.
@@ -148,8 +163,20 @@ impl Column {
         docs
     }
 
-    /// The same as a set. Comparing without branches is several times faster where about half of the values match.
+    /// The same as a set.
     pub(super) fn set_in(&self, range: std::ops::RangeInclusive<u64>, row_count: usize) -> RowSet {
+        let kept = self.ranges.lock().iter().find(|it| it.0 == range).map(|it| it.1.clone());
+        kept.unwrap_or_else(|| {
+            let set = self.scan(range.clone(), row_count);
+            let mut ranges = self.ranges.lock();
+            ranges.truncate(RANGES_KEPT - 1);
+            ranges.insert(0, (range, set.clone()));
+            set
+        })
+    }
+
+    /// Comparing without branches is several times faster where about half of the values match.
+    fn scan(&self, range: std::ops::RangeInclusive<u64>, row_count: usize) -> RowSet {
         let width = range.end().checked_sub(*range.start());
         let is_full = self.values.get_cardinality() == Cardinality::Full;
         let is_apart =

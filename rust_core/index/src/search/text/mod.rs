@@ -1,54 +1,75 @@
 //! Segments of documents. Only this module and its children name tantivy.
 //!
-//! Each segment is a tantivy index of one segment, built in memory without tantivy's `IndexWriter`, which has threads
-//! and files of its own. Its documents are in key order, so a document's number is its row in the segment.
+//! A segment's documents are in key order, so a document's number in level 0 is its row in the segment.
 //!
-//! Text has postings with positions, keywords have postings and a column, and all other types only a column. Field 0
-//! lists the text and keyword fields that a document has, for `exists` and for BM25's count of documents.
+//! Text has postings with positions, keywords have postings and a column, vectors a body of `crate::vectors`, and all
+//! other types only a column. Field 0 lists the fields without a column that a document has, and its keyword fields,
+//! for `exists` and for BM25's count of documents.
 //!
 //! ```text
-//! body  head length u32, little endian | head, JSON: fields, their hash, bad documents, files | tantivy's files
+//! body  head length u32, little endian | head, JSON | each level's files and parents | each field's vectors
+//!
+//! analysis  text to terms             query   compiles requests       plan       binds them to segments
+//! level     one tantivy index         words   the same for text       phrases    scores terms and phrases
+//! columns   values by document        terms   patterns, fuzzy terms   functions  `function_score`
+//! nearest   vectors                   marks   highlighting            sets       sets and lists of documents
 //! ```
 
-mod analyzers;
+mod analysis;
 mod columns;
 mod directory;
+mod functions;
+mod level;
+mod marks;
+mod nearest;
+mod phrases;
+mod plan;
 mod query;
 mod sets;
+mod terms;
+mod words;
 
-use std::sync::OnceLock;
-
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, TypeId};
 use serde::{Deserialize, Serialize};
+use tantivy::TantivyDocument;
 use tantivy::schema::{
     FAST, Field, IndexRecordOption, STRING, Schema, TextFieldIndexing, TextOptions,
 };
-use tantivy::store::Compressor;
-use tantivy::{
-    Index, IndexSettings, ReloadPolicy, Searcher, SegmentReader, SingleSegmentIndexWriter,
-    TantivyDocument,
-};
+use tantivy::tokenizer::{RawTokenizer, TokenizerManager};
 
+pub use self::analysis::{Analyzer, Token};
 pub use self::columns::{Column, Kind, Values, float_of};
-use self::directory::InMemory;
-pub use self::query::{Plan, key_of};
+pub use self::functions::Functions;
+pub use self::level::Level;
+use self::level::{Layout, LevelBuilder, take};
+pub use self::marks::Highlighter;
+pub use self::nearest::VectorField;
+pub use self::plan::Plan;
+pub use self::query::{Compiler, key_of};
 pub use self::sets::RowSet;
 use super::bad_request;
-use super::mapping::{FieldType, Mapping, Scalar};
-use crate::derived::{Bytes, Format};
+use super::mapping::{Event, FieldType, Mapping, Scalar};
+use crate::derived::{Bytes, Format, Part};
+use crate::vectors::{self, VectorBody, Vectors};
 
+/// Counts the changes to what a segment holds for a document. Segments of another version are built again from
+/// their rows.
+const VERSION: u64 = 1;
 /// The field that lists the other fields of a document.
 const PRESENT: Field = Field::from_field_id(0);
 /// Bounds on the memory budget from which tantivy sizes its first table of terms.
 const BUDGET_BYTES_MIN: usize = 64 << 10;
 const BUDGET_BYTES_MAX: usize = 16 << 20;
+/// The default `position_increment_gap`.
+const POSITION_GAP: u16 = 100;
 
 fn field_of(at: usize) -> Field {
     Field::from_field_id(at as u32 + 1)
 }
 
+/// The name of a field's column.
 fn field_name(at: usize) -> String {
     format!("f{at}")
 }
@@ -62,6 +83,10 @@ pub struct Documents {
     pub(super) mapping: Mapping,
     layout: RowLayout,
     schema: Schema,
+    tokenizers: TokenizerManager,
+    /// For each text field with an expanding analyzer, the column of its lengths.
+    lengths: Map<usize, Field>,
+    vectors: Map<usize, Vectors>,
     /// For each count of fields, a hash of their definitions.
     hashes: Vec<u64>,
 }
@@ -93,31 +118,42 @@ impl Documents {
                 "a search index begins with the columns (text, json, bigint, bigint)",
             ));
         }
-        let mapping = Mapping::parse(mapping)?;
+        let (mapping, tokenizers) = (Mapping::parse(mapping)?, TokenizerManager::new());
+        // Tantivy looks "default" up for fields that have no text.
+        for name in ["raw", "default"] {
+            tokenizers.register(name, RawTokenizer::default());
+        }
         let terms = TextFieldIndexing::default().set_tokenizer("raw").set_fieldnorms(false);
-        let (mut schema, mut hashes) = (Schema::builder(), vec![0]);
+        let (mut schema, mut hashes, mut vectors) = (Schema::builder(), vec![VERSION], Map::new());
         schema.add_text_field("present", STRING.set_indexing_options(terms.clone()));
         for (at, field) in mapping.fields.iter().enumerate() {
             let name = &field_name(at);
-            match field.ty {
-                FieldType::Text => {
-                    let words =
-                        TextFieldIndexing::default().set_tokenizer(analyzers::name(field.analyzer));
+            match (field.ty, field.analyzer.clone()) {
+                (FieldType::Text, Some(analyzer)) => {
+                    let name = &format!("text{at}");
+                    let gap = field.position_increment_gap.unwrap_or(POSITION_GAP).into();
+                    tokenizers.register(name, analysis::Indexing { analyzer, gap });
+                    let words = TextFieldIndexing::default().set_tokenizer(name);
                     let words = words.set_index_option(IndexRecordOption::WithFreqsAndPositions);
                     schema.add_text_field(name, TextOptions::default().set_indexing_options(words))
                 }
-                FieldType::Keyword => {
+                (FieldType::Keyword, _) => {
                     schema.add_text_field(name, (STRING | FAST).set_indexing_options(terms.clone()))
                 }
-                FieldType::Double | FieldType::Float => schema.add_f64_field(name, FAST),
-                FieldType::Long | FieldType::Boolean | FieldType::Date => {
-                    schema.add_i64_field(name, FAST)
-                }
+                (FieldType::Double | FieldType::Float, _) => schema.add_f64_field(name, FAST),
+                _ => schema.add_i64_field(name, FAST),
             };
-            let definition = format!("{field:?}");
-            hashes.push(xxhash_rust::xxh3::xxh3_64_with_seed(definition.as_bytes(), hashes[at]));
+            if let Some(vector) = field.vector {
+                vectors.insert(at, Vectors::new(vector.options()?, layout.clone()));
+            }
+            let definition = field.definition.as_bytes();
+            hashes.push(xxhash_rust::xxh3::xxh3_64_with_seed(definition, hashes[at]));
         }
-        Ok(Self { mapping, layout, schema: schema.build(), hashes })
+        let lengths = (0..mapping.fields.len())
+            .filter(|at| mapping.fields[*at].expanding_analyzer().is_some())
+            .map(|at| (at, schema.add_u64_field(&field_name(at), FAST)))
+            .collect();
+        Ok(Self { mapping, layout, schema: schema.build(), tokenizers, lengths, vectors, hashes })
     }
 
     /// Whether the segments of an earlier format stay valid: fields have only been appended.
@@ -131,6 +167,17 @@ impl Documents {
         let (version, seq_no) = (column(2)?.as_i64(), column(3)?.as_i64());
         Ok(Stored { id: column(0)?, source: column(1)?, version, seq_no })
     }
+
+    /// Adds the open document of a level.
+    fn close(&self, builder: &mut Builder, level: usize, document: TantivyDocument) -> Result<()> {
+        let parent = builder.levels[self.mapping.parents[level]].as_ref().map_or(0, |it| it.count);
+        let budget_bytes = if level == 0 { builder.budget_bytes } else { BUDGET_BYTES_MIN };
+        let own = match &mut builder.levels[level] {
+            Some(own) => own,
+            none => none.insert(LevelBuilder::new(&self.schema, &self.tokenizers, budget_bytes)?),
+        };
+        own.add(document, (level > 0).then_some(parent))
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -138,23 +185,26 @@ struct Head {
     field_count: usize,
     hash: u64,
     bad_documents: u64,
-    /// The name and length of each file.
-    files: Vec<(String, usize)>,
+    /// `None` for a level without documents.
+    levels: Vec<Option<Layout>>,
+    /// Each vector field, and the length of its body.
+    vectors: Vec<(usize, usize)>,
 }
 
 /// A segment of documents that is being built.
 pub struct Builder {
-    writer: SingleSegmentIndexWriter,
-    files: InMemory,
+    budget_bytes: usize,
+    levels: Vec<Option<LevelBuilder>>,
+    /// In the order of `Documents::vectors`.
+    vectors: Vec<vectors::Builder>,
     bad_documents: u64,
 }
 
 /// The searchable form of a segment's documents.
 pub struct TextBody {
-    searcher: Searcher,
+    levels: Vec<Option<Level>>,
+    vectors: Map<usize, VectorBody>,
     bad_documents: u64,
-    /// One for each field that the mapping had when the segment was built.
-    columns: Vec<OnceLock<Result<Option<Column>>>>,
 }
 
 impl TextBody {
@@ -163,19 +213,27 @@ impl TextBody {
         self.bad_documents
     }
 
-    fn reader(&self) -> &SegmentReader {
-        self.searcher.segment_reader(0)
+    /// A level; `None` if it has no document here.
+    pub(super) fn level(&self, level: usize) -> Option<&Level> {
+        self.levels.get(level)?.as_ref()
     }
 
-    fn has_field(&self, at: usize) -> bool {
-        at < self.columns.len()
+    /// The column of a field in a level; `None` if no document there has a value.
+    pub(super) fn column(&self, level: usize, at: usize) -> Result<Option<&Column>> {
+        self.level(level).map_or(Ok(None), |level| level.column(at))
     }
 
-    /// The column of a field; `None` if no document here has a value.
-    pub(super) fn column(&self, at: usize) -> Result<Option<&Column>> {
-        let Some(column) = self.columns.get(at) else { return Ok(None) };
-        let opened = column.get_or_init(|| Column::open(self.reader(), &field_name(at)));
-        opened.as_ref().map(Option::as_ref).map_err(Error::clone)
+    /// The document that contains a nested object, over some `Mapping::levels_between`.
+    pub(super) fn ancestor(&self, levels: &[usize], doc: u32) -> u32 {
+        levels.iter().filter_map(|it| self.level(*it)).fold(doc, |doc, level| level.parent(doc))
+    }
+
+    /// The objects that a document contains, over some `Mapping::levels_between`.
+    pub(super) fn descendants(&self, levels: &[usize], doc: u32) -> std::ops::Range<u32> {
+        levels.iter().rev().fold(doc..doc + 1, |docs, level| {
+            self.level(*level)
+                .map_or(0..0, |it| it.first_child(docs.start)..it.first_child(docs.end))
+        })
     }
 }
 
@@ -184,73 +242,98 @@ impl Format for Documents {
     type Body = TextBody;
 
     fn builder(&self, expected_bytes: usize) -> Result<Builder> {
-        let settings = IndexSettings {
-            docstore_compression: Compressor::None,
-            docstore_compress_dedicated_thread: false,
-            ..IndexSettings::default()
-        };
-        let index = Index::builder().schema(self.schema.clone()).settings(settings);
-        let (files, budget) =
-            (InMemory::default(), expected_bytes.clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX));
-        let writer =
-            index.tokenizers(analyzers::all()).single_segment_index_writer(files.clone(), budget);
-        Ok(Builder { writer: writer.map_err(failed)?, files, bad_documents: 0 })
+        Ok(Builder {
+            budget_bytes: expected_bytes.clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX),
+            levels: self.mapping.parents.iter().map(|_| None).collect(),
+            vectors: self.vectors.keys().map(|_| vectors::Builder::default()).collect(),
+            bad_documents: 0,
+        })
     }
 
     fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
-        let (stored, mut document) = (self.decode(row)?, TantivyDocument::new());
-        let mut last = usize::MAX;
-        let mut emit = |at, value: Scalar<'_>| match value {
-            Scalar::Int(value) => document.add_i64(field_of(at), value),
-            Scalar::Float(value) => document.add_f64(field_of(at), value),
-            Scalar::Text(text) => {
-                document.add_text(field_of(at), text);
-                if std::mem::replace(&mut last, at) != at {
+        let (stored, fields) = (self.decode(row)?, &self.mapping.fields);
+        // The open document of each level, and the last field that it lists as present.
+        let mut open: Vec<Option<(TantivyDocument, usize)>> = vec![None; builder.levels.len()];
+        let new = || (TantivyDocument::new(), usize::MAX);
+        let (mut vectors, mut closed) = (Map::new(), Ok(()));
+        let mut emit = |event: Event<'_>| match event {
+            Event::Close(level) => {
+                let (document, _) = open[level].take().unwrap_or_else(new);
+                closed = closed.clone().and_then(|()| self.close(builder, level, document));
+            }
+            Event::Length(at, length) => {
+                let (document, _) = open[fields[at].level].get_or_insert_with(new);
+                document.add_u64(self.lengths[&at], length as u64);
+            }
+            Event::Value(at, value) => {
+                let (document, last) = open[fields[at].level].get_or_insert_with(new);
+                match value {
+                    Scalar::Int(value) => return document.add_i64(field_of(at), value),
+                    Scalar::Float(value) => return document.add_f64(field_of(at), value),
+                    Scalar::Text(text) => document.add_text(field_of(at), text),
+                    Scalar::Vector(vector) => drop(vectors.insert(at, vector)),
+                }
+                if std::mem::replace(last, at) != at {
                     document.add_text(PRESENT, at.to_string());
                 }
             }
         };
         let finding =
             self.mapping.read(text_of(&stored.source).unwrap_or_default().as_bytes(), &mut emit);
+        emit(Event::Close(0));
         builder.bad_documents += u64::from(finding.error.is_some());
-        builder.writer.add_document(document).map_err(failed)
+        for ((at, format), own) in self.vectors.iter().zip(&mut builder.vectors) {
+            format.push(own, vectors.get(at).map(Vec::as_slice))?;
+        }
+        closed
+    }
+
+    fn work(&self, builder: &mut Builder) -> Result<bool> {
+        for (format, own) in self.vectors.values().zip(&mut builder.vectors) {
+            if !format.work(own)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn overdue(&self, parts: &[Part<TextBody>]) -> Option<Vec<Part<TextBody>>> {
+        self.vectors.keys().find_map(|at| vectors::due::<Self>(parts, |it| it.vectors.get(at)))
     }
 
     fn finish(&self, builder: Builder) -> Result<Vec<u8>> {
-        builder.writer.finalize().map_err(failed)?;
-        let files = builder.files.take();
-        let head = Head {
+        let mut rest = Vec::new();
+        let levels = builder.levels.into_iter().map(|it| it.map(|it| it.finish(&mut rest)));
+        let mut head = Head {
             field_count: self.mapping.fields.len(),
             hash: self.hashes[self.mapping.fields.len()],
             bad_documents: builder.bad_documents,
-            files: files.iter().map(|(name, bytes)| (name.clone(), bytes.len())).collect(),
+            levels: levels.map(Option::transpose).collect::<Result<_>>()?,
+            vectors: Vec::new(),
         };
-        let head = serde_json::to_vec(&head).map_err(failed)?;
-        let mut body = [&(head.len() as u32).to_le_bytes()[..], &head].concat();
-        for bytes in files.values() {
-            body.extend_from_slice(bytes);
+        for ((at, format), own) in self.vectors.iter().zip(builder.vectors) {
+            let bytes = format.finish(own)?;
+            head.vectors.push((*at, bytes.len()));
+            rest.extend(bytes);
         }
-        Ok(body)
+        let head = serde_json::to_vec(&head).map_err(failed)?;
+        Ok([&(head.len() as u32).to_le_bytes()[..], &head, &rest].concat())
     }
 
-    fn open(&self, bytes: Bytes) -> Result<TextBody> {
-        let cut = || failed("it is too short");
-        let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(cut)?;
-        let length = u32::from_le_bytes(*length) as usize;
-        let head: Head =
-            serde_json::from_slice(rest.get(..length).ok_or_else(cut)?).map_err(failed)?;
-        if self.hashes.get(head.field_count) != Some(&head.hash) {
+    fn open(&self, mut rest: Bytes) -> Result<TextBody> {
+        let length = u32::from_le_bytes(take(&mut rest, 4)?.as_chunks().0[0]) as usize;
+        let Head { field_count, hash, bad_documents, levels, vectors } =
+            serde_json::from_slice(&take(&mut rest, length)?).map_err(failed)?;
+        if self.hashes.get(field_count) != Some(&hash) {
             return Err(failed("it was built for another mapping"));
         }
-        let files =
-            InMemory::split(&bytes.slice(4 + length..bytes.len()), head.files).ok_or_else(cut)?;
-        let index = Index::open(files).map_err(failed)?;
-        let reader = index
-            .reader_builder()
-            .reload_policy(ReloadPolicy::Manual)
-            .doc_store_cache_num_blocks(0);
-        let searcher = reader.try_into().map_err(failed)?.searcher();
-        let columns = (0..head.field_count).map(|_| OnceLock::new()).collect();
-        Ok(TextBody { searcher, bad_documents: head.bad_documents, columns })
+        let levels =
+            levels.into_iter().map(|it| it.map(|it| Level::open(&mut rest, it, field_count)));
+        let levels = levels.map(Option::transpose).collect::<Result<_>>()?;
+        let vectors = vectors.into_iter().map(|(at, length)| {
+            let format = self.vectors.get(&at).ok_or_else(|| failed("it has unknown vectors"))?;
+            Ok((at, format.open(take(&mut rest, length)?)?))
+        });
+        Ok(TextBody { levels, vectors: vectors.collect::<Result<_>>()?, bad_documents })
     }
 }

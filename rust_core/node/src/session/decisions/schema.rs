@@ -347,6 +347,14 @@ impl Sessions {
     }
 }
 
+/// `SEARCH_TYPES`, if a table needs it. The mapping's format is its first member.
+fn search_types(table: &phantom_query::catalog::Table) -> u64 {
+    let has_new = table.search_mapping.as_ref().is_some_and(|it| it.starts_with(r#"{"format":"#))
+        || table.columns.iter().any(|it| it.ty.element().unwrap_or(it.ty).is_packed())
+        || table.indexes.iter().any(|index| index.hnsw.is_some_and(|it| it.is_ivfflat));
+    if has_new { phantom_replication::features::SEARCH_TYPES } else { 0 }
+}
+
 /// The features that every member must support before these objects are written. An older release would
 /// misread a new kind of index and skip its entries, fail to read a catalog with enum types, or apply a
 /// foreign key's new options wrongly.
@@ -370,6 +378,7 @@ fn needs(objects: &OwnObjects) -> u64 {
                 0
             };
             of_search
+                | search_types(table)
                 | of_vectors
                 | of_keys
                 | of_options

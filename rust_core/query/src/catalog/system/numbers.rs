@@ -29,6 +29,8 @@ pub const HEAP: u32 = 2;
 pub const BTREE: u32 = 403;
 /// The access method of vector indexes.
 pub const HNSW: u32 = 9460;
+/// The access method of those that were created `USING ivfflat`.
+pub const IVFFLAT: u32 = 9459;
 
 /// The index of a table's primary key.
 pub fn index_of(table: u32) -> u32 {

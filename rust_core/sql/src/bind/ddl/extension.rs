@@ -41,17 +41,6 @@ pub(in crate::bind) fn has_operator(name: &str) -> bool {
     catalog::operators_named(name).any(|row| is_of_extension(row.oid))
 }
 
-/// Refuses the unsupported types of pgvector.
-///
-/// # Errors
-/// `0A000`.
-pub(in crate::bind) fn refuse_absent_type(name: &str) -> Result<()> {
-    if !matches!(name, "halfvec" | "sparsevec") {
-        return Ok(());
-    }
-    Err(Error::unsupported(format!("type {name}")).with_hint("Use the type vector."))
-}
-
 /// CREATE EXTENSION.
 pub(in crate::bind) fn create(create: &protobuf::CreateExtensionStmt) -> Result<Body> {
     let extension = known("CREATE", &create.extname)?;

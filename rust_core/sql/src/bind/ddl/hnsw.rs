@@ -1,4 +1,4 @@
-//! Binds `CREATE INDEX .. USING hnsw`, with pgvector's options and errors.
+//! Binds `CREATE INDEX .. USING hnsw` and `USING ivfflat`, with pgvector's options and errors.
 
 use std::ops::RangeInclusive;
 
@@ -6,7 +6,6 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Hnsw;
-use phantom_types::vector::distance::Metric;
 
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange};
@@ -16,16 +15,11 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-/// The error for `USING ivfflat`.
-pub(super) fn no_ivfflat() -> Error {
-    Error::unsupported("an index USING ivfflat")
-        .with_hint("Use USING hnsw, with the same operator class and without the option lists.")
-}
-
 /// The only key of the index, which is a plain column.
 fn column_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
+    let method = &create.access_method;
     let lacks = |what: &str| {
-        let message = format!("access method \"hnsw\" does not support {what}");
+        let message = format!("access method \"{method}\" does not support {what}");
         Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
     };
     let (Some(Node::IndexElem(key)), 1) =
@@ -41,22 +35,23 @@ fn column_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
             lacks("NULLS FIRST/LAST options")
         }
         () if !create.table_space.is_empty() => Err(Error::unsupported("TABLESPACE")),
-        () if create.where_clause.is_some() => Err(Error::unsupported(
-            "a partial index USING hnsw",
-        )
+        () if create.where_clause.is_some() => Err(Error::unsupported(format!(
+            "a partial index USING {method}"
+        ))
         .with_hint("Index the whole column: a query with a filter still returns all its rows.")),
         () if key.expr.is_some() => {
-            Err(Error::unsupported("an index USING hnsw over an expression")
+            Err(Error::unsupported(format!("an index USING {method} over an expression"))
                 .with_hint("Index a column of type vector(n)."))
         }
         () => Ok(key),
     }
 }
 
-fn metric_of(key: &protobuf::IndexElem) -> Result<Metric> {
-    let hint = "Use vector_l2_ops, vector_ip_ops or vector_cosine_ops.";
+fn class_of(key: &protobuf::IndexElem, method: &str) -> Result<Hnsw> {
+    let hint = "Use vector_l2_ops, vector_ip_ops or vector_cosine_ops, or the same for halfvec.";
     let words = strings_of(&key.opclass);
     let name = match words[..] {
+        [] if method == "ivfflat" => "vector_l2_ops".to_owned(),
         [] => {
             let message =
                 "data type vector has no default operator class for access method \"hnsw\"";
@@ -66,15 +61,17 @@ fn metric_of(key: &protobuf::IndexElem) -> Result<Metric> {
         _ => words.join("."),
     };
     let own = name.strip_prefix("ru").unwrap_or(&name);
-    Metric::ALL.into_iter().find(|metric| metric.operator_class() == own).ok_or_else(|| {
-        let absent = ["vector_l1_ops", "halfvec_", "sparsevec_", "bit_"];
-        if absent.iter().any(|start| name.starts_with(start)) {
-            return Error::unsupported(format!("operator class {name}")).with_hint(hint);
-        }
-        let message =
-            format!("operator class \"{name}\" does not exist for access method \"hnsw\"");
-        Error::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(hint)
-    })
+    Hnsw::classes(method == "ivfflat").find(|class| class.operator_class() == own).ok_or_else(
+        || {
+            let absent = ["vector_l1_ops", "halfvec_l1_ops", "sparsevec_", "bit_"];
+            if absent.iter().any(|start| name.starts_with(start)) {
+                return Error::unsupported(format!("operator class {name}")).with_hint(hint);
+            }
+            let message =
+                format!("operator class \"{name}\" does not exist for access method \"{method}\"");
+            Error::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(hint)
+        },
+    )
 }
 
 fn number_of(option: &DefElem, range: &RangeInclusive<u16>) -> Result<u16> {
@@ -97,14 +94,14 @@ fn number_of(option: &DefElem, range: &RangeInclusive<u16>) -> Result<u16> {
     })
 }
 
-fn options_of(metric: Metric, options: &[protobuf::Node]) -> Result<Hnsw> {
-    let mut hnsw = Hnsw { metric, m: None, ef_construction: None };
+fn options_of(mut hnsw: Hnsw, options: &[protobuf::Node]) -> Result<Hnsw> {
     for option in options {
         let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
         let name = option.defname.as_str();
-        let (value, range) = match name {
-            "m" => (&mut hnsw.m, 2..=100),
-            "ef_construction" => (&mut hnsw.ef_construction, 4..=1_000),
+        let (value, range) = match (name, hnsw.is_ivfflat) {
+            ("lists", true) => (&mut hnsw.m, 1..=32_768),
+            ("m", false) => (&mut hnsw.m, 2..=100),
+            ("ef_construction", false) => (&mut hnsw.ef_construction, 4..=1_000),
             _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
         };
         if value.replace(number_of(option, &range)?).is_some() {
@@ -130,7 +127,7 @@ impl Binder<'_> {
                 descending: false,
                 nulls_first: false,
             }],
-            hnsw: Some(options_of(metric_of(key)?, &create.options)?),
+            hnsw: Some(options_of(class_of(key, &create.access_method)?, &create.options)?),
             ..NewIndex::default()
         };
         let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);

@@ -59,8 +59,9 @@ struct Over {
 impl Binder<'_> {
     pub(in crate::bind) fn create_index(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
         let absent = match create {
-            _ if create.access_method == "hnsw" => return self.create_hnsw(create),
-            _ if create.access_method == "ivfflat" => return Err(super::hnsw::no_ivfflat()),
+            _ if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") => {
+                return self.create_hnsw(create);
+            }
             _ if !matches!(create.access_method.as_str(), "" | "btree") => {
                 return Err(self.absent_method(&create.access_method));
             }

@@ -12,7 +12,6 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
 use crate::bind::ddl::enumeration::is_kept;
-use crate::bind::ddl::extension;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, foreign, inner, strings_of};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
@@ -305,7 +304,6 @@ impl Binder<'_> {
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         // A user's type named `vector` may be older than the built-in one, so it comes first.
         if found.is_none() && (in_catalog || schema == Some("public")) {
-            self.at(name.location, extension::refuse_absent_type(word))?;
             found = TypeId::of_extension(word);
         }
         let is_foreign = in_catalog && foreign::is_foreign_type(word)

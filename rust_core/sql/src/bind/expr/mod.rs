@@ -184,7 +184,7 @@ impl Binder<'_> {
             // The only operators in `public` are those of vectors.
             (Some("public"), name) if super::ddl::extension::has_operator(name) => {
                 let bound = self.named_operator(name, expr)?;
-                if bound.any(&mut |it| it.ty == TypeId::VECTOR) {
+                if bound.any(&mut |it| it.ty == TypeId::VECTOR || it.ty.is_packed()) {
                     return Ok(bound);
                 }
             }

@@ -1,12 +1,14 @@
-//! pgvector's functions. A real server assigns their OIDs when the extension is created.
+//! The functions of pgvector and `RuVector`. A real server assigns their OIDs when the extension is created.
 
 use super::{Procedure, immutable};
 use crate::TypeId as T;
-use crate::functions::vectors;
+use crate::functions::{packed, vectors};
 use crate::vector::distance::Metric;
 
 const ONE: &[T] = &[T::VECTOR];
 const TWO: &[T] = &[T::VECTOR, T::VECTOR];
+const HALVES: &[T] = &[T::HALFVEC, T::HALFVEC];
+const SPARSES: &[T] = &[T::SPARSEVEC, T::SPARSEVEC];
 
 /// By OID.
 #[rustfmt::skip] // A line a row.
@@ -38,4 +40,60 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(9434, "", &[T::FLOAT8_ARRAY], T::VECTOR, vectors::FROM_ARRAY),
     immutable(9435, "", &[T::NUMERIC_ARRAY], T::VECTOR, vectors::FROM_ARRAY),
     immutable(9436, "", ONE, T::FLOAT4_ARRAY, vectors::TO_ARRAY),
+    immutable(9442, "ruvector_l2_distance", TWO, T::FLOAT4, vectors::L2_REAL),
+    immutable(9443, "ruvector_cosine_distance", TWO, T::FLOAT4, vectors::COSINE_REAL),
+    immutable(9444, "ruvector_inner_product", TWO, T::FLOAT4, vectors::INNER_PRODUCT_REAL),
+    immutable(9445, "ruvector_l1_distance", TWO, T::FLOAT4, vectors::L1_REAL),
+    immutable(9446, "ruvector_dims", ONE, T::INT4, vectors::DIMS),
+    immutable(9470, "l2_distance", HALVES, T::FLOAT8, packed::L2_DISTANCE),
+    immutable(9471, "halfvec_negative_inner_product", HALVES, T::FLOAT8, packed::NEGATIVE_INNER_PRODUCT),
+    immutable(9472, "cosine_distance", HALVES, T::FLOAT8, packed::COSINE_DISTANCE),
+    immutable(9473, "l1_distance", HALVES, T::FLOAT8, packed::L1_DISTANCE),
+    immutable(9474, "inner_product", HALVES, T::FLOAT8, packed::INNER_PRODUCT),
+    immutable(9476, "vector_dims", &[T::HALFVEC], T::INT4, packed::DIMS),
+    immutable(9477, "l2_norm", &[T::HALFVEC], T::FLOAT8, packed::NORM),
+    immutable(9478, "l2_normalize", &[T::HALFVEC], T::HALFVEC, packed::L2_NORMALIZE),
+    immutable(9479, "subvector", &[T::HALFVEC, T::INT4, T::INT4], T::HALFVEC, packed::SUBVECTOR),
+    immutable(9480, "halfvec_add", HALVES, T::HALFVEC, packed::ADD),
+    immutable(9481, "halfvec_sub", HALVES, T::HALFVEC, packed::SUB),
+    immutable(9482, "halfvec_mul", HALVES, T::HALFVEC, packed::MUL),
+    immutable(9483, "halfvec_concat", HALVES, T::HALFVEC, packed::CONCAT),
+    immutable(9484, "halfvec_eq", HALVES, T::BOOL, packed::EQ),
+    immutable(9485, "halfvec_ne", HALVES, T::BOOL, packed::NE),
+    immutable(9486, "halfvec_lt", HALVES, T::BOOL, packed::LT),
+    immutable(9487, "halfvec_le", HALVES, T::BOOL, packed::LE),
+    immutable(9488, "halfvec_gt", HALVES, T::BOOL, packed::GT),
+    immutable(9489, "halfvec_ge", HALVES, T::BOOL, packed::GE),
+    immutable(9490, "halfvec_cmp", HALVES, T::INT4, packed::CMP),
+    immutable(9491, "", &[T::HALFVEC, T::INT4], T::HALFVEC, packed::FIT),
+    immutable(9492, "", &[T::INT4_ARRAY], T::HALFVEC, packed::TO_HALF),
+    immutable(9493, "", &[T::FLOAT4_ARRAY], T::HALFVEC, packed::TO_HALF),
+    immutable(9494, "", &[T::FLOAT8_ARRAY], T::HALFVEC, packed::TO_HALF),
+    immutable(9495, "", &[T::NUMERIC_ARRAY], T::HALFVEC, packed::TO_HALF),
+    immutable(9496, "", &[T::VECTOR], T::HALFVEC, packed::TO_HALF),
+    immutable(9497, "", &[T::SPARSEVEC], T::HALFVEC, packed::TO_HALF),
+    immutable(9498, "", &[T::HALFVEC], T::VECTOR, packed::TO_VECTOR),
+    immutable(9499, "", &[T::HALFVEC], T::FLOAT4_ARRAY, packed::TO_ARRAY),
+    immutable(9510, "l2_distance", SPARSES, T::FLOAT8, packed::L2_DISTANCE),
+    immutable(9511, "sparsevec_negative_inner_product", SPARSES, T::FLOAT8, packed::NEGATIVE_INNER_PRODUCT),
+    immutable(9512, "cosine_distance", SPARSES, T::FLOAT8, packed::COSINE_DISTANCE),
+    immutable(9513, "l1_distance", SPARSES, T::FLOAT8, packed::L1_DISTANCE),
+    immutable(9514, "inner_product", SPARSES, T::FLOAT8, packed::INNER_PRODUCT),
+    immutable(9517, "l2_norm", &[T::SPARSEVEC], T::FLOAT8, packed::NORM),
+    immutable(9518, "l2_normalize", &[T::SPARSEVEC], T::SPARSEVEC, packed::L2_NORMALIZE),
+    immutable(9524, "sparsevec_eq", SPARSES, T::BOOL, packed::EQ),
+    immutable(9525, "sparsevec_ne", SPARSES, T::BOOL, packed::NE),
+    immutable(9526, "sparsevec_lt", SPARSES, T::BOOL, packed::LT),
+    immutable(9527, "sparsevec_le", SPARSES, T::BOOL, packed::LE),
+    immutable(9528, "sparsevec_gt", SPARSES, T::BOOL, packed::GT),
+    immutable(9529, "sparsevec_ge", SPARSES, T::BOOL, packed::GE),
+    immutable(9530, "sparsevec_cmp", SPARSES, T::INT4, packed::CMP),
+    immutable(9531, "", &[T::SPARSEVEC, T::INT4], T::SPARSEVEC, packed::FIT),
+    immutable(9532, "", &[T::INT4_ARRAY], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9533, "", &[T::FLOAT4_ARRAY], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9534, "", &[T::FLOAT8_ARRAY], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9535, "", &[T::NUMERIC_ARRAY], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9536, "", &[T::VECTOR], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9537, "", &[T::HALFVEC], T::SPARSEVEC, packed::TO_SPARSE),
+    immutable(9538, "", &[T::SPARSEVEC], T::VECTOR, packed::TO_VECTOR),
 ];

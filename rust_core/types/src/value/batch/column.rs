@@ -129,7 +129,9 @@ impl Values {
             TypeId::FLOAT4 => Self::Float4(Vec::with_capacity(rows)),
             TypeId::FLOAT8 => Self::Float8(Vec::with_capacity(rows)),
             TypeId::NUMERIC => Self::Numeric(Vec::with_capacity(rows)),
-            TypeId::BYTEA => Self::Bytes(Vec::with_capacity(rows)),
+            TypeId::BYTEA | TypeId::HALFVEC | TypeId::SPARSEVEC => {
+                Self::Bytes(Vec::with_capacity(rows))
+            }
             TypeId::UUID => Self::Uuid(Vec::with_capacity(rows)),
             TypeId::PG_LSN => Self::Lsn(Vec::with_capacity(rows)),
             TypeId::DATE => Self::Date(Vec::with_capacity(rows)),
@@ -327,6 +329,7 @@ impl Column {
             Values::Float8(values) => ValueRef::Float8(values[row]),
             Values::Numeric(values) => ValueRef::Numeric(&values[row]),
             Values::Text(values) => ValueRef::Text(values.get(row)),
+            Values::Bytes(values) if self.ty.is_packed() => ValueRef::Packed(self.ty, &values[row]),
             Values::Bytes(values) => ValueRef::Bytes(&values[row]),
             Values::Uuid(values) => ValueRef::Uuid(values[row]),
             Values::Lsn(values) => ValueRef::Lsn(values[row]),
@@ -371,7 +374,7 @@ impl Column {
             (Values::Text(values), Datum::Text(value))
             | (Values::Padded(values), Datum::Padded(value))
             | (Values::Json(values), Datum::Json(value)) => values.push(value),
-            (Values::Bytes(values), Datum::Bytes(value))
+            (Values::Bytes(values), Datum::Bytes(value) | Datum::Packed(_, value))
             | (Values::Jsonb(values), Datum::Jsonb(value)) => values.push(Arc::clone(value)),
             (Values::Uuid(values), Datum::Uuid(value)) => values.push(*value),
             (Values::Lsn(values), Datum::Lsn(value)) => values.push(*value),

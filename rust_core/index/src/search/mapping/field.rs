@@ -1,0 +1,235 @@
+//! One field, and the conversion of JSON values to what it stores.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::{strtime, temporal::Pieces};
+use jiff::tz::Offset;
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::search::bad_request;
+use crate::search::geo::Point;
+use crate::search::text::{Analyzer, VectorField};
+
+/// The limit on the bytes of a keyword, as in Lucene.
+const KEYWORD_BYTES_MAX: usize = 32_766;
+
+/// The type of a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FieldType {
+    Text,
+    Keyword,
+    Long,
+    Double,
+    Float,
+    Boolean,
+    Date,
+    GeoPoint,
+    Vector,
+}
+
+/// One field.
+#[derive(Deserialize)]
+pub struct Field {
+    pub path: String,
+    #[serde(rename = "type")]
+    pub ty: FieldType,
+    min: Option<i64>,
+    max: Option<i64>,
+    /// That of a text, or the normalizer of a keyword.
+    #[serde(skip)]
+    pub analyzer: Option<Arc<Analyzer>>,
+    pub search_analyzer: Option<Value>,
+    pub position_increment_gap: Option<u16>,
+    ignore_above: Option<usize>,
+    pub(super) null_value: Option<Value>,
+    #[serde(default)]
+    formats: Vec<String>,
+    /// Whether a keyword is an IP address. It is stored as the 32 hex digits of its IPv6 form, which sort alike.
+    #[serde(default)]
+    is_address: bool,
+    /// A double is rounded to a multiple of the inverse of this.
+    scaling_factor: Option<f64>,
+    pub vector: Option<VectorField>,
+    /// The paths of the fields that also get its values.
+    #[serde(default)]
+    pub(super) copy_to: Vec<String>,
+    #[serde(default)]
+    pub(super) ignore_malformed: bool,
+    #[serde(skip)]
+    pub level: usize,
+    /// All that decides what it stores.
+    #[serde(skip)]
+    pub definition: String,
+}
+
+/// A value as a field stores it.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Scalar<'a> {
+    Text(Cow<'a, str>),
+    Int(i64),
+    Float(f64),
+    Vector(Vec<f32>),
+}
+
+impl Field {
+    /// Whether it has postings.
+    pub fn is_textual(&self) -> bool {
+        matches!(self.ty, FieldType::Text | FieldType::Keyword)
+    }
+
+    /// The analyzer of a text field, if it can give several terms for one word.
+    pub fn expanding_analyzer(&self) -> Option<&Analyzer> {
+        self.analyzer.as_deref().filter(|it| self.ty == FieldType::Text && it.can_expand())
+    }
+
+    /// Whether an array is one value, rather than several.
+    pub(super) fn takes_whole(&self, array: &[Value]) -> bool {
+        self.ty == FieldType::Vector
+            || self.ty == FieldType::GeoPoint && array.first().is_some_and(Value::is_number)
+    }
+
+    pub(super) fn type_name(&self) -> String {
+        match (self.ty, self.max) {
+            _ if self.is_address => "ip".to_owned(),
+            _ if self.scaling_factor.is_some() => "scaled_float".to_owned(),
+            (FieldType::GeoPoint, _) => "geo_point".to_owned(),
+            (FieldType::Long, Some(..=0x7F)) => "byte".to_owned(),
+            (FieldType::Long, Some(..=0x7FFF)) => "short".to_owned(),
+            (FieldType::Long, Some(..=0x7FFF_FFFF)) => "integer".to_owned(),
+            (ty, _) => format!("{ty:?}").to_lowercase(),
+        }
+    }
+
+    pub(super) fn is_ignored(&self, value: &Value) -> bool {
+        let Value::String(text) = value else { return false };
+        match self.ty {
+            FieldType::Keyword => self
+                .ignore_above
+                .is_some_and(|most| text.len() > most && text.encode_utf16().count() > most),
+            FieldType::Long | FieldType::Double | FieldType::Float => text.is_empty(),
+            _ => false,
+        }
+    }
+
+    /// Converts a value of a document, with OpenSearch's coercions.
+    pub(super) fn convert<'v>(&self, value: &'v Value) -> Option<Scalar<'v>> {
+        let real = || value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
+        Some(match self.ty {
+            FieldType::Keyword if self.is_address => {
+                let address = match value.as_str()?.parse().ok()? {
+                    IpAddr::V4(address) => address.to_ipv6_mapped(),
+                    IpAddr::V6(address) => address,
+                };
+                Scalar::Text(format!("{:032x}", address.to_bits()).into())
+            }
+            FieldType::Text => Scalar::Text(text_of(value)?),
+            FieldType::Keyword => {
+                let mut text = text_of(value)?;
+                if let Some(normalizer) = &self.analyzer {
+                    let normalized = normalizer.tokens(&text).ok()?.pop()?.text.into_owned();
+                    text = normalized.into();
+                }
+                Scalar::Text(Some(text).filter(|it| it.len() <= KEYWORD_BYTES_MAX)?)
+            }
+            FieldType::GeoPoint => Scalar::Int(Point::read(value)?.encode()),
+            FieldType::Vector => Scalar::Vector(self.vector?.read(value.as_array()?)?),
+            FieldType::Long => {
+                let exact = value.as_i64().or_else(|| value.as_str()?.trim().parse().ok());
+                let allowed = self.min.unwrap_or(i64::MIN)..=self.max.unwrap_or(i64::MAX);
+                Scalar::Int(exact.or_else(|| truncated(real()?)).filter(|it| allowed.contains(it))?)
+            }
+            FieldType::Double => {
+                let real = real()?;
+                let scaled = self.scaling_factor.map(|it| (real * it + 0.5).floor() / it);
+                Scalar::Float(Some(scaled.unwrap_or(real)).filter(|it| it.is_finite())?)
+            }
+            FieldType::Float => {
+                Scalar::Float(Some(f64::from(real()? as f32)).filter(|it| it.is_finite())?)
+            }
+            FieldType::Boolean => Scalar::Int(match (value.as_bool(), value.as_str()) {
+                (Some(true), _) | (_, Some("true")) => 1,
+                (Some(false), _) | (_, Some("false" | "")) => 0,
+                _ => return None,
+            }),
+            FieldType::Date if self.formats.is_empty() => {
+                Scalar::Int(date_ms("iso", value).or_else(|| date_ms("epoch_millis", value))?)
+            }
+            FieldType::Date => Scalar::Int(self.formats.iter().find_map(|it| date_ms(it, value))?),
+        })
+    }
+
+    /// Converts a value of a request, which has the type that the field stores.
+    pub fn operand<'v>(&self, value: &'v Value) -> Result<Scalar<'v>> {
+        let scalar = match self.ty {
+            FieldType::Text | FieldType::Keyword => {
+                value.as_str().map(|it| Scalar::Text(it.into()))
+            }
+            FieldType::Double | FieldType::Float => value.as_f64().map(Scalar::Float),
+            FieldType::Long | FieldType::Boolean | FieldType::Date => {
+                value.as_i64().map(Scalar::Int)
+            }
+            FieldType::GeoPoint | FieldType::Vector => None,
+        };
+        scalar.ok_or_else(|| {
+            bad_request(format!(
+                "{value} is no value of field [{}] of type [{}]",
+                self.path,
+                self.type_name()
+            ))
+        })
+    }
+}
+
+fn text_of(value: &Value) -> Option<Cow<'_, str>> {
+    match value {
+        Value::String(text) => Some(Cow::Borrowed(text)),
+        Value::Number(_) | Value::Bool(_) => Some(Cow::Owned(value.to_string())),
+        _ => None,
+    }
+}
+
+fn truncated(real: f64) -> Option<i64> {
+    const LIMIT: f64 = 9_223_372_036_854_775_808.0;
+    (-LIMIT..LIMIT).contains(&real).then_some(real as i64)
+}
+
+/// A date in one format, in Unix milliseconds.
+fn date_ms(format: &str, value: &Value) -> Option<i64> {
+    let real = || value.as_f64().or_else(|| value.as_str()?.parse().ok());
+    let (date, time, offset) = match format {
+        "epoch_millis" => return value.as_i64().or_else(|| truncated(real()?)),
+        "epoch_second" => return truncated((real()? * 1e3).round()),
+        "iso" => iso_date(value.as_str()?)?,
+        _ => {
+            let parsed = strtime::parse(format, value.as_str()?).ok()?;
+            let first = || Date::new(parsed.year()?, parsed.month().unwrap_or(1), 1).ok();
+            let date = if parsed.day().is_some() { parsed.to_date().ok() } else { first() };
+            (date?, parsed.to_time().ok(), parsed.offset())
+        }
+    };
+    // A `Timestamp` would end a day before the year 9999 does.
+    let epoch = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+    let local = date.to_datetime(time.unwrap_or_default()).duration_since(epoch);
+    let offset_ms = i64::from(offset.map_or(0, Offset::seconds)) * 1_000;
+    Some(local.as_nanos().div_euclid(1_000_000) as i64 - offset_ms)
+}
+
+/// `strict_date_optional_time`: a year, a month, a day, or a day with a time.
+fn iso_date(text: &str) -> Option<(Date, Option<Time>, Option<Offset>)> {
+    let whole: Cow<'_, str> = match text.as_bytes() {
+        [_, _, _, _] => format!("{text}-01-01").into(),
+        [_, _, _, _, b'-', _, _] => format!("{text}-01").into(),
+        [_, _, _, _, b'-', _, _, b'-', _, _] | [_, _, _, _, b'-', _, _, b'-', _, _, b'T', ..] => {
+            text.into()
+        }
+        _ => return None,
+    };
+    let pieces = Pieces::parse(&*whole).ok()?;
+    Some((pieces.date(), pieces.time(), pieces.to_numeric_offset()))
+}

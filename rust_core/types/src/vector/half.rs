@@ -1,0 +1,109 @@
+//! pgvector's `halfvec`: a vector whose elements have half precision (IEEE 754 binary16).
+//!
+//! ```text
+//! text    as that of `vector`
+//! binary  dimensions u16 | 0 u16 | binary16 ..      big endian
+//! packed  u16 .., big endian                        its bytes sort like the values; -0 is stored as 0
+//! ```
+
+use std::sync::Arc;
+
+use phantom_base::bytes::Reader;
+use phantom_base::{Error, Result, sqlstate};
+
+use super::{DIMENSIONS_MAX, check_element, forms, renamed};
+use crate::float::write_real;
+use crate::lexical::too_short;
+use crate::{Datum, TypeId};
+
+const SIGN: u16 = 0x8000;
+const INFINITY: u16 = 0x7C00;
+/// The least positive value is the inverse of this.
+const SUBNORMAL_SCALE: f32 = 16_777_216.0;
+/// The difference between the biases of both exponents, in the place of the shorter.
+const BIAS_DIFFERENCE: u32 = (127 - 15) << 10;
+
+/// The nearest binary16, ties to even; `None` if that is infinite.
+fn narrow(value: f32) -> Option<u16> {
+    let (size, bits) = (value.abs(), value.abs().to_bits());
+    let rounded = if size * SUBNORMAL_SCALE < 1024.0 {
+        ((size * SUBNORMAL_SCALE).round_ties_even() as i32).cast_unsigned()
+    } else {
+        ((bits + 0xFFF + (bits >> 13 & 1)) >> 13) - BIAS_DIFFERENCE
+    };
+    let rounded = u16::try_from(rounded).ok().filter(|it| *it < INFINITY)?;
+    Some(if value < 0.0 && rounded != 0 { rounded | SIGN } else { rounded })
+}
+
+fn widen(half: u16) -> f32 {
+    let size = match half & !SIGN {
+        small @ ..1024 => f32::from(small) / SUBNORMAL_SCALE,
+        INFINITY => f32::INFINITY,
+        normal @ ..INFINITY => f32::from_bits((u32::from(normal) + BIAS_DIFFERENCE) << 13),
+        _ => f32::NAN,
+    };
+    if half & SIGN == 0 { size } else { -size }
+}
+
+fn halves(packed: &[u8]) -> impl Iterator<Item = u16> {
+    let ordered = packed.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
+    ordered.map(|it| if it & SIGN == 0 { !it } else { it ^ SIGN })
+}
+
+/// The elements of a packed value.
+pub fn unpack(packed: &[u8]) -> Arc<[f32]> {
+    halves(packed).map(widen).collect()
+}
+
+/// Rounds finite elements. Fails with 22003 if one is too large.
+pub(crate) fn pack(elements: &[f32]) -> Result<Datum> {
+    let mut packed = Vec::with_capacity(2 * elements.len());
+    for value in elements {
+        let half = narrow(*value).ok_or_else(|| {
+            let mut text = String::new();
+            write_real(*value, 1, &mut text);
+            let message = format!("\"{text}\" is out of range for type halfvec");
+            Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
+        })?;
+        packed.extend(if half & SIGN == 0 { half | SIGN } else { !half }.to_be_bytes());
+    }
+    Ok(Datum::Packed(TypeId::HALFVEC, packed.into()))
+}
+
+/// Whether bytes are a packed value.
+pub(super) fn is_whole(packed: &[u8]) -> bool {
+    packed.len().is_multiple_of(2)
+        && (1..=DIMENSIONS_MAX).contains(&(packed.len() / 2))
+        && halves(packed).all(|it| it & !SIGN < INFINITY)
+}
+
+pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {
+    pack(&renamed(forms::read_text(text, typmod), TypeId::HALFVEC)?)
+}
+
+pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Datum> {
+    let count = renamed(forms::read_header(reader, typmod), TypeId::HALFVEC)?;
+    let (halves, _) = reader.take(count * 2).map_err(|_| too_short())?.as_chunks();
+    let elements = halves.iter().map(|it| check_element(widen(u16::from_be_bytes(*it))));
+    pack(&renamed(elements.collect::<Result<Vec<_>>>(), TypeId::HALFVEC)?)
+}
+
+pub(super) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(&((packed.len() / 2) as u16).to_be_bytes());
+    out.extend_from_slice(&[0; 2]);
+    out.extend(halves(packed).flat_map(u16::to_be_bytes));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_finite_half_survives_and_midpoints_round_to_even() {
+        for half in 0..INFINITY {
+            assert_eq!(narrow(widen(half)), Some(half));
+            let middle = widen(half).midpoint(widen(half + 1).min(65_536.0));
+            assert_eq!(narrow(middle), Some(half + half % 2).filter(|it| *it < INFINITY));
+        }
+    }
+}
