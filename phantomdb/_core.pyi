@@ -12,6 +12,8 @@ __all__ = [
     "Reactor",
     "Resp",
     "Restorer",
+    "SearchAnalyzer",
+    "SearchHighlighter",
     "SearchMapping",
     "Security",
     "Serving",
@@ -20,6 +22,7 @@ __all__ = [
     "inject_panic",
     "is_password",
     "kv_id",
+    "read_point",
     "shard_of_text",
 ]
 
@@ -31,6 +34,9 @@ FEATURES: int
 
 #: The PostgreSQL version that nodes emulate.
 POSTGRES_VERSION: str
+
+def read_point(json: bytes) -> tuple[float, float] | None:
+    """Return the latitude and longitude of a `geo_point`, or `None` if it is invalid."""
 
 def is_password(verifier: str, password: str) -> bool:
     """Return whether a password matches a SCRAM verifier."""
@@ -392,6 +398,22 @@ class Serving:
 
     def close(self) -> None:
         """Close the sockets and the process's sessions. Its later commands are ignored."""
+
+@final
+class SearchAnalyzer:
+    """An analyzer of text."""
+
+    def __new__(cls, text: str) -> SearchAnalyzer: ...
+    def tokens(self, text: str, most: int) -> list[tuple[str, int, int, int]]:
+        """Return the first terms, each with its start and end in bytes, and its position."""
+
+@final
+class SearchHighlighter:
+    """The terms of a query."""
+
+    def __new__(cls, mapping: SearchMapping, query: bytes) -> SearchHighlighter: ...
+    def marks(self, field: int, text: str, takes_any_field: bool) -> list[tuple[int, int, str]]:
+        """Return the start and end in bytes, and the term, of each match in a field's value."""
 
 @final
 class SearchMapping:

@@ -20,16 +20,24 @@ from phantomdb.tools.processes import free_ports
 VERSION = "2.19.6"
 ARTIFACT = f"org.opensearch.distribution.integ-test-zip:opensearch:{VERSION}:zip"
 COPY_GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
-#: That archive has no modules. These libraries make the one with `_reindex` and writes by query.
-REINDEX = (
-    f"org.opensearch.plugin:reindex-client:{VERSION}",
-    f"org.opensearch.client:opensearch-rest-client:{VERSION}",
-    f"org.opensearch:opensearch-ssl-config:{VERSION}",
-    "org.apache.httpcomponents:httpcore:4.4.16",
-    "org.apache.httpcomponents:httpcore-nio:4.4.16",
-    "org.apache.httpcomponents:httpclient:4.5.14",
-    "org.apache.httpcomponents:httpasyncclient:4.1.5",
-)
+#: That archive has no modules. These libraries make some, by the class of each one's plugin.
+MODULES = {
+    "org.opensearch.index.reindex.ReindexPlugin": (
+        f"org.opensearch.plugin:reindex-client:{VERSION}",
+        f"org.opensearch.client:opensearch-rest-client:{VERSION}",
+        f"org.opensearch:opensearch-ssl-config:{VERSION}",
+        "org.apache.httpcomponents:httpcore:4.4.16",
+        "org.apache.httpcomponents:httpcore-nio:4.4.16",
+        "org.apache.httpcomponents:httpclient:4.5.14",
+        "org.apache.httpcomponents:httpasyncclient:4.1.5",
+    ),
+    "org.opensearch.analysis.common.CommonAnalysisPlugin": (
+        f"org.opensearch.plugin:analysis-common:{VERSION}",
+    ),
+    "org.opensearch.index.mapper.MapperExtrasPlugin": (
+        f"org.opensearch.plugin:mapper-extras-client:{VERSION}",
+    ),
+}
 START_S = 240.0
 #: OpenSearch refuses to run as root.
 USER = "nobody"
@@ -60,15 +68,15 @@ def _download(artifact: str) -> Path:
     return file
 
 
-def _add_reindex(home: Path) -> None:
-    module = home / "modules" / "reindex"
+def _add_module(home: Path, plugin: str) -> None:
+    module = home / "modules" / plugin
     module.mkdir()
-    for artifact in REINDEX:
+    for artifact in MODULES[plugin]:
         shutil.copy(_download(artifact), module)
     properties = {
-        "name": "reindex",
-        "description": "reindex",
-        "classname": "org.opensearch.index.reindex.ReindexPlugin",
+        "name": plugin,
+        "description": plugin,
+        "classname": plugin,
         "version": VERSION,
         "opensearch.version": VERSION,
         "java.version": 11,
@@ -85,7 +93,8 @@ def opensearch(*java_options: str) -> Iterator[OpenSearchServer]:
         with zipfile.ZipFile(_download(ARTIFACT)) as archive:
             archive.extractall(top)
         [home] = Path(top).iterdir()
-        _add_reindex(home)
+        for plugin in MODULES:
+            _add_module(home, plugin)
         subprocess.run(["chmod", "-R", "u+x", home / "bin"], check=True)
         subprocess.run(["chown", "-R", USER, top], check=True)
         port, transport = free_ports(2, RealWorld.make().random)

@@ -1,11 +1,14 @@
 """The same requests get the same replies from a real OpenSearch. The guide lists what differs."""
 
 import json
+import random
+import re
+from pathlib import Path
 
 import pytest
-from kit import search_requests
+from kit import search_requests, search_types
 from kit.opensearch import has_opensearch, opensearch
-from kit.search import client_of, corpus, load, send
+from kit.search import WORDS, client_of, corpus, load, send
 
 pytestmark = [
     pytest.mark.slow,
@@ -27,6 +30,7 @@ def servers(search_node):
                 for name, (mappings, documents) in search_requests.INDEXES.items():
                     load(client, documents, replicas=0, name=name, mappings=mappings)
                     client.indices.refresh(index=name)
+            search_types.create(server)
         yield search_node, peer
 
 
@@ -42,7 +46,7 @@ def differences(ours, theirs, path=""):
             yield from differences(*pair, f"{path}[{at}]")
     else:
         is_close = isinstance(theirs, float) and ours == pytest.approx(
-            theirs, rel=1e-5 if "score" in path else 1e-9
+            theirs, rel=1e-5 if "score" in path or "sort" in path else 1e-9
         )
         if type(ours) is not type(theirs) or not (ours == theirs or is_close):
             yield f"{path}: {json.dumps(ours)[:150]} != {json.dumps(theirs)[:150]}"
@@ -204,9 +208,38 @@ def test_reads_of_other_mappings_are_equal(servers, path, body):
     compare(servers, "POST" if body else "GET", path, body)
 
 
-@pytest.mark.parametrize("name", search_requests.SESSIONS)
+@pytest.mark.parametrize("body", search_types.ANALYZED, ids=json.dumps)
+def test_analyzers_give_equal_terms(servers, body):
+    def terms(server):
+        status, reply = send(server.search, "POST", "/texts/_analyze", body)
+        keys = "position", "token", *("start_offset", "end_offset") * ("syn" not in str(body))
+        return status, sorted([it[key] for key in keys] for it in reply.get("tokens", ()))
+
+    assert terms(servers[0]) == terms(servers[1])
+
+
+@pytest.mark.parametrize(("index", "body"), search_types.SEARCHES, ids=json.dumps)
+def test_searches_of_texts_and_types_are_equal(servers, index, body):
+    compare(servers, "POST", f"/{index}/_search", {"_source": False, "size": 30} | body)
+
+
+def test_phrases_with_slop_have_equal_hits_and_scores(servers):
+    draw = random.Random(1)
+    for _ in range(150):
+        words = " ".join(draw.choices(WORDS[:4], k=draw.randint(2, 4)))
+        query = {"match_phrase": {"title": {"query": words, "slop": draw.randint(1, 6)}}}
+        compare(servers, "POST", "/same/_search", {"query": query, "_source": False, "size": 3})
+
+
+def test_english_words_have_equal_stems(servers):
+    pages = (it.read_text() for it in (Path(__file__).parents[2] / "docs").rglob("*.md"))
+    words = sorted({word for page in pages for word in re.findall("[a-z]+", page)})[:10_000]
+    compare(servers, "POST", "/_analyze", {"analyzer": "english", "text": " ".join(words)})
+
+
+@pytest.mark.parametrize("name", search_requests.SESSIONS | search_types.SESSIONS)
 def test_index_management_is_equal(servers, name):
-    for request in search_requests.SESSIONS[name]:
+    for request in (search_requests.SESSIONS | search_types.SESSIONS)[name]:
         compare(servers, *request)
 
 

@@ -295,34 +295,18 @@ def _query(**query):
 @pytest.mark.parametrize(
     ("request_", "name"),
     [
-        *(
-            (_field(type=it), it)
-            for it in ("nested", "ip", "geo_point", "scaled_float", "dense_vector")
-        ),
-        (_field(type="text", copy_to="b"), "copy_to"),
-        (_field(type="keyword", normalizer="lowercase"), "normalizer"),
-        (_field(type="long", ignore_malformed=True), "ignore_malformed"),
-        (
-            (
-                "PUT",
-                "/refused",
-                {"settings": {"analysis": {"analyzer": {"a": {"tokenizer": "ngram"}}}}},
-            ),
-            "analysis",
-        ),
-        *(
-            (_query(**{it: {}}), it)
-            for it in ("regexp", "fuzzy", "function_score", "nested", "script")
-        ),
-        (_query(match={"a": {"query": "x", "fuzziness": "AUTO"}}), "fuzziness"),
-        (_query(term={"a": {"value": "x", "case_insensitive": True}}), "case_insensitive"),
-        (_query(wildcard={"a": "*x*"}), "*x*"),
-        (_query(query_string={"query": "owl~2"}), "owl~"),
-        (_query(query_string={"query": "/o.l/"}), "/o.l/"),
-        (_query(simple_query_string={"query": "owl~2"}), "owl~"),
-        *((("POST", "/_search", {it: {}}), it) for it in ("highlight", "knn", "suggest")),
+        *((_field(type=it), it) for it in ("geo_shape", "join", "completion")),
+        (_field(type="nested", include_in_parent=True), "include_in_parent"),
+        (_field(type="text", analyzer="french"), "french"),
+        (_field(type="dense_vector", dims=2, element_type="byte"), "element_type"),
+        *((_query(**{it: {}}), it) for it in ("script", "script_score", "hybrid")),
+        (_query(function_score={"script_score": {}}), "script_score"),
+        (_query(regexp={"a": "a&b"}), "&"),
+        (_query(multi_match={"query": "x", "type": "cross_fields"}), "cross_fields"),
+        *((("POST", "/_search", {it: {}}), it) for it in ("rescore", "suggest")),
+        (("POST", "/_search", {"highlight": {"fields": {"a": {"type": "fvh"}}}}), "fvh"),
         (("GET", "/_search?preference=_shards:0"), "_shards:0"),
-        (("POST", "/_analyze", {"text": "x"}), "_analyze"),
+        (("POST", "/_analyze", {"text": "x", "filter": ["shingle"]}), "shingle"),
         (("PUT", "/_ingest/pipeline/p", {}), "ingest pipeline"),
         (("PUT", "/refused/_doc/1?pipeline=p", {}), "pipeline"),
         (("POST", "/refused/_update_by_query", {"script": {}}), "script"),

@@ -15,6 +15,7 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("npm"), reason="needs Node"),
 ]
 SCRIPTS = Path(__file__).parents[1] / "clients" / "search"
+REQUIREMENTS = ("django-elasticsearch-dsl", "wagtail", "langchain-elasticsearch")
 
 
 def run(folder, *command):
@@ -27,11 +28,27 @@ def folder(tmp_path_factory):
     top = shutil.copytree(SCRIPTS, tmp_path_factory.mktemp("programs") / "search")
     run(top, "npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts")
     run(top, sys.executable, "-m", "venv", "venv")
-    run(top, "venv/bin/pip", "install", "-q", "--no-compile", "-r", "django-elasticsearch-dsl.txt")
+    run(
+        top,
+        "venv/bin/pip",
+        "install",
+        "-q",
+        "--no-compile",
+        *(f"-r{it}.txt" for it in REQUIREMENTS),
+    )
     return top
 
 
-@pytest.mark.parametrize("script", ["django_rebuild.py", "faceted_search.py", "winston_logs.js"])
+@pytest.mark.parametrize(
+    "script",
+    [
+        "django_rebuild.py",
+        "faceted_search.py",
+        "winston_logs.js",
+        "wagtail_pages.py",
+        "langchain_store.py",
+    ],
+)
 def test_a_program_does_its_job(folder, search_cluster, script):
     interpreter = "node" if script.endswith(".js") else "venv/bin/python"
     run(folder, interpreter, script, f"http://{search_cluster.nodes[1].search}")

@@ -328,8 +328,8 @@ def nested(depth):
     [
         ("{", "invalid JSON"),
         ("[" * 5_000, "invalid JSON"),
-        ({"highlight": {}}, "[highlight]"),
-        ({"query": {"fuzzy": {"title": "x"}}}, "unsupported query [fuzzy]"),
+        ({"suggest": {}}, "[suggest]"),
+        ({"query": {"span_term": {"title": "x"}}}, "unsupported query [span_term]"),
         ({"query": {"term": {"nothing": {"value": 1, "colour": 2}}}}, "[colour]"),
         ({"query": {"term": {"n": "one"}}}, "must be a number"),
         ({"query": {"range": {"at": {"gt": "now-1x"}}}}, "date math"),

@@ -1,11 +1,11 @@
-"""Searches of this node's shard replicas, and the checking of documents against a mapping.
+"""Searches of this node's shard replicas, the checking of documents, and the analysis of text.
 
 Requests and replies are JSON; `rust_core/index/src/search` defines them.
 """
 
 import json
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
 from phantomdb.core.node import Node
@@ -25,14 +25,64 @@ class Mapping:
 
     def __init__(self, text: str) -> None:
         """Parse the JSON of `phantom.search_mapping`, or raise `ValueError`."""
-        self._core = _core.SearchMapping(text)
+        self.core = _core.SearchMapping(text)
 
     def check(self, documents: list[bytes]) -> list[Finding | None]:
         """Return a finding for each document, or `None` if it is valid and has no new field."""
         return [
             found and Finding(found[0], [(path, json.loads(it)) for path, it in found[1]])
-            for found in self._core.check(documents)
+            for found in self.core.check(documents)
         ]
+
+
+class Token(NamedTuple):
+    """A term of a text. Its offsets count the bytes of UTF-8."""
+
+    term: str
+    start: int
+    end: int
+    position: int
+
+
+class Analyzer:
+    """Splits text into terms. Raises `ValueError` for a bad definition, or for too many terms."""
+
+    def __init__(self, text: str) -> None:
+        self._core = _core.SearchAnalyzer(text)
+
+    def tokens(self, text: str, most: int) -> list[Token]:
+        """Return the first tokens of a text."""
+        return [Token(*it) for it in self._core.tokens(text, most)]
+
+
+class Mark(NamedTuple):
+    """A term that a query matches. Its offsets count characters."""
+
+    start: int
+    end: int
+    term: str
+
+
+class Highlighter:
+    """Finds the terms of one query in texts. Raises `ValueError` as `Analyzer` does."""
+
+    def __init__(self, mapping: Mapping, query: bytes) -> None:
+        self._core = _core.SearchHighlighter(mapping.core, query)
+
+    def marks(self, field: int, text: str, *, takes_any_field: bool) -> list[Mark]:
+        """Return the matches in a value of a field, by ascending offset."""
+        found = self._core.marks(field, text, takes_any_field)
+        if text.isascii() or not found:
+            return [Mark(*it) for it in found]
+        encoded, offsets, before = text.encode(), {0: 0}, 0
+        for at in sorted({end for it in found for end in it[:2]}):
+            offsets[at], before = offsets[before] + len(encoded[before:at].decode()), at
+        return [Mark(offsets[start], offsets[end], term) for start, end, term in found]
+
+
+def read_point(text: bytes) -> tuple[float, float] | None:
+    """Return the latitude and longitude in the JSON of a `geo_point`; `None` if it is invalid."""
+    return _core.read_point(text)
 
 
 @dataclass(frozen=True, slots=True)

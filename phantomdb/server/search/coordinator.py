@@ -4,10 +4,11 @@ Shards share no snapshot. Each answers from one state, which has every acknowled
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from http import HTTPStatus
-from typing import Any
+from typing import Any, NamedTuple
 
 import trio
 
@@ -20,10 +21,12 @@ from phantomdb.server.search.errors import Misfit, SearchError, misfit
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.details import Details
 from phantomdb.server.search.query.leaves import boolean, boosted, either
 from phantomdb.server.search.query.pages import HITS_AT_ONCE, WINDOW_MAX, check_window
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.sorting import Hit
+from phantomdb.server.search.retrieval import Retrieval
 from phantomdb.server.search.shards.executor import OUTDATED, QueryExecutor, ShardCall
 from phantomdb.server.search.values import Json
 
@@ -63,6 +66,15 @@ class Result:
     has_misfits: bool = False
 
 
+class _Compiled(NamedTuple):
+    """A search of one index."""
+
+    request: Json
+    #: The values of the sort keys that the index lacks, by position.
+    absent: dict[int, Any]
+    details: Details | None
+
+
 def context_missing(why: str) -> SearchError:
     """Return the error for a scroll or a point in time that no longer exists."""
     return SearchError(404, "search_context_missing_exception", f"No search context found: {why}")
@@ -88,7 +100,17 @@ class Coordinator:
             check_window(
                 search.skip + search.size, min(map(int, filter(None, limits)), default=WINDOW_MAX)
             )
+        earlier: list[Json] = []
+        if search.knn or search.retriever is not None:
+
+            async def run(further: Search) -> Json:
+                return (await self._complete(further, indexes, began, pin, now_ms)).body
+
+            retrieval = Retrieval(search, run, sum(len(it.groups) for it in indexes))
+            search, earlier = replace(search, query=await retrieval.query()), retrieval.replies
         result = await self._complete(search, indexes, began, pin, now_ms)
+        for reply in earlier:
+            follow_ups.note_failures(result.body, reply)
         took_s = trio.current_time() - began
         self._metrics.timings["query_seconds"].add(took_s)
         self._metrics.counts["partial_results"] += result.body["_shards"]["failed"] > 0
@@ -108,7 +130,8 @@ class Coordinator:
         shard_count = sum(len(it.groups) for it in indexes)
         new_round = partial(Round, shard_count, search.has_typed_keys, search.has_plain_total)
         if not indexes:
-            _compile(first, None, now_ms, new_round())
+            with suppress(Misfit):
+                _compile(first, None, now_ms, new_round())
         result = await self._round(first, indexes, round_ := new_round(), began, pin, now_ms)
         opened = pin and replace(pin, nodes=result.nodes)
 
@@ -142,23 +165,23 @@ class Coordinator:
     ) -> Result:
         calls: list[ShardCall] = []
         misfits: list[ShardCall] = []
-        absent = {}
+        compiled = {}
         for index in indexes:
             try:
-                request, absent[index.name] = _compile(search, index, now_ms, round_)
+                own = compiled[index.name] = _compile(search, index, now_ms, round_)
             except Misfit as error:
                 if pin or not search.allows_partial:
                     raise
                 misfits += [replace(it, error=error) for it in shard_calls(index, {})]
             else:
-                charge(len(index.groups) * (len(values.dumps(request)) + _CALL_BYTES))
-                calls += shard_calls(index, request, search.staleness_ms, pin)
+                charge(len(index.groups) * (len(values.dumps(own.request)) + _CALL_BYTES))
+                calls += shard_calls(index, own.request, search.staleness_ms, pin)
             await round_.pacer.pause()
         if not calls and misfits and misfits[0].error:
             raise misfits[0].error
         try:
             await self._executor.run(calls, began + search.timeout_s)
-            return await self._merge(search, indexes, calls + misfits, absent, round_, pin=pin)
+            return await self._merge(search, indexes, calls + misfits, compiled, round_, pin=pin)
         except BaseException:
             if pin and pin.nodes is None:
                 await self._close_unused_pin(pin.id, calls)
@@ -180,7 +203,7 @@ class Coordinator:
         search: Search,
         indexes: Sequence[Index],
         calls: Sequence[ShardCall],
-        absent: Mapping[str, dict[int, Any]],
+        compiled: Mapping[str, _Compiled],
         round_: Round,
         *,
         pin: Pin | None,
@@ -188,9 +211,14 @@ class Coordinator:
         shards = self._check(calls, search, pin)
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
-        hits = await _merge_hits(search, replies, absent, round_)
+        hits = await _merge_hits(search, replies, compiled, round_)
         mappings = {it.name: it.definition.fields for it in indexes}
         shown = await search.show(hits, mappings, round_.pacer)
+        for hit, members in zip(hits, shown, strict=True):
+            if details := compiled[hit.index_name].details:
+                members.update(
+                    await details.of(hit, round_.pacer, has_plain_total=search.has_plain_total)
+                )
         body = {
             "took": 0,
             "timed_out": any(it.has_timed_out for it in calls),
@@ -269,11 +297,9 @@ def shard_calls(
     ]
 
 
-def _query_of(search: Search, index: Index | None, compiler: Compiler) -> Json:
-    """Return a search's query, with the filters of aliases and the index's boost."""
-    query, filters = compiler.compile(search.query), [it(compiler) for it in search.scope]
-    if index and index.filters:
-        filters.append(either([compiler.compile(it) for it in index.filters]))
+def _scoped(query: Json, search: Search, index: Index | None, compiler: Compiler) -> Json:
+    """Add a search's scope, the filters of aliases and the index's boost to its query."""
+    filters = [*(it(compiler) for it in search.scope), *compiler.alias_filters]
     query = boolean({"must": [query], "filter": filters}) if filters else query
     for pattern, boost in search.index_boosts:
         if index is None or values.select([pattern], [index.name, *index.definition.aliases]):
@@ -283,52 +309,58 @@ def _query_of(search: Search, index: Index | None, compiler: Compiler) -> Json:
 
 def _compile(
     search: Search, index: Index | None, now_ms: Callable[[], int], round_: Round
-) -> tuple[Json, dict[int, Any]]:
-    """Return a shard's request, and the values of the sort keys that the index lacks.
-
-    Without an index, the search is only validated.
-    """
+) -> _Compiled:
+    """Compile a search for an index. Without one, the search is only validated."""
     definition = index.definition if index else Definition.empty({})
     fields = definition.fields
-    compiler = Compiler(index.name if index else "", fields, now_ms, definition.default_fields)
+    compiler = Compiler(index.name if index else "", definition, now_ms)
+    if index and index.filters:
+        compiler.alias_filters = [either([compiler.compile(it) for it in index.filters])]
+        compiler.inner_hits.clear()
+    query = compiler.compile(search.query)
+    post_filter = None if search.post_filter is None else compiler.compile(search.post_filter)
+    details = Details(search, compiler, index.checker, query) if index else None
+    details = details if details and details.is_wanted else None
     skip = search.skip if round_.shard_count == 1 else 0
     request: Json = {
-        "query": _query_of(search, index, compiler),
+        "query": _scoped(query, search, index, compiler),
         "skip": skip,
         "size": search.skip + search.size - skip if search.size else 0,
-        "source": search.needs_source,
+        "source": search.needs_source or details is not None,
         "track_scores": search.tracks_scores,
         "aggs": compile_all(search.aggregations, compiler, round_),
     }
     search.fetch.columns(fields)
     if index and search.collapse:
         field = fields.get(search.collapse.field)
-        if field is None or field.type in ("text", "date", "boolean"):
+        if field is None or not field.has_column or field.type in ("date", "boolean"):
             raise misfit(
                 f"cannot collapse by [{search.collapse.field}]: it is no keyword or number"
             )
-    if search.post_filter is not None:
-        request["post_filter"] = compiler.compile(search.post_filter)
+    if post_filter is not None:
+        request["post_filter"] = post_filter
+    if details and details.for_core:
+        request["inner"] = details.for_core
     if search.min_score is not None:
         request["min_score"] = search.min_score
     order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
-    return request | order, absent
+    return _Compiled(request | order, absent, details)
 
 
 async def _merge_hits(
     search: Search,
     replies: Sequence[tuple[str, Json]],
-    absent: Mapping[str, dict[int, Any]],
+    compiled: Mapping[str, _Compiled],
     round_: Round,
 ) -> list[Hit]:
     """Return the hits of the requested page."""
     hits: list[Hit] = []
     end, key_count = search.skip + search.size, len(search.order.keys)
     for index, reply in replies:
-        for at, (document_id, score, keys, version, seq_no, source) in enumerate(reply["hits"]):
-            for position, value in absent[index].items():
+        for at, (document_id, score, keys, *rest) in enumerate(reply["hits"]):
+            for position, value in compiled[index].absent.items():
                 keys.insert(position, value)
-            hits.append(Hit(index, document_id, score, keys[:key_count], version, seq_no, source))
+            hits.append(Hit(index, document_id, score, keys[:key_count], *rest))
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
                 await round_.pacer.pause()
         if len(hits) > max(end, HITS_AT_ONCE):

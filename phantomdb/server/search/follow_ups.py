@@ -41,13 +41,18 @@ def _window(groups: int) -> int:
     return min(max(_HITS_PER_GROUP * groups, _HITS_MIN), WINDOW_MAX)
 
 
+def note_failures(body: Json, other: Json) -> None:
+    """Make a reply show the failures of another search that it depends on."""
+    body["timed_out"] |= other["timed_out"]
+    body["_shards"] = max(body["_shards"], other["_shards"], key=lambda it: it["failed"])
+
+
 async def complete(search: Search, body: Json, pending: Sequence[FollowUp], run: Run) -> None:
     """Complete the reply to the first search. A shard that fails meanwhile shows in `_shards`."""
 
     async def run_noting_failures(further: Search) -> Json:
         reply = await run(further)
-        body["timed_out"] |= reply["timed_out"]
-        body["_shards"] = max(body["_shards"], reply["_shards"], key=lambda it: it["failed"])
+        note_failures(body, reply)
         return reply
 
     plain = replace(search, aggregations=(), collapse=None, after=None, total_max=LONG_MAX)
@@ -101,7 +106,7 @@ async def _run_jobs(jobs: Sequence[tuple[Search, Json]], run: Run) -> None:
 async def _groups(search: Search, by: Collapse, hits: list[Json], run: Run) -> dict[object, Json]:
     """Return the best hit of each group of the page, by the group's value.
 
-    Each search compiler out the groups that are known, so it finds at least one more.
+    Each search leaves out the groups that are known, so it finds at least one more.
     """
     further = replace(first_search(search), aggregations=(), collapse=None)
     groups: dict[object, Json] = {}

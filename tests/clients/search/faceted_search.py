@@ -1,7 +1,4 @@
-"""elasticsearch-dsl saves posts through an index template, and FacetedSearch narrows them down.
-
-The search names no `fields`, because it would then ask for highlights.
-"""
+"""elasticsearch-dsl saves posts through an index template, and FacetedSearch narrows them down."""
 
 import sys
 from datetime import UTC, datetime
@@ -24,6 +21,7 @@ class Post(dsl.Document):
 class PostSearch(dsl.FacetedSearch):
     index = "posts"
     doc_types = (Post,)
+    fields = ("title^2", "tags")
     facets = {  # noqa: RUF012
         "tags": dsl.TermsFacet(field="tags"),
         "months": dsl.DateHistogramFacet(field="published", calendar_interval="month"),
@@ -46,6 +44,7 @@ for title, tags, words, month in [
 
 reply = PostSearch("owls", {"tags": "birds"}, sort=["-words"]).execute()
 assert [it.title for it in reply] == ["Counting owls", "Owls at night"]
+assert list(reply[1].meta.highlight.title) == ["<em>Owls</em> at night"]
 assert list(reply.facets.tags) == [("birds", 2, True), ("night", 2, False)]
 assert list(reply.facets.length) == [("short", 1, False), ("long", 1, False)]
 assert [(at.month, count) for at, count, _ in reply.facets.months] == [(1, 1), (2, 0), (3, 1)]

@@ -39,7 +39,7 @@ STRANGE = [
 
 
 def compiled(query):
-    return Compiler("index", DEFINITION.fields, int).compile(query)
+    return Compiler("index", DEFINITION, int).compile(query)
 
 
 def damaged(random, value):
@@ -92,7 +92,7 @@ async def test_a_damaged_search_is_answered_or_refused():
     for body in random.choices([*search_requests.BODIES, *queries, *paged * 5], k=3_000):
         with suppress(SearchError):
             search = Search.read(damaged(random, body), {})
-            compiler, round_ = Compiler("index", DEFINITION.fields, int), Round(1)
+            compiler, round_ = Compiler("index", DEFINITION, int), Round(1)
             values.dumps(
                 [compiler.compile(search.query), compile_all(search.aggregations, compiler, round_)]
             )

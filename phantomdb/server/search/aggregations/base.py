@@ -236,8 +236,8 @@ class OfField(Aggregation):
         if self._format is not None and field.type != "date":
             raise misfit(f"[format] is supported only for dates, but [{field.name}] is not one")
         self.field = first = self.field or field
-        if field.is_string != first.is_string:
-            raise illegal(f"[{field.name}] is a string in one index and a number in another")
+        if (field.is_string, field.is_address) != (first.is_string, first.is_address):
+            raise illegal(f"[{field.name}] has types in two indexes that cannot be merged")
         compiled = {"field": field.position, **children, **self.for_core(round_)}
         if self.missing is not None:
             missing = field.convert(self.missing, self.now_ms, self.zone, self.dates)

@@ -76,7 +76,9 @@ class _Source:
             return key
         if self.has_format and self.keys.dates:
             return self.keys.dates.show(key, self.keys.zone)
-        return bool(key) if field.type == "boolean" and self.keys.kind == "terms" else key
+        return (
+            bool(key) if field.type == "boolean" and self.keys.kind == "terms" else field.show(key)
+        )
 
 
 def _read_source(given: object) -> _Source:

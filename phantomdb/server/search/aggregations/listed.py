@@ -23,9 +23,10 @@ RANGES_MAX = 1_024
 _RANGE_BYTES = 5 * MEMBER_BYTES
 
 
-async def _by_position(
+async def by_position(
     of: Aggregation, parts: Sequence[Part], count: int, round_: Round
 ) -> list[Json]:
+    """Reduce `count` buckets whose keys are their positions."""
     round_.count_buckets(count, of)
     merged = await merge_buckets(parts, round_)
     buckets = [merged.get(at) or Bucket() for at in range(count)]
@@ -107,7 +108,7 @@ class Ranges(OfField):
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
         ranges, format_ = self._ranges(), self._dates
-        buckets = await _by_position(self, self.states(parts), len(ranges), round_)
+        buckets = await by_position(self, self.states(parts), len(ranges), round_)
         shown = []
         for (low, high, given), bucket in zip(ranges, buckets, strict=True):
             ends: Json = {}
@@ -161,7 +162,7 @@ class Filters(Aggregation):
 
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
-        buckets = await _by_position(self, parts, len(self._queries) + self._has_other, round_)
+        buckets = await by_position(self, parts, len(self._queries) + self._has_other, round_)
         return {"buckets": dict(zip(self._names, buckets, strict=True)) if self._names else buckets}
 
 
@@ -177,7 +178,7 @@ class Filter(Filters):
 
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
-        return (await _by_position(self, parts, 1, round_))[0]
+        return (await by_position(self, parts, 1, round_))[0]
 
 
 class Missing(Filter):

@@ -11,6 +11,7 @@ from phantomdb.server.search.aggregations import (
     histograms,
     listed,
     metrics,
+    nested,
     pipelines,
     terms,
 )
@@ -34,6 +35,8 @@ _KINDS: dict[str, type[Aggregation]] = {
     "filters": listed.Filters,
     "filter": listed.Filter,
     "missing": listed.Missing,
+    "nested": nested.Nested,
+    "reverse_nested": nested.Nested,
     "composite": composite.Composite,
     "top_hits": deferred.TopHits,
     "global": deferred.Global,

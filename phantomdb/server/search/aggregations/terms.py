@@ -247,5 +247,7 @@ class Terms(Ordered):
     def _key(self, key: Any) -> Json:
         if self.field and self.field.type == "boolean":
             return {"key": key, "key_as_string": "true" if key else "false"}
+        if self.field and self.field.is_address:
+            return {"key": self.field.show(key)}
         dates = self.dates
         return {"key": key, "key_as_string": dates.show(key)} if dates else {"key": key}

@@ -6,11 +6,12 @@ change moves it from one index to another.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Self
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, illegal, invalid, no_index
+from phantomdb.server.search.errors import Misfit, SearchError, illegal, invalid, no_index
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.query.compiler import Compiler
@@ -39,7 +40,8 @@ def read_options(given: object) -> Json:
         if (routing := body.get(name, body.get("routing"))) is not None:
             options[name] = values.text(routing, name)
     if body.get("filter"):
-        Compiler("", {}, int).compile(body["filter"])
+        with suppress(Misfit):
+            Compiler("", Definition.empty({}), int).compile(body["filter"])
         options["filter"] = body["filter"]
     return options
 
@@ -140,4 +142,4 @@ def check(after: Mapping[str, Definition], before: Mapping[str, Definition]) -> 
             if writers[alias] > 1:
                 raise illegal(f"alias [{alias}] has more than one write index")
             if "filter" in options:
-                Compiler(name, definition.fields, int).compile(options["filter"])
+                Compiler(name, definition, int).compile(options["filter"])

@@ -2,45 +2,43 @@
 
     mappings, settings          what the API shows
     settings.aliases            the aliases; an older release keeps only this key's unknown members
-    fields, objects, ignored    what the core reads (`rust_core/index/src/search/mapping.rs`)
+    format                      2, as the first member, if an older release would misread the rest
+    fields, objects, ignored,   what the core reads (`rust_core/index/src/search/mapping`)
+    nested, analyzers
     names                       the name of each of `fields`, such as `title.keyword`
 
-Requests name a field by its position, so fields are only appended and never change.
+Requests name a field by its position, so fields are only appended and never change. The same
+holds for the paths in `nested`.
 """
 
 import copy
+import ipaddress
 import math
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
 from functools import cached_property
+from typing import Any
 
-from phantomdb.server.search import values
+from phantomdb.server.search import geo, values
+from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
-from phantomdb.server.search.indexes import dynamic
+from phantomdb.server.search.indexes import dynamic, field_types
+from phantomdb.server.search.indexes.field_types import (
+    PARAMETERS,
+    UNINDEXED,
+    core_type,
+    read_parameter,
+)
 from phantomdb.server.search.values import Json, Scalar
 
 FIELDS_MAX = 1_000
 DEPTH_MAX = 20
 NAME_LENGTH_MAX = 1_000
-ANALYZERS = ("standard", "simple", "whitespace", "keyword", "english")
+NESTED_MAX = 50
 
-_BITS = {"long": 64, "integer": 32, "short": 16, "byte": 8}
 _COMMON = ("type", "meta")
-#: Parameters that are accepted only with the value that describes the core's behaviour.
-_FIXED = {"coerce": True, "ignore_malformed": False, "fielddata": False}
-_OF_INDEXED = ("fields", "index", "doc_values", "store", "eager_global_ordinals", *_FIXED)
-#: The further parameters of each type that the core indexes.
-_PARAMETERS = {
-    "text": ("analyzer", "search_analyzer"),
-    "keyword": ("ignore_above", "null_value"),
-    "date": ("format", "null_value"),
-    **dict.fromkeys((*_BITS, "double", "float", "boolean"), ("null_value",)),
-}
-INDEXED_TYPES = tuple(_PARAMETERS)
-#: The parameters of the types that it does not.
-_UNINDEXED = {"binary": ("store",), "alias": ("path",)}
 _OF_OBJECTS = ("type", "properties", "dynamic", "enabled")
 _OF_ROOT = (
     *("properties", "dynamic", "date_detection", "numeric_detection", "dynamic_templates"),
@@ -51,7 +49,7 @@ _METADATA = ("_id", "_index", "_source", "_version", "_seq_no", "_routing", "_sc
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """A mapped field. `type` is the core's, in which all integers are `long`."""
+    """A mapped field. `type` is the core's, where integers are `long`, and `ip` is `keyword`."""
 
     name: str
     position: int
@@ -60,6 +58,40 @@ class Field:
     #: Where documents have its values.
     path: str = ""
     mapping: Json = field(default_factory=dict, compare=False)
+    normalizer: Analyzer | None = None
+    #: `path`, and the paths of the fields that are copied to it.
+    sources: tuple[str, ...] = ()
+
+    @property
+    def is_address(self) -> bool:
+        """Whether it is of type `ip`. The core has the 32 hex digits of each IPv6 form."""
+        return self.mapping.get("type") == "ip"
+
+    @property
+    def has_terms(self) -> bool:
+        """Whether queries of text apply to it."""
+        return self.is_string and not self.is_address
+
+    @property
+    def has_column(self) -> bool:
+        """Whether it can be sorted and aggregated."""
+        return self.type not in ("text", "geo_point", "vector")
+
+    def rounded(self, value: Any) -> Any:
+        """Return a converted value as a `scaled_float` stores it. Those of other types stay."""
+        factor = self.mapping.get("scaling_factor")
+        return (
+            (value * factor + 0.5) // 1 / factor
+            if factor and abs(value * factor) < 1 << 63
+            else value
+        )
+
+    def show(self, value: Any) -> Any:
+        """Return a value of the core as replies have it, if that is an address."""
+        if not self.is_address:
+            return value
+        address = ipaddress.IPv6Address(int(value, 16))
+        return str(address.ipv4_mapped or address)
 
     @property
     def is_string(self) -> bool:
@@ -82,8 +114,15 @@ class Field:
     ) -> str | int | float:
         """Return a request's value in the field's terms. For `long`, it may have a fraction."""
         given = values.scalar(value, self.name)
+        if self.is_address:
+            return address_span(values.text(given, self.name), takes_network=False)[0]
         if self.is_string:
-            return values.text(given, self.name)
+            text = values.text(given, self.name)
+            return self.normalizer.normalize(text) if self.normalizer else text
+        if not self.has_column:
+            raise misfit(
+                f"the {self.mapping['type']} field [{self.name}] cannot be compared with a value"
+            )
         try:
             if self.type == "date":
                 return (format_ or self.format).evaluate(given, now_ms, zone, rounds_up=rounds_up)
@@ -95,6 +134,23 @@ class Field:
         if self.type == "long":
             return int(found) if found == math.floor(found) else found
         return values.single_precision(found) if self.type == "float" else float(found)
+
+
+def address_span(text: str, *, takes_network: bool) -> tuple[str, str]:
+    """Return the first and last of the addresses that a text names, in the core's terms."""
+    try:
+        network = ipaddress.ip_network(
+            text if takes_network else ipaddress.ip_address(text), strict=False
+        )
+    except ValueError:
+        raise misfit(f"[{values.shown(text)}] is not an IP address") from None
+    base = 0xFFFF << 32 if isinstance(network, ipaddress.IPv4Network) else 0
+    return f"{base + int(network[0]):032x}", f"{base + int(network[-1]):032x}"
+
+
+def is_object(mapping: Json) -> bool:
+    """Whether a property of a stored mapping has properties, rather than values."""
+    return mapping.get("type") in (None, "nested")
 
 
 class Definition:
@@ -111,12 +167,23 @@ class Definition:
         }
         #: The path in documents and the mapping of every field and object, by name.
         self.properties = {name: (path, it) for name, path, it in _walk(self.mappings)}
+        self.analysis = analysis_of(self.settings)
+        #: The number of each nested object's level, from 1.
+        self.levels = {path: at for at, path in enumerate(stored.get("nested", ()), 1)}
+        copies: dict[str, list[str]] = {}
+        for path, it in self.properties.values():
+            for target in it.get("copy_to", ()):
+                copies.setdefault(target, []).append(path)
         #: By name, in the order of their positions. An alias gives a field a further name.
         self.fields: dict[str, Field] = {}
         for at, (name, it) in enumerate(zip(stored["names"], stored["fields"], strict=True)):
             path, own = self.properties[name]
             format_ = date_format(own.get("format", DEFAULT_FORMAT.source))
-            self.fields[name] = Field(name, at, it["type"], format_, path, own)
+            normalizer = (
+                self.analysis.normalizer(own["normalizer"]) if "normalizer" in own else None
+            )
+            sources = path, *copies.get(path, ())
+            self.fields[name] = Field(name, at, it["type"], format_, path, own, normalizer, sources)
         indexed = dict(self.fields)
         for name, (_, it) in self.properties.items():
             if it.get("type") == "alias":
@@ -179,11 +246,24 @@ class Definition:
         if len(found) > most:
             raise illegal(f"Limit of total fields [{most}] has been exceeded")
         fields = dict(zip(self._stored["names"], self._stored["fields"], strict=True))
-        fields |= {n: _for_core(path, it) for n, path, it in found if it.get("type") in _PARAMETERS}
-        objects = [(name, it.get("enabled", True)) for name, _, it in found if "type" not in it]
+        for name, path, it in found:
+            if it.get("type") in PARAMETERS:
+                fields[name] = field_types.for_core(path, it, self.analysis)
+        objects = [(name, it.get("enabled", True)) for name, _, it in found if is_object(it)]
         objects += [(name, False) for name, _, it in found if it.get("type") == "binary"]
+        nested = [*self.levels]
+        nested += [n for n, _, it in found if it.get("type") == "nested" and n not in self.levels]
+        _check_places({name: it for name, _, it in found}, nested)
+        keys = "analyzer", "search_analyzer"
+        analyzers = self.analysis.specs({it[k] for it in fields.values() for k in keys if k in it})
+        is_first = (
+            not nested
+            and not analyzers
+            and all(map(field_types.is_of_first_format, fields.values()))
+        )
         return Definition(
             {
+                **({} if is_first else {"format": 2, "nested": nested, "analyzers": analyzers}),
                 "fields": list(fields.values()),
                 "objects": [name for name, is_enabled in objects if is_enabled],
                 "ignored": [name for name, is_enabled in objects if not is_enabled],
@@ -197,7 +277,7 @@ class Definition:
         """Whether an unmapped path gets a field. Raises a 400 if the mapping forbids the path."""
         node, mode, parent = self.mappings, self.mappings.get("dynamic", "true"), "_doc"
         for part in path.split("."):
-            if "type" in node:
+            if not is_object(node):
                 raise bad_mapping(f"cannot add [{path}]: field [{parent}] is not an object")
             if part not in node.get("properties", ()):
                 if mode == "strict":
@@ -286,10 +366,13 @@ def _merge_property(siblings: Json, mapping: object, path: tuple[str, ...]) -> N
     if name in _METADATA:
         raise bad_mapping(f"Field [{name}] is a metadata field and cannot be added")
     given = values.members(mapping, name)
-    kind = values.text(given.get("type", "object"), "type")
+    # A later mapping may add properties to a nested object without repeating its type.
+    kind = values.text(
+        given.get("type", "nested" if old and old.get("type") == "nested" else "object"), "type"
+    )
     if old is not None and (was := old.get("type", "object")) != kind:
         raise illegal(f"mapper [{name}] cannot be changed from type [{was}] to [{kind}]")
-    if kind != "object":
+    if kind not in ("object", "nested"):
         siblings[path[-1]] = _merged_field(old, given, name)
         return
     values.members(given, name, _OF_OBJECTS)
@@ -297,71 +380,65 @@ def _merge_property(siblings: Json, mapping: object, path: tuple[str, ...]) -> N
     if old is not None and old.get("enabled", True) != is_enabled:
         raise illegal(f"the [enabled] parameter of [{name}] cannot be changed")
     node = siblings.setdefault(path[-1], {} if is_enabled else {"enabled": False})
+    if kind == "nested":
+        node["type"] = kind
     _merge_object(node, given, path)
+
+
+def _check_null_value(name: str, mapping: Json) -> None:
+    if mapping["type"] == "geo_point":
+        geo.point(mapping["null_value"], "null_value")
+        return
+    format_ = date_format(mapping.get("format", DEFAULT_FORMAT.source))
+    Field(name, 0, core_type(mapping["type"]), format_, mapping=mapping).convert(
+        mapping["null_value"], int
+    )
+
+
+def _check_places(found: Mapping[str, Json], nested: list[str]) -> None:
+    """Check what depends on the nested objects above a field."""
+    if len(nested) > NESTED_MAX:
+        raise illegal(f"Limit of nested fields [{NESTED_MAX}] has been exceeded")
+    for name, it in found.items():
+        above = {path for path in nested if name.startswith(f"{path}.")}
+        if above and core_type(it.get("type", "")) == "vector":
+            raise unsupported(f"the vector field [{name}] within a nested object")
+        for target in it.get("copy_to", ()):
+            is_inside = any(target.startswith(f"{path}.") for path in nested if path not in above)
+            is_field = target not in found or found[target].get("type") in PARAMETERS
+            if is_inside or not is_field or not all(target.split(".")):
+                raise illegal(f"[{name}] cannot be copied to [{target}]")
 
 
 def _merged_field(old: Json | None, given: Json, name: str) -> Json:
     kind = values.text(given.get("type"), f"{name}.type")
-    if kind in _UNINDEXED:
-        values.members(given, name, (*_COMMON, *_UNINDEXED[kind]))
+    if kind in UNINDEXED:
+        values.members(given, name, (*_COMMON, *UNINDEXED[kind]))
         if kind == "alias":
             values.text(given.get("path"), f"{name}.path")
-        return {key: _parameter(key, value) for key, value in given.items()}
-    if kind not in _PARAMETERS:
+        return {key: read_parameter(key, value) for key, value in given.items()}
+    if kind not in PARAMETERS:
         raise bad_mapping(f"unknown or unsupported type [{values.shown(kind)}] of field [{name}]")
-    values.members(given, name, (*_COMMON, *_OF_INDEXED, *_PARAMETERS[kind]))
-    new = {key: _parameter(key, value) for key, value in given.items() if key != "fields"}
+    values.members(given, name, (*_COMMON, *field_types.OF_INDEXED, *PARAMETERS[kind]))
+    new = {key: read_parameter(key, value) for key, value in given.items() if key != "fields"}
     if new.get("null_value") is not None:
-        format_ = date_format(new.get("format", DEFAULT_FORMAT.source))
-        Field(name, 0, core_type(kind), format_).convert(new["null_value"], int)
-    for key in ("type", *_PARAMETERS[kind]) if old else ():
+        _check_null_value(name, new)
+    for key in ("type", *PARAMETERS[kind]) if old else ():
         if old and key != "search_analyzer" and old.get(key) != new.get(key):
             raise illegal(f"Mapper for [{name}] conflicts: cannot update parameter [{key}]")
     others = dict((old or {}).get("fields", {}))
     for suffix, other in values.members(given.get("fields", {}), "fields").items():
-        is_plain = "fields" not in values.members(other, suffix)
+        is_plain = not values.members(other, suffix).keys() & ("fields", "copy_to")
         if (
             "." in suffix
             or not suffix.strip()
             or not is_plain
-            or other.get("type") in [*_UNINDEXED]
+            or other.get("type") in [*UNINDEXED, "dense_vector", "knn_vector"]
+            or core_type(kind) == "vector"
         ):
             raise bad_mapping(f"invalid multi-field [{values.shown(suffix)}] of [{name}]")
         others[suffix] = _merged_field(others.get(suffix), other, f"{name}.{suffix}")
     return new | ({"fields": others} if others else {})
-
-
-def _parameter(key: str, value: object) -> object:
-    match key:
-        case "analyzer" | "search_analyzer":
-            return values.choice(value, key, ANALYZERS)
-        case "index" | "doc_values" | "store" | "eager_global_ordinals":
-            return values.boolean(value, key)
-        case _ if key in _FIXED:
-            return values.choice(value, key, [str(_FIXED[key]).lower()]) == "true"
-        case "ignore_above":
-            return values.integer(value, key)
-        case "format":
-            return date_format(values.text(value, key)).source
-        case "meta":
-            return {name: values.text(it, name) for name, it in values.members(value, key).items()}
-        case _:
-            return value
-
-
-def core_type(kind: str) -> str:
-    """Return the core's name for a type."""
-    return "long" if kind in _BITS else kind
-
-
-def _for_core(path: str, mapping: Json) -> Json:
-    kind = mapping["type"]
-    own = {key: mapping[key] for key in _PARAMETERS[kind] if key in mapping}
-    if "format" in own:
-        own["formats"] = date_format(own.pop("format")).for_core()
-    if kind in _BITS:
-        own |= {"min": -(1 << _BITS[kind] - 1), "max": (1 << _BITS[kind] - 1) - 1}
-    return {"path": path, "type": core_type(kind), **own}
 
 
 def shown(node: Json) -> Json:

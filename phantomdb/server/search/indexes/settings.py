@@ -4,7 +4,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import illegal, unsupported
+from phantomdb.server.search.analysis.options import WORDS_MAX
+from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.values import Json
 
 SHARDS_MAX = 256
@@ -28,9 +29,9 @@ def _interval(value: object, name: str) -> str:
     return text
 
 
-def _names(value: object, name: str) -> object:
-    names = [values.text(it, name) for it in values.one_or_many(value, name, _DEFAULT_FIELDS_MAX)]
-    return names if isinstance(value, list) else names[0]
+def _texts(most: int, value: object, name: str) -> object:
+    texts = [values.text(it, name) for it in values.one_or_many(value, name, most)]
+    return texts if isinstance(value, list) else texts[0]
 
 
 _READERS: dict[str, Callable[[object, str], object]] = {
@@ -41,8 +42,15 @@ _READERS: dict[str, Callable[[object, str], object]] = {
     "blocks.write": _flag,
     "max_result_window": partial(_integer, 1, values.INT_MAX),
     "mapping.total_fields.limit": partial(_integer, 0, values.INT_MAX),
-    "query.default_field": _names,
+    "query.default_field": partial(_texts, _DEFAULT_FIELDS_MAX),
+    "max_ngram_diff": partial(_integer, 0, values.INT_MAX),
+    "knn": _flag,
 }
+
+
+def is_fixed(name: str) -> bool:
+    """Whether a setting cannot be changed once its index exists."""
+    return name.startswith("analysis.") or name in (*DEFAULTS, "max_ngram_diff")
 
 
 def read_settings(given: object) -> Json:
@@ -50,9 +58,8 @@ def read_settings(given: object) -> Json:
     settings: Json = {}
     for name, value in _flattened(given, "", 0):
         if name.startswith("analysis."):
-            raise unsupported(
-                f"the setting [index.{values.shown(name)}]", "use a built-in analyzer"
-            )
+            settings[name] = None if value is None else _texts(WORDS_MAX, value, name)
+            continue
         if name not in _READERS:
             raise illegal(f"unknown or unsupported setting [index.{values.shown(name)}]")
         settings[name] = DEFAULTS.get(name) if value is None else _READERS[name](value, name)

@@ -156,7 +156,8 @@ def _define(index: str, layers: Iterable[Json]) -> Definition:
 def _overlay(under: Any, over: Any, depth: int) -> Any:
     """Merge two mappings: objects are joined, and a field replaces another of its name."""
     are_objects = all(
-        isinstance(it, dict) and it.get("type", "object") == "object" for it in (under, over)
+        isinstance(it, dict) and it.get("type") in (None, "object", "nested")
+        for it in (under, over)
     )
     if not are_objects or depth > DEPTH_MAX:
         return over

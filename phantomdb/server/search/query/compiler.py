@@ -1,12 +1,22 @@
 """Reads the query language, and compiles it for one index."""
 
 import base64
-from collections.abc import Callable, Sequence
-from typing import ClassVar
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import ClassVar, NamedTuple, Self
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import illegal, malformed, unsupported
-from phantomdb.server.search.query import query_string, simple_query_string, words
+from phantomdb.server.search.errors import illegal, malformed, misfit, unsupported
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.query import (
+    functions,
+    patterns,
+    query_string,
+    simple_query_string,
+    spatial,
+    words,
+)
 from phantomdb.server.search.query.leaves import (
     ALL,
     CLAUSES_MAX,
@@ -24,19 +34,66 @@ from phantomdb.server.search.values import Json
 
 _OCCURS = ("must", "filter", "should", "must_not")
 _OF_PHRASE = ("query", "boost", "analyzer", "slop", "zero_terms_query")
+_OF_FUZZY = ("fuzziness", "prefix_length", "max_expansions")
 _OF_MATCH = (
     *("query", "boost", "analyzer", "lenient", "operator", "minimum_should_match"),
-    *("zero_terms_query", "fuzziness", "prefix_length", "max_expansions", *words.UNUSED),
+    *(
+        "zero_terms_query",
+        "fuzzy_transpositions",
+        "auto_generate_synonyms_phrase_query",
+        *_OF_FUZZY,
+    ),
 )
 _OF_RANGE = ("gt", "gte", "lt", "lte", "from", "to", "include_lower", "include_upper")
 _OF_PATTERNS = ("value", "boost", "case_insensitive", "rewrite")
 
 
+class InnerHits(NamedTuple):
+    """A `nested` query whose matching objects the hits show. `query` is in the core's form."""
+
+    path: str
+    level: int
+    query: Json
+    options: object
+
+
+@dataclass(frozen=True, slots=True)
+class Ranked:
+    """A query for given documents: for each index, their ids and scores."""
+
+    hits: dict[str, list[tuple[str, float]]]
+
+    @classmethod
+    def of(cls, scores: Mapping[tuple[str, str], float]) -> Self:
+        """Take the score for each index and id."""
+        hits: dict[str, list[tuple[str, float]]] = {}
+        for (index, document_id), score in scores.items():
+            hits.setdefault(index, []).append((document_id, score))
+        return cls(hits)
+
+
 class Compiler(Leaves):
     """Compiles the queries of one request for one index."""
 
+    def __init__(self, index: str, definition: Definition, now_ms: Callable[[], int]) -> None:
+        super().__init__(index, definition, now_ms)
+        #: The nested object whose documents the current query matches.
+        self.path = ""
+        self.inner_hits: list[InnerHits] = []
+
+    @contextmanager
+    def within(self, path: str) -> Iterator[None]:
+        """Compile for the documents of a nested object."""
+        outer, self.path = self.path, path
+        try:
+            yield
+        finally:
+            self.path = outer
+
     def compile(self, query: object) -> Json:
         """Return the core's form of a query; raises a 400."""
+        if isinstance(query, Ranked):
+            return {"type": "scored", "hits": query.hits.get(self.index, [])}
         name, body = values.only_member(query, "query")
         if name not in self._QUERIES:
             raise malformed(f"unknown or unsupported query [{values.shown(name)}]")
@@ -62,16 +119,38 @@ class Compiler(Leaves):
 
     def _prefix(self, body: object) -> tuple[Json, Json]:
         name, options = _of_field(body, "prefix", "value", _OF_PATTERNS)
-        return self.prefix(name, values.text(options["value"], "value")), options
+        text = values.text(options["value"], "value")
+        if values.flag(options, "case_insensitive"):
+            return self.wildcard(name, patterns.escaped(text) + "*", ignores_case=True), options
+        return self.prefix(name, text), options
 
     def _wildcard(self, body: object) -> tuple[Json, Json]:
         name, given = values.only_member(body, "wildcard")
         main = "wildcard" if isinstance(given, dict) and "wildcard" in given else "value"
         name, options = _of_field(body, "wildcard", main, (*_OF_PATTERNS, main))
-        return self.wildcard(name, checked_text(options[main])), options
+        ignores_case = values.flag(options, "case_insensitive")
+        return self.wildcard(name, checked_text(options[main]), ignores_case=ignores_case), options
+
+    def _regexp(self, body: object) -> tuple[Json, Json]:
+        known = (*_OF_PATTERNS, "flags", "max_determinized_states")
+        name, options = _of_field(body, "regexp", "value", known)
+        text, flags = checked_text(options["value"]), options.get("flags")
+        pattern = patterns.of_regexp(
+            text, flags, ignores_case=values.flag(options, "case_insensitive")
+        )
+        return self.pattern(name, pattern), options
+
+    def _fuzzy(self, body: object) -> tuple[Json, Json]:
+        name, options = _of_field(
+            body, "fuzzy", "value", ("value", "boost", "transpositions", *_OF_FUZZY)
+        )
+        return self.fuzzy(name, checked_text(options["value"]), options), options
 
     def _term(self, body: object) -> tuple[Json, Json]:
         name, options = _of_field(body, "term", "value", ("value", "boost", "case_insensitive"))
+        if values.flag(options, "case_insensitive"):
+            pattern = patterns.escaped(checked_text(options["value"]))
+            return self.wildcard(name, pattern, ignores_case=True), options
         return self.equal(name, options["value"]), options
 
     def _terms_query(self, body: object) -> tuple[Json, Json]:
@@ -99,9 +178,17 @@ class Compiler(Leaves):
         name, options = _of_field(body, "match_phrase", "query", _OF_PHRASE)
         return self._words("phrase", name, options), options
 
+    def _phrase_prefix(self, body: object) -> tuple[Json, Json]:
+        name, options = _of_field(
+            body, "match_phrase_prefix", "query", (*_OF_PHRASE, "max_expansions")
+        )
+        return self._words("phrase_prefix", name, options), options
+
+    def _bool_prefix(self, body: object) -> tuple[Json, Json]:
+        name, options = _of_field(body, "match_bool_prefix", "query", _OF_MATCH)
+        return self._words("bool_prefix", name, options), options
+
     def _words(self, kind: str, name: str, options: Json) -> Json:
-        if options.get("fuzziness") not in (None, 0, "0"):
-            raise unsupported("[fuzziness]")
         compiled, given = self.text(kind, name, options), options.get("zero_terms_query", "none")
         takes_all = values.choice(given, "zero_terms_query", ("none", "all")) == "all"
         return ALL if takes_all and not self.has_terms(name, options) else compiled
@@ -110,14 +197,20 @@ class Compiler(Leaves):
         known = (*_OF_MATCH, "slop", "fields", "type", "tie_breaker")
         options = values.members(body, "multi_match", known)
         values.required(options, "query", "multi_match")
-        kind = values.choice(options.get("type", "best_fields"), "type", words.KINDS)
+        kind = values.choice(
+            options.get("type", "best_fields"),
+            "type",
+            (*words.KINDS, "phrase_prefix", "bool_prefix"),
+        )
         boosts, is_all = self.boosts(options.get("fields"))
         options = {"lenient": is_all} | options
         self.count(len(boosts))
-        each = "phrase" if kind == "phrase" else "match"
+        each = "match" if kind.endswith("_fields") else kind
         self._words(each, "", options)  # Validates the options even if no field matches.
         queries = [boosted(self._words(each, name, options), it) for name, it in boosts.items()]
-        return best(queries, options.get("tie_breaker", int(kind == "most_fields"))), options
+        return best(
+            queries, options.get("tie_breaker", int(kind in ("most_fields", "bool_prefix")))
+        ), options
 
     def _query_string(self, body: object) -> tuple[Json, Json]:
         options = values.members(body, "query_string", query_string.OPTIONS)
@@ -162,6 +255,45 @@ class Compiler(Leaves):
         clauses = {occur: self._each(options.get(occur)) for occur in _OCCURS}
         return boolean(clauses, options.get("minimum_should_match")), options
 
+    def _nested(self, body: object) -> tuple[Json, Json]:
+        known = ("path", "query", "score_mode", "ignore_unmapped", "inner_hits", "boost")
+        options = values.members(body, "nested", known)
+        path = values.text(values.required(options, "path", "nested"), "path")
+        modes = ("avg", "sum", "max", "min", "none")
+        mode = values.choice(options.get("score_mode", "avg"), "score_mode", modes)
+        with self.within(path):
+            query = self.compile(values.required(options, "query", "nested"))
+        if (level := self.definition.levels.get(path)) is None:
+            if values.flag(options, "ignore_unmapped"):
+                return NONE, options
+            raise misfit(
+                f"failed to find nested object under path [{path}]", "query_shard_exception"
+            )
+        if "inner_hits" in options:
+            if self.path:
+                raise unsupported(
+                    "[inner_hits] within a nested query", "name the whole path instead"
+                )
+            self.inner_hits.append(InnerHits(path, level, query, options["inner_hits"]))
+        own = {"level": level, "query": query, "mode": None if mode == "none" else mode}
+        return {"type": "nested", **own}, options
+
+    def _function_score(self, body: object) -> tuple[Json, Json]:
+        options = values.members(body, "function_score", functions.OPTIONS)
+        return functions.compile_query(self, options, self.compile), {}
+
+    def _geo_distance(self, body: object) -> tuple[Json, Json]:
+        options = values.members(body, "geo_distance")
+        return spatial.in_circle(self, options), options
+
+    def _geo_bounding_box(self, body: object) -> tuple[Json, Json]:
+        options = values.members(body, "geo_bounding_box")
+        return spatial.in_box(self, options), options
+
+    def _knn(self, body: object) -> tuple[Json, Json]:
+        options = spatial.read_knn(body)
+        return spatial.nearest(self, options, self.compile), options
+
     def _each(self, given: object) -> list[Json]:
         queries = [] if given is None else values.one_or_many(given, "clauses", CLAUSES_MAX)
         return [self.compile(it) for it in queries]
@@ -187,6 +319,15 @@ class Compiler(Leaves):
         "boosting": _boosting,
         "wrapper": _wrapper,
         "bool": _bool,
+        "regexp": _regexp,
+        "fuzzy": _fuzzy,
+        "match_phrase_prefix": _phrase_prefix,
+        "match_bool_prefix": _bool_prefix,
+        "nested": _nested,
+        "function_score": _function_score,
+        "geo_distance": _geo_distance,
+        "geo_bounding_box": _geo_bounding_box,
+        "knn": _knn,
     }
 
 
@@ -199,6 +340,5 @@ def _of_field(body: object, query: str, main: str, known: Sequence[str]) -> tupl
     name, given = values.only_member(body, query)
     options = values.members(given if isinstance(given, dict) else {main: given}, query, known)
     values.scalar(values.required(options, main, query), main)
-    values.choice(options.get("case_insensitive", False), "case_insensitive", ["false"])
     values.choice(options.get("rewrite", "constant_score"), "rewrite", ["constant_score"])
     return name, options

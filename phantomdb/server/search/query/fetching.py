@@ -4,14 +4,14 @@ All three are taken from `_source`. A value that breaks the mapping is left out,
 """
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
-from phantomdb.server.search import values
+from phantomdb.server.search import geo, values
 from phantomdb.server.search.dates import DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, misfit
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Field
@@ -20,6 +20,8 @@ from phantomdb.server.search.values import Json
 
 KEYS = ("stored_fields", "fields", "docvalue_fields")
 _VALUE_BYTES = 80
+#: The types whose values are objects or arrays.
+_WHOLE = ("geo_point", "vector")
 
 
 class Wanted(NamedTuple):
@@ -75,44 +77,64 @@ class Fetch:
 
 async def fetch(source: str, columns: Mapping[str, Column], pacer: Pacer) -> Json:
     """Return the `fields` of a hit."""
-    by_path: dict[str, list[object]] = {it.field.path: [] for it in columns.values()}
+    by_path: dict[str, list[object]] = {
+        path: [] for it in columns.values() for path in it.field.sources
+    }
+    whole = {
+        path for it in columns.values() if it.field.type in _WHOLE for path in it.field.sources
+    }
     with suppress(ValueError, RecursionError):  # Only SQL can store such a document.
-        for path, value in _leaves(json.loads(source), ""):
+        for path, value in leaves_of(json.loads(source), "", whole):
             if path in by_path:
                 by_path[path].append(value)
             await pacer.pause()
     shown = {}
     for name, column in columns.items():
-        found = []
-        for given in by_path[column.field.path]:
-            charge(_VALUE_BYTES + (len(given) if isinstance(given, str) else 0))
+        found: list[Any] = []
+        for given in (it for path in column.field.sources for it in by_path[path]):
+            charge(
+                _VALUE_BYTES
+                + (len(given) if isinstance(given, str) else 0)
+                + (_VALUE_BYTES * len(given) if isinstance(given, list) else 0)
+            )
             if (value := _indexed(column.field, given)) is not None:
                 found.append(value)
             await pacer.pause()
         if column.is_sorted:
             found = sorted(set(found) if column.field.is_string else found)
         if found:
-            shown[name] = [_shown(column, it) for it in found]
+            shown[name] = (
+                found[0] if column.field.type == "vector" else [_shown(column, it) for it in found]
+            )
     return shown
 
 
-def _leaves(value: object, path: str) -> Iterator[tuple[str, object]]:
-    if isinstance(value, dict):
+def leaves_of(
+    value: object, path: str = "", whole: Container[str] = ()
+) -> Iterator[tuple[str, object]]:
+    """Yield the values of a document by path. A point or vector at a `whole` path is one."""
+    if isinstance(value, dict) and path not in whole:
         for name, inner in value.items():
-            yield from _leaves(inner, f"{path}.{name}" if path else name)
-    elif isinstance(value, list):
+            yield from leaves_of(inner, f"{path}.{name}" if path else name, whole)
+    elif isinstance(value, list) and not (
+        path in whole and value and isinstance(value[0], int | float)
+    ):
         for inner in value:
-            yield from _leaves(inner, path)
+            yield from leaves_of(inner, path, whole)
     else:
         yield path, value
 
 
-def _indexed(field: Field, given: object) -> str | int | float | None:
+def _indexed(field: Field, given: object) -> Any:
     value = field.mapping.get("null_value") if given is None else given
     with suppress(SearchError):
+        if field.type == "geo_point":
+            return {"type": "Point", "coordinates": [*geo.point(value, field.name).values()][::-1]}
+        if field.type == "vector":
+            return value if isinstance(value, list) else None
         converted = field.convert("false" if (field.type, value) == ("boolean", "") else value, int)
         if not isinstance(converted, str):
-            return converted if field.is_real else int(converted)
+            return field.rounded(converted) if field.is_real else int(converted)
         if len(converted.encode("utf-16-le", "replace")) <= 2 * field.mapping.get(
             "ignore_above", values.INT_MAX
         ):
@@ -129,4 +151,4 @@ def _shown(column: Column, value: str | float) -> object:
         case "float" if not column.is_sorted:
             return values.shortest_single(float(value))
         case _:
-            return value
+            return column.field.show(value)

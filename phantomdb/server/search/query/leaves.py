@@ -12,9 +12,11 @@ from contextlib import contextmanager
 from datetime import UTC
 
 from phantomdb.server.search import values
+from phantomdb.server.search.analysis.analyzers import Analyzer
 from phantomdb.server.search.dates import date_format, zone_of
-from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit, unsupported
-from phantomdb.server.search.indexes.mapping import ANALYZERS, FIELDS_MAX, Field
+from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit
+from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
+from phantomdb.server.search.query import patterns
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
 DEPTH_MAX = 20
@@ -30,34 +32,21 @@ _MINIMUM = re.compile(r"(-?)([0-9]{1,6})(%?)")
 #: Literal text with escapes, and the stars that end it.
 _PREFIX_PATTERN = re.compile(r"((?:[^*?\\]|\\.)*+)(\**)", re.DOTALL)
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
-#: For each analyzer, what a text must contain to give a term.
-_TERM = {
-    "standard": re.compile(r"[^\W_]"),
-    "simple": re.compile(r"[^\W\d_]"),
-    "whitespace": re.compile(r"\S"),
-    "keyword": re.compile(""),
-    "english": re.compile(
-        r"(?<![^\W_])(?!(?:a|an|and|are|as|at|be|but|by|for|if|in|into|is|it|no|not|of|on|or|such"
-        r"|that|the|their|then|there|these|they|this|to|was|will|with)(?![^\W_]))[^\W_]",
-        re.IGNORECASE,
-    ),
-}
+_FUZZINESS = re.compile(r"([012])(?:\.0)?|auto(?::([0-9]{1,3}),([0-9]{1,3}))?")
+#: A pattern is compiled to a table, which costs as much as this many further clauses.
+_PATTERN_CLAUSES = 3
 
 
 class Leaves:
     """The fields of one index, as the queries of one request use them."""
 
-    def __init__(
-        self,
-        index: str,
-        fields: Mapping[str, Field],
-        now_ms: Callable[[], int],
-        default_fields: Sequence[str] = ("*",),
-    ) -> None:
+    def __init__(self, index: str, definition: Definition, now_ms: Callable[[], int]) -> None:
         self.index = index
-        self.fields = fields
+        self.definition = definition
+        self.fields = definition.fields
         self.now_ms = now_ms
-        self.default_fields = default_fields
+        #: The compiled filters of the aliases by which the request names the index.
+        self.alias_filters: list[Json] = []
         self._depth = self._clauses = self._terms = 0
 
     def count(self, clauses: int) -> None:
@@ -92,7 +81,9 @@ class Leaves:
 
         The boosts of several patterns that select one field are multiplied.
         """
-        listed = values.one_or_many(given or [*self.default_fields], "fields", FIELDS_MAX)
+        listed = values.one_or_many(
+            given or [*self.definition.default_fields], "fields", FIELDS_MAX
+        )
         patterns = dict(values.text(it, "fields").partition("^")[::2] for it in listed)
         boosts: dict[str, float] = {}
         for pattern, boost in patterns.items():
@@ -109,34 +100,53 @@ class Leaves:
         tests = [{"type": "exists", "field": it.position} for it in fields]
         return tests[0] if len(tests) == 1 else constant(either(tests))
 
+    def _with_terms(self, name: str, query: str) -> Field | None:
+        field = self.fields.get(name)
+        if field is None:
+            _unmapped(name, query)
+        elif not field.has_terms:
+            reason = f"[{query}] needs text, but [{name}] is [{field.mapping['type']}]"
+            raise misfit(reason, "query_shard_exception")
+        return field
+
     def prefix(self, name: str, prefix: str) -> Json:
         """Match the terms that begin with a text."""
         if name == "_index":
             return ALL if self.index.startswith(prefix) else NONE
-        field = self.fields.get(name)
-        if field is None:
-            return _unmapped(name, "prefix")
-        if not field.is_string:
-            reason = f"a prefix needs a keyword or text field, but [{name}] is [{field.type}]"
-            raise misfit(reason, "query_shard_exception")
-        return {"type": "prefix", "field": field.position, "value": prefix}
+        if (field := self._with_terms(name, "prefix")) is None:
+            return NONE
+        return {"type": "prefix", "field": field.position, "value": field.convert(prefix, int)}
 
-    def wildcard(self, name: str, pattern: str) -> Json:
-        """Match the terms of a pattern. The core can only find those with a common prefix."""
-        found = _PREFIX_PATTERN.fullmatch(pattern)
-        if found is None:
-            shown = values.shown(pattern)
-            raise unsupported(f"the wildcard pattern [{shown}]", "only a final * is")
-        text = unescaped(found[1])
-        if not found[2]:
-            return constant(self.equal(name, text))
-        return self.prefix(name, text) if text else self.exists(name)
+    def wildcard(self, name: str, pattern: str, *, ignores_case: bool = False) -> Json:
+        """Match the terms of a pattern with `*` and `?`."""
+        if not ignores_case and (found := _PREFIX_PATTERN.fullmatch(pattern)):
+            text = unescaped(found[1])
+            if not found[2]:
+                return constant(self.equal(name, text))
+            return self.prefix(name, text) if text else self.exists(name)
+        if (field := self.fields.get(name)) and field.normalizer:
+            pattern = patterns.normalized(pattern, field.normalizer.normalize)
+        return self.pattern(name, patterns.of_wildcard(pattern, ignores_case=ignores_case))
+
+    def pattern(self, name: str, pattern: str) -> Json:
+        """Match the terms of a regular expression in the core's syntax."""
+        self.count(_PATTERN_CLAUSES)
+        field = self._with_terms(name, "wildcard or regexp")
+        return {"type": "pattern", "field": field.position, "pattern": pattern} if field else NONE
+
+    def fuzzy(self, name: str, word: str, options: Json) -> Json:
+        """Match the terms that are spelled like a word, which is not analyzed."""
+        fuzziness = _read_fuzziness({"fuzziness": "auto"} | options)
+        if (field := self._with_terms(name, "fuzzy")) is None:
+            return NONE
+        own = {"field": field.position, "text": field.convert(word, int), "fuzziness": fuzziness}
+        return {"type": "fuzzy", "analyzer": {"tokenizer": {"type": "keyword"}}, **own}
 
     def equal(self, name: str, value: object) -> Json:
         """Match one value. A date stands for all instants that begin with it."""
         field = self.fields.get(name)
-        if field and field.is_string:
-            return {"type": "term", "field": field.position, "value": values.text(value, name)}
+        if field and field.has_terms:
+            return {"type": "term", "field": field.position, "value": field.convert(value, int)}
         if field and field.type == "date":
             return self.between(name, {"gte": value, "lte": value}, {})
         return self.any_of(name, [value])
@@ -147,12 +157,17 @@ class Leaves:
         if self._terms > TERMS_MAX:
             raise illegal(f"a request has at most {TERMS_MAX} values in [terms] and [ids] queries")
         field = self.fields.get(name)
+        if field and field.is_address:
+            return self._any_address(field, given)
         if field is None or field.is_string:
             texts = [it if type(it) is str else values.text(it, name) for it in given]
             if name == "_id":
                 return {"type": "ids", "ids": texts}
             if field is None:
                 return ALL if name == "_index" and self.index in texts else NONE
+            if field.normalizer:
+                self.count(len(texts) // 256)  # Normalizing is work.
+                texts = [field.normalizer.normalize(it) for it in texts]
             return {"type": "terms", "field": field.position, "values": texts}
         if field.type == "date":
             return self._any_date(field, given)
@@ -162,7 +177,22 @@ class Leaves:
         ]
         if not field.is_real:
             numbers = [it for it in numbers if type(it) is int and LONG_MIN <= it <= LONG_MAX]
-        return {"type": "terms", "field": field.position, "values": numbers}
+        return {
+            "type": "terms",
+            "field": field.position,
+            "values": [*map(field.rounded, numbers)] if field.is_real else numbers,
+        }
+
+    def _any_address(self, field: Field, given: Sequence[object]) -> Json:
+        self.count(len(given) // 64)  # Parsing an address costs as much as many other values.
+        spans = [address_span(values.text(it, field.name), takes_network=True) for it in given]
+        own: Json = {"field": field.position}
+        networks = [
+            {"type": "range", "gte": low, "lte": high, **own} for low, high in spans if low != high
+        ]
+        self.count(len(networks))
+        exact = {"type": "terms", "values": [low for low, high in spans if low == high], **own}
+        return constant(either([exact, *networks]))
 
     def _any_date(self, field: Field, given: Sequence[object]) -> Json:
         self.count(len(given) // 16)  # Parsing a date costs as much as many other values.
@@ -198,36 +228,90 @@ class Leaves:
                 compiled[f"{key[:2]}e"] = LONG_MAX if whole > 0 else LONG_MIN
         return compiled
 
-    def analyzer_of(self, name: str, options: Json) -> str | None:
+    def analyzer_of(self, name: str, options: Json) -> Analyzer | None:
         """Return the analyzer of a query's text for a field; `None` if the text is one value."""
-        field, given = self.fields.get(name), options.get("analyzer")
-        chosen = None if given is None else values.choice(given, "analyzer", ANALYZERS)
-        if field is None or not field.is_string:
-            return None
-        if field.type == "keyword":
-            return chosen
-        return chosen or field.mapping.get(
-            "search_analyzer", field.mapping.get("analyzer", "standard")
+        field, given, analysis = (
+            self.fields.get(name),
+            options.get("analyzer"),
+            self.definition.analysis,
         )
+        # Without an index, the request is only validated, and any analyzer may exist.
+        chosen = (
+            None
+            if given is None or not self.index
+            else analysis.analyzer(values.text(given, "analyzer"))
+        )
+        if field is None or not field.has_terms:
+            return None
+        if field.type == "keyword" or chosen:
+            return chosen
+        default = "default_search" if analysis.defines("default_search") else "default"
+        own = field.mapping.get("search_analyzer") or field.mapping.get("analyzer") or default
+        return analysis.analyzer(own)
 
     def has_terms(self, name: str, options: Json) -> bool:
         """Whether the `query` of `options` is more than punctuation and stop words in a field."""
         analyzer = self.analyzer_of(name, options)
-        return not analyzer or bool(_TERM[analyzer].search(values.text(options["query"], "query")))
+        return not analyzer or bool(analyzer.tokens(checked_text(options["query"]), 1))
 
     def text(self, kind: str, name: str, options: Json) -> Json:
-        """Match the `query` of `options` as words or, if `kind` is `phrase`, as a phrase."""
+        """Match the `query` of `options` by `match`, `phrase`, `phrase_prefix` or `bool_prefix`."""
         text = checked_text(options["query"])
         operator = values.choice(options.get("operator", "or"), "operator", ("or", "and"))
         slop = values.integer(options.get("slop", 0), "slop")
         compiled = {"type": kind, "text": text, "all": operator == "and", "slop": slop}
         if options.get("minimum_should_match") is not None:
             compiled["minimum"] = _read_minimum(options["minimum_should_match"])[0]
-        if analyzer := self.analyzer_of(name, options):
-            return compiled | {"field": self.fields[name].position, "analyzer": analyzer}
-        if options.get("time_zone") and name in self.fields and self.fields[name].type == "date":
-            return leniently(options, self.between, name, {"gte": text, "lte": text}, options)
-        return leniently(options, self.equal, name, options["query"])
+        if not values.flag(options, "auto_generate_synonyms_phrase_query", default=True):
+            compiled["splits_synonyms"] = True
+        if kind == "phrase_prefix":
+            compiled["expansions"] = _expansions(options)
+        fuzziness, analyzer = _read_fuzziness(options), self.analyzer_of(name, options)
+        if fuzziness and kind.startswith("phrase"):
+            raise illegal("[fuzziness] cannot be used with a phrase")
+        if analyzer:
+            if fuzziness:
+                self.count(len(analyzer.tokens(text, CLAUSES_MAX)))
+                compiled |= {"type": kind.replace("match", "fuzzy"), "fuzziness": fuzziness}
+            return compiled | {"field": self.fields[name].position, "analyzer": analyzer.for_core}
+        return leniently(options, self._one_value, kind, name, options)
+
+    def _one_value(self, kind: str, name: str, options: Json) -> Json:
+        """Match a text in a field without an analyzer."""
+        field, text = self.fields.get(name), checked_text(options["query"])
+        if kind == "phrase_prefix" and field:
+            reason = (
+                f"a phrase prefix needs a text field, but [{name}] is [{field.mapping['type']}]"
+            )
+            raise misfit(reason, "query_shard_exception")
+        if kind == "bool_prefix":
+            return self.prefix(name, text)
+        if _read_fuzziness(options):
+            return self.fuzzy(name, text, options)
+        if options.get("time_zone") and field and field.type == "date":
+            return self.between(name, {"gte": text, "lte": text}, options)
+        return self.equal(name, options["query"])
+
+
+def _expansions(options: Json) -> int:
+    return values.integer(options.get("max_expansions", 50), "max_expansions", 1, CLAUSES_MAX)
+
+
+def _read_fuzziness(options: Json) -> Json | None:
+    """Return the core's form of `fuzziness` and its companions; `None` if it allows no edit."""
+    given = values.text(options.get("fuzziness") or 0, "fuzziness").lower()
+    if not (found := _FUZZINESS.fullmatch(given)):
+        raise illegal(f"[fuzziness] must be 0, 1, 2 or AUTO, but is [{values.shown(given)}]")
+    if found[1] == "0":
+        return None
+    fixed = {"1": [0, values.INT_MAX], "2": [0, 0]}.get(found[1])
+    transposes = options.get("transpositions", options.get("fuzzy_transpositions", True))
+    return {
+        "lengths": fixed or [int(found[2] or 3), int(found[3] or 6)],
+        "prefix_length": values.integer(options.get("prefix_length", 0), "prefix_length"),
+        "transposes": values.boolean(transposes, "transpositions"),
+        "expansions": _expansions(options),
+    }
 
 
 def leniently(options: Json, compile_: Callable[..., Json], *arguments: object) -> Json:

@@ -9,6 +9,7 @@ from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.indexes.mapping import Field
 from phantomdb.server.search.query import fetching, source
 from phantomdb.server.search.query.fetching import Fetch
+from phantomdb.server.search.query.highlighting import Style, read_highlight
 from phantomdb.server.search.query.sorting import Hit, Order
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.values import Json
@@ -18,7 +19,7 @@ WINDOW_MAX = 10_000
 INNER_WINDOW_MAX = 100
 KEYS = (
     *("from", "size", "sort", "_source", "track_scores", "version", "seq_no_primary_term"),
-    *("explain", *fetching.KEYS),
+    *("explain", "highlight", *fetching.KEYS),
 )
 #: How many hits are merged or formatted between two pauses.
 HITS_AT_ONCE = 256
@@ -33,6 +34,7 @@ class Page:
     order: Order = field(default_factory=Order)
     source: SourceFilter = field(default_factory=SourceFilter)
     fetch: Fetch = field(default_factory=Fetch)
+    highlight: tuple[Style, ...] = ()
     tracks_scores: bool = False
     shows_id: bool = True
     shows_version: bool = False
@@ -100,6 +102,7 @@ def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -
         order=Order.read(body["sort"]) if "sort" in body else Order(),
         source=wanted,
         fetch=Fetch.read(body),
+        highlight=read_highlight(body["highlight"]) if "highlight" in body else (),
         tracks_scores=values.flag(body, "track_scores"),
         shows_id=shows_id,
         shows_version=values.flag(body, "version"),

@@ -1,7 +1,7 @@
 """`query_string`: Lucene's classic syntax.
 
     query   (AND | OR)? (+ | - | NOT)? clause ..
-    clause  (field :)? (term | "phrase"~slop | [low TO high] | (query)) ^boost?
+    clause  (field :)? (term~edits | /regexp/ | "phrase"~slop | [low TO high] | (query)) ^boost?
 
 As in Lucene, operators have no precedence: each only changes the role of the clauses beside it.
 Words without an operator between them are analyzed together.
@@ -11,7 +11,7 @@ import re
 from typing import NamedTuple
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, illegal, unsupported
+from phantomdb.server.search.errors import SearchError, illegal
 from phantomdb.server.search.query import words
 from phantomdb.server.search.query.leaves import (
     ALL,
@@ -172,12 +172,16 @@ class _Parser:
         token = self.expect("(", "word", "bare", "pattern", "phrase", "range", "regexp")
         slop = self._take("slop")
         if token.kind == "regexp":
-            raise unsupported(f"the regular expression [/{values.shown(token.text)}/]")
+            return scope.regexp(token.text)
         if token.kind == "phrase":
             given = slop.text if slop and slop.text else scope.options.get("phrase_slop", 0)
             return scope.phrase(unescaped(token.text), int(values.number(given, "slop")))
-        if slop:
-            raise unsupported(f"the fuzzy term [{values.shown(token.text)}~]")
+        if slop and token.kind in ("(", "range"):
+            raise self._error("unexpected [~]")
+        if slop and token.kind != "pattern":
+            return scope.fuzzy(
+                unescaped(token.text), slop.text or scope.options.get("fuzziness", "auto")
+            )
         if token.kind == "(":
             with scope.leaves.nested():
                 compiled = self.query(scope)

@@ -21,13 +21,14 @@ TIMEOUT_MAX_S = 300.0
 #: The time after the timeout for building a reply from the shards that have answered.
 MERGE_S = 3.0
 _INNER_HITS_MAX = 10
+_KNN_MAX = 10
 _INDEX_BOOSTS_MAX = 256
 _KEYS = (
     *pages.KEYS,
     *("query", "post_filter", "search_after", "aggs", "aggregations", "min_score", "pit"),
-    *("timeout", "track_total_hits", "collapse", "indices_boost", "profile"),
+    *("timeout", "track_total_hits", "collapse", "indices_boost", "profile", "knn", "retriever"),
 )
-_ABSENT = ("highlight", "suggest", "knn", "rescore", "script_fields", "runtime_mappings", "slice")
+_ABSENT = ("suggest", "rank", "rescore", "script_fields", "runtime_mappings", "slice")
 #: The parameters that make a `query_string` query, with their names in it.
 OF_TEXT = {
     "q": "query",
@@ -35,7 +36,7 @@ OF_TEXT = {
     **{it: it for it in ("default_operator", "analyzer", "analyze_wildcard", "lenient")},
 }
 PARAMETERS = (
-    *(it for it in pages.KEYS if it != "fields"),
+    *(it for it in pages.KEYS if it not in ("fields", "highlight")),
     *(*source.PARAMETERS, *OF_TEXT, "timeout", "track_total_hits", "max_staleness"),
     *("typed_keys", "rest_total_hits_as_int", "allow_partial_search_results"),
 )
@@ -66,6 +67,9 @@ class Search(Page):
     """A validated request. Its queries are still JSON, since their meaning depends on a mapping."""
 
     query: object = field(default_factory=lambda: {"match_all": {}})
+    #: `retrieval` resolves these two into `query`.
+    knn: tuple[object, ...] = ()
+    retriever: object = None
     post_filter: object = None
     min_score: float | None = None
     #: Further conditions on the documents, such as those of a bucket.
@@ -98,13 +102,20 @@ class Search(Page):
         if "search_after" in body and (page.skip or "collapse" in body):
             raise illegal("[search_after] cannot be used with [from] or [collapse]")
         values.choice(body.get("profile", False), "profile", ["false"])
+        knn = values.one_or_many(body.get("knn", []), "knn", _KNN_MAX)
+        if "retriever" in body and body.keys() & ("query", "knn", "sort", "search_after"):
+            raise illegal(
+                "[retriever] cannot be used with [query], [knn], [sort] or [search_after]"
+            )
         flag = partial(values.flag, body)
         after, min_score, pit = body.get("search_after"), body.get("min_score"), body.get("pit")
         boosts = values.array(body.get("indices_boost", []), "indices_boost", _INDEX_BOOSTS_MAX)
         has_plain_total = flag("rest_total_hits_as_int")
         return cls(
             **page.options,
-            query=body.get("query", {"match_all": {}}),
+            query=body.get("query", {"match_none" if knn else "match_all": {}}),
+            knn=tuple(knn),
+            retriever=body.get("retriever"),
             post_filter=body.get("post_filter"),
             min_score=None if min_score is None else values.number(min_score, "min_score"),
             after=None if after is None else values.array(after, "search_after", KEYS_MAX + 1),

@@ -1,14 +1,14 @@
 """`simple_query_string`: a syntax for search boxes, in which no text is malformed.
 
-`+` and `|` join from left to right, `-` negates, and there are "phrases"~slop, prefixes* and
-parentheses. A sign that has no partner is skipped. `flags` turns signs into ordinary characters.
+`+` and `|` join from left to right, `-` negates, and there are "phrases"~slop, prefixes*,
+words~edits and parentheses. A sign that has no partner is skipped. `flags` turns signs into
+ordinary characters.
 """
 
 import re
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import unsupported
-from phantomdb.server.search.query import words
+from phantomdb.server.search.query import patterns, words
 from phantomdb.server.search.query.leaves import ALL, NONE, Leaves, boolean, checked_text
 from phantomdb.server.search.query.words import Words
 from phantomdb.server.search.values import Json
@@ -129,9 +129,9 @@ class _Parser:
             tilde = word.index(("~", True), 1)
             distance, word = _plain(word[tilde + 1 :]), word[:tilde]
             if not distance or (_SLOP.fullmatch(distance) and int(distance)):
-                raise unsupported(f"the fuzzy term [{values.shown(_plain(word))}~]")
+                return self._scope.fuzzy(_plain(word), min(int(distance or 2), 2))
         if len(word) > 1 and word[-1] == ("*", True):
-            return self._scope.pattern(re.sub(r"([*?\\])", r"\\\1", _plain(word[:-1])) + "*")
+            return self._scope.pattern(patterns.escaped(_plain(word[:-1])) + "*")
         return self._scope.match(_plain(word))
 
 

@@ -7,14 +7,15 @@ time append it, so that a page never ends in the middle of a tie.
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple, Self
 
 from phantomdb.core.pacing import Pacer
-from phantomdb.server.search import values
+from phantomdb.server.search import geo, values
 from phantomdb.server.search.dates import DateFormat, date_format
 from phantomdb.server.search.errors import illegal, misfit
-from phantomdb.server.search.indexes.mapping import INDEXED_TYPES, Field, core_type
+from phantomdb.server.search.indexes.field_types import PARAMETERS, core_type
+from phantomdb.server.search.indexes.mapping import Field
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
@@ -33,6 +34,8 @@ class Hit(NamedTuple):
     version: int
     seq_no: int
     source: str | None
+    #: For each of the request's `inner`, the offsets and the score of each matching object.
+    inner: Sequence[Any] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +56,8 @@ class SortKey:
     #: The field to assume in an index that lacks it, in which no document has a value.
     unmapped: Field | None = None
     format: DateFormat | None = None
+    #: For `_geo_distance`: the core's `origin` and `unit_m`. `name` is then that of its field.
+    distance: Json | None = None
 
     @property
     def is_field(self) -> bool:
@@ -68,18 +73,24 @@ class SortKey:
 
     def show(self, value: Any, field: Field | None) -> object:
         """Return a hit's value as the reply has it."""
+        if self.distance:
+            return "Infinity" if value is None else value
         if field is None:
             return value
         if value is None:
             return self.shown_missing(field)
         if field.type == "float":
             return values.shortest_single(value)
-        return self.format.show(value) if self.format and field.type == "date" else value
+        return (
+            self.format.show(value) if self.format and field.type == "date" else field.show(value)
+        )
 
     def read(self, value: object, compiler: Compiler) -> object:
         """Return a value of `search_after` in the core's terms."""
         if isinstance(value, _Exact):
             return value.value
+        if self.distance:
+            return None if value == "Infinity" else values.number(value, "search_after")
         if not self.is_field:
             read = values.number if self.name == "_score" else values.text
             return read(value, "search_after")
@@ -114,6 +125,11 @@ class SortKey:
                 return None
             reason = f"No mapping found for [{self.name}] in order to sort on"
             raise misfit(reason, "query_shard_exception", index=compiler.index)
+        if self.distance:
+            if field.type != "geo_point":
+                raise misfit(f"[_geo_distance] needs a geo_point field, which [{self.name}] is not")
+            own = {"field": field.position, "desc": self.is_descending, "max": self.takes_max}
+            return {"by": "distance", "missing_first": self.is_descending, **own, **self.distance}
         check_has_column(field)
         compiled = {"by": "field", "field": field.position, "desc": self.is_descending}
         if self.missing not in ("_first", "_last"):
@@ -127,6 +143,10 @@ def check_has_column(field: Field) -> None:
         raise misfit(
             f"Text fields cannot be sorted or aggregated. Use a keyword field instead of "
             f"[{field.name}], such as [{field.name}.keyword]."
+        )
+    if not field.has_column:
+        raise misfit(
+            f"the {field.mapping['type']} field [{field.name}] cannot be sorted or aggregated"
         )
 
 
@@ -216,13 +236,34 @@ class Order:
 
 def _unmapped(name: str, given: object) -> Field:
     kind = core_type(values.text(given, "unmapped_type"))
-    if kind == "text" or kind not in INDEXED_TYPES:
+    if kind not in PARAMETERS or not Field(name, -1, kind).has_column:
         kind = "double" if kind.endswith("_float") else "keyword"
     return Field(name, -1, kind)
 
 
+def _read_distance(options: Json) -> SortKey:
+    known = ("order", "mode", "unit", "distance_type", "ignore_unmapped")
+    name, origin = values.only_member(
+        {k: it for k, it in options.items() if k not in known}, "_geo_distance"
+    )
+    values.choice(options.get("distance_type", "arc"), "distance_type", ["arc"])
+    key = _read_key({"": {k: it for k, it in options.items() if k in ("order", "mode")}})
+    return replace(
+        key,
+        name=name,
+        missing="_first" if key.is_descending else "_last",
+        unmapped=Field(name, -1, "double") if values.flag(options, "ignore_unmapped") else None,
+        distance={
+            "origin": geo.point(origin, name),
+            "unit_m": geo.unit_m(options.get("unit", "m")),
+        },
+    )
+
+
 def _read_key(given: object) -> SortKey:
     name, options = (given, {}) if isinstance(given, str) else values.only_member(given, "sort")
+    if name == "_geo_distance":
+        return _read_distance(values.members(options, name))
     options = {"order": options} if isinstance(options, str) else options
     options = values.members(options, "sort", _OPTIONS)
     default = "desc" if name == "_score" else "asc"

@@ -7,26 +7,22 @@ finds cats.
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Self
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import unsupported
-from phantomdb.server.search.query.leaves import NONE, Leaves, best, boosted, leniently
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.query import patterns
+from phantomdb.server.search.query.leaves import NONE, Leaves, best, boosted, leniently, unescaped
 from phantomdb.server.search.values import Json
 
 KINDS = ("best_fields", "most_fields", "phrase")
-#: Options of fuzzy terms and synonyms. Those are refused, so these can change no result.
-UNUSED = (
-    *("fuzzy_transpositions", "fuzzy_prefix_length", "fuzzy_max_expansions", "fuzzy_rewrite"),
-    "auto_generate_synonyms_phrase_query",
-)
 OPTIONS = (
     *("query", "fields", "default_operator", "analyzer", "lenient", "minimum_should_match"),
-    *("analyze_wildcard", "quote_field_suffix", "boost", *UNUSED),
+    *("analyze_wildcard", "quote_field_suffix", "boost", "auto_generate_synonyms_phrase_query"),
+    *("fuzzy_transpositions", "fuzzy_prefix_length", "fuzzy_max_expansions"),
 )
-_LOWERCASING = ("standard", "simple", "english")
-#: A prefix that the analyzers which do not stem would only turn to lower case.
-_PLAIN_PREFIX = re.compile(r"[^\W_]*\*+")
+_PREFIX = re.compile(r"((?:[^*?\\]|\\.)++)\*", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +55,7 @@ class Words:
         """Whether there is one field, whose analyzer splits words."""
         names = list(self.boosts)
         analyzer = self.leaves.analyzer_of(names[0], self.options) if len(names) == 1 else None
-        return analyzer not in (None, "keyword")
+        return bool(analyzer and analyzer.splits)
 
     def within(self, pattern: str) -> Self:
         """Return the same for the fields that the query's text names."""
@@ -83,31 +79,60 @@ class Words:
         return replace(self, boosts=boosts)._text("phrase", options)  # noqa: SLF001
 
     def _text(self, kind: str, more: Json) -> Json | None:
-        options, leaves = self.options | more, self.leaves
+        options, leaves = self.options | more | {"fuzziness": None}, self.leaves
         if self.boosts and not any(leaves.has_terms(name, options) for name in self.boosts):
             return None
         return self._each(lambda name: leaves.text(kind, name, options))
 
+    def _normalized(self, name: str, text: str) -> str:
+        analyzer = self.leaves.analyzer_of(name, self.options)
+        return analyzer.normalize(text) if analyzer else text
+
     def pattern(self, pattern: str) -> Json:
-        """Match a wildcard pattern, in lower case where a field's terms are."""
+        """Match a wildcard pattern, with its characters changed as those of a field's terms."""
         analyzes = values.boolean(self.options.get("analyze_wildcard", False), "analyze_wildcard")
+        prefix = _PREFIX.fullmatch(pattern) if analyzes else None
+        if (
+            pattern != "*"
+            and pattern[0] in "*?"
+            and not values.flag(self.options, "allow_leading_wildcard", default=True)
+        ):
+            raise illegal(f"the pattern [{values.shown(pattern)}] cannot begin with a wildcard")
 
         def compile_(name: str) -> Json:
-            analyzer = self.leaves.analyzer_of(name, self.options)
-            is_plain = analyzer != "english" and _PLAIN_PREFIX.fullmatch(pattern)
-            if analyzes and analyzer in _LOWERCASING and pattern != "*" and not is_plain:
-                raise unsupported(f"[analyze_wildcard] for [{values.shown(pattern)}] in [{name}]")
-            own = pattern.lower() if analyzer in _LOWERCASING else pattern
-            return leniently(self.options, self.leaves.wildcard, name, own)
+            if prefix and self.leaves.analyzer_of(name, self.options):
+                own = self.options | {"query": unescaped(prefix[1])}
+                return self.leaves.text("bool_prefix", name, own)
+            normalized = patterns.normalized(pattern, partial(self._normalized, name))
+            return leniently(self.options, self.leaves.wildcard, name, normalized)
 
         return self._each(compile_)
+
+    def regexp(self, text: str) -> Json:
+        """Match a regular expression."""
+
+        def compile_(name: str) -> Json:
+            pattern = patterns.of_regexp(self._normalized(name, text))
+            return leniently(self.options, self.leaves.pattern, name, pattern)
+
+        return self._each(compile_)
+
+    def fuzzy(self, word: str, fuzziness: object) -> Json:
+        """Match the terms that are spelled like a word."""
+        names = ("transpositions", "prefix_length", "max_expansions")
+        own = {it: self.options[f"fuzzy_{it}"] for it in names if f"fuzzy_{it}" in self.options}
+        own["fuzziness"] = fuzziness
+        return self._each(
+            lambda name: leniently(
+                self.options, self.leaves.fuzzy, name, self._normalized(name, word), own
+            )
+        )
 
     def between(self, bounds: dict[str, str]) -> Json:
         """Match a range."""
 
         def compile_(name: str) -> Json:
-            is_lower = self.leaves.analyzer_of(name, self.options) in _LOWERCASING
-            own = {key: it.lower() if is_lower else it for key, it in bounds.items()}
+            own = {key: self._normalized(name, it) for key, it in bounds.items()}
             return leniently(self.options, self.leaves.between, name, own, self.options)
 
         return self._each(compile_)

@@ -6,7 +6,7 @@ from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import invalid
-from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.indexes.mapping import Definition, is_object
 from phantomdb.server.search.rest.calls import OF_PATTERNS, PATTERNS_MAX, Call, Router
 from phantomdb.server.search.values import Json
 
@@ -33,7 +33,7 @@ def _capabilities(definition: Definition, patterns: list[str]) -> dict[str, _Cap
     found, properties = {}, definition.properties
     for name in values.select(patterns, properties.keys() | _METADATA.keys()):
         if field := definition.fields.get(name):
-            found[name] = field.mapping["type"], True, field.type != "text"
+            found[name] = field.mapping["type"], True, field.has_column
         else:
             found[name] = _METADATA.get(name) or (
                 properties[name][1].get("type", "object"),
@@ -41,8 +41,8 @@ def _capabilities(definition: Definition, patterns: list[str]) -> dict[str, _Cap
                 False,
             )
         while name := name.rpartition(".")[0]:
-            if "type" not in properties[name][1]:
-                found[name] = "object", False, False
+            if is_object(properties[name][1]):
+                found[name] = properties[name][1].get("type", "object"), False, False
     return found
 
 
@@ -75,7 +75,8 @@ async def _field_caps(call: Call) -> Json:
 async def _field_mappings(call: Call) -> Json:
     shown, pacer = {}, Pacer()
     for index in await call.indexes():
-        fields = {name: it for name, (_, it) in index.definition.properties.items() if "type" in it}
+        properties = index.definition.properties.items()
+        fields = {name: it for name, (_, it) in properties if not is_object(it)}
         own = {
             name: {"full_name": name, "mapping": {name.rpartition(".")[2]: fields[name]}}
             for name in values.select(call.names(), fields)

@@ -109,8 +109,8 @@ async def _put_settings(call: Call) -> Json:
 
     def edit(old: Definition) -> Definition:
         new = given | old.settings if call.flag("preserve_existing") else given
-        for name in settings.DEFAULTS:
-            if new.get(name) not in (None, old.settings.get(name)):
+        for name in filter(settings.is_fixed, new):
+            if new[name] != old.settings.get(name):
                 raise illegal(f"[index.{name}] cannot be changed")
         return old.with_settings(new)
 

@@ -266,6 +266,8 @@ def for_scroll(call: Call, search: Search) -> Search:
 async def _first_page(call: Call, search: Search) -> Json:
     if search.skip or search.after or search.pit or search.collapse or not search.size:
         raise invalid("a scroll takes no [from], [search_after], [pit], [collapse] or [size] of 0")
+    if search.knn or search.retriever is not None:
+        raise invalid("a scroll takes no [knn] or [retriever]")
     cursors, search = call.services.cursors, for_scroll(call, search)
     pin = cursors.new_pin(call.parameters["scroll"])
     result, indexes = await run_call(call, search, pin)

@@ -33,6 +33,7 @@ from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.rest import (
     absent,
     aliases,
+    analyze,
     by_query,
     cat,
     cluster,
@@ -60,7 +61,10 @@ _TIDY_S = 10.0
 _JSON, _VENDOR_JSON = "application/json", "application/vnd.elasticsearch+json"
 _CHALLENGE = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
 
-_ROUTES = (absent, aliases, by_query, cat, cluster, documents, fields, indices, searches, templates)
+_ROUTES = (
+    *(absent, aliases, analyze, by_query, cat, cluster),
+    *(documents, fields, indices, searches, templates),
+)
 
 #: A status, headers, and plain text or JSON.
 _Reply = tuple[int, list[tuple[str, str]], str | bytes]

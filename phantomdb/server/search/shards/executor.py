@@ -330,7 +330,7 @@ def _body_of(call: ShardCall, timeout_s: float) -> Json:
 
 def _size_bytes(reply: Json) -> int:
     """Estimate the memory of a parsed reply."""
-    hits_bytes = sum(_HIT_BYTES + len(hit[-1] or "") for hit in reply.get("hits", ()))
+    hits_bytes = sum(_HIT_BYTES + len(hit[5] or "") for hit in reply.get("hits", ()))
     return hits_bytes + _PARSED_FACTOR * len(values.dumps(reply.get("aggs")))
 
 

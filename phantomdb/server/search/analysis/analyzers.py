@@ -1,0 +1,237 @@
+"""The analyzers and normalizers of an index: those of its settings, and the built-in ones."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cached_property, lru_cache
+
+from phantomdb.core import search as core
+from phantomdb.server.search import values
+from phantomdb.server.search.analysis import parts
+from phantomdb.server.search.analysis.options import Options
+from phantomdb.server.search.analysis.parts import LOWERCASE
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.values import Json
+
+#: The core knows these by their names.
+CORE_NAMES = ("standard", "simple", "whitespace", "keyword", "english")
+#: The limits on the definitions of one kind, on the steps of an analyzer, and on all their JSON.
+DEFINITIONS_MAX = 100
+STEPS_MAX = 32
+SPECS_BYTES_MAX = 512 << 10
+_PARTS = {"tokenizer": parts.TOKENIZERS, "filter": parts.FILTERS, "char_filter": parts.CHAR_FILTERS}
+_KINDS = (*_PARTS, "analyzer", "normalizer")
+#: The filters that work on single characters. They also apply to prefixes, patterns and bounds.
+_NORMALIZING = ("lowercase", "uppercase", "fold", "elision", "trim")
+_KEYWORD = {"type": "keyword"}
+
+
+@dataclass(frozen=True, eq=False)
+class Analyzer:
+    """An analyzer. `for_core` is what a request calls it: its name, or else its `spec`."""
+
+    spec: Json
+    for_core: object
+
+    @cached_property
+    def _core(self) -> core.Analyzer:
+        try:
+            return core.Analyzer(values.dumps(self.spec).decode())
+        except ValueError as error:
+            raise illegal(str(error)) from None
+
+    def tokens(self, text: str, most: int) -> list[core.Token]:
+        """Return the first tokens of a text. Raises a 400 if it has far too many."""
+        try:
+            return self._core.tokens(text, most)
+        except ValueError as error:
+            raise illegal(str(error)) from None
+
+    @cached_property
+    def _normalizer(self) -> "Analyzer":
+        filters = [it for it in self.spec["filters"] if it["type"] in _NORMALIZING]
+        return Analyzer(self.spec | {"tokenizer": _KEYWORD, "filters": filters}, None)
+
+    def normalize(self, text: str) -> str:
+        """Change the characters of a text as those of terms are, without splitting it."""
+        return self._normalizer.tokens(text, 1)[0].term
+
+    @property
+    def splits(self) -> bool:
+        """Whether it can make several words of a text."""
+        return bool(self.spec["tokenizer"] != _KEYWORD)
+
+
+def _spec(steps: list[Json], char_filters: list[Json] | None = None) -> Json:
+    return {"char_filters": char_filters or [], "tokenizer": steps[0], "filters": steps[1:]}
+
+
+def _split(tokenizer: str, options: Options | None = None) -> list[Json]:
+    return parts.TOKENIZERS[tokenizer](options or Options(tokenizer, {}))
+
+
+def _language(name: str) -> Callable[[Options], list[Json]]:
+    def read(options: Options) -> list[Json]:
+        is_english = name == "english"
+        return [
+            *_split("standard"),
+            *[{"type": "possessive"}] * is_english,
+            LOWERCASE,
+            *parts.stop_words(options, f"_{name}_"),
+            *parts.protected(options.texts("stem_exclusion")),
+            *([{"type": "porter"}] if is_english else parts.snowball(name)),
+        ]
+
+    return read
+
+
+def _snowball(options: Options) -> list[Json]:
+    language = options.text("language", "English").lower()
+    has_stop_words = language in ("english", "french", "german")
+    return [
+        *_split("standard"),
+        *[{"type": "possessive"}] * (language == "english"),
+        LOWERCASE,
+        *parts.stop_words(options, f"_{language}_" if has_stop_words else "_none_"),
+        *parts.snowball(language),
+    ]
+
+
+def _pattern(options: Options) -> list[Json]:
+    lowercase = [LOWERCASE] * options.flag("lowercase", default=True)
+    return [*_split("pattern", options), *lowercase, *parts.stop_words(options, "_none_")]
+
+
+_ANALYZERS: dict[str, Callable[[Options], list[Json]]] = {
+    "standard": lambda it: [*_split("standard", it), LOWERCASE, *parts.stop_words(it, "_none_")],
+    "simple": lambda _: _split("lowercase"),
+    "whitespace": lambda _: _split("whitespace"),
+    "keyword": lambda _: _split("keyword"),
+    "stop": lambda it: [*_split("lowercase"), *parts.stop_words(it, "_english_")],
+    "pattern": _pattern,
+    "snowball": _snowball,
+    **{
+        it: _language(it)
+        for it in ("english", "danish", "finnish", "hungarian", "norwegian", "russian", "swedish")
+    },
+}
+
+
+class Analysis:
+    """The `analysis` settings of an index."""
+
+    def __init__(self, settings: Json) -> None:
+        """Take flat settings, such as `analysis.filter.short.type`. Raises a 400."""
+        self._defined: dict[str, dict[str, Json]] = {it: {} for it in _KINDS}
+        self._gram_gap = int(settings.get("max_ngram_diff", 1))
+        self._analyzers: dict[str, Analyzer] = {}
+        self._normalizers: dict[str, Analyzer] = {}
+        for key, value in settings.items():
+            if key.startswith("analysis."):
+                kind, _, rest = key.removeprefix("analysis.").partition(".")
+                name, _, option = rest.partition(".")
+                own = self._defined[values.choice(kind, "analysis", _KINDS)]
+                own.setdefault(name, {})[option] = value
+                if len(own) > DEFINITIONS_MAX:
+                    raise illegal(f"an index has at most {DEFINITIONS_MAX} of [analysis.{kind}]")
+
+    def defines(self, analyzer: str) -> bool:
+        """Whether the settings have an analyzer of this name."""
+        return analyzer in self._defined["analyzer"]
+
+    def specs(self, used: set[str]) -> Json:
+        """Validate all definitions. Return the analyzers that the core needs for the `used`."""
+        for kind in _PARTS:
+            for name in self._defined[kind]:
+                self._part(kind, name)
+        for name in self._defined["normalizer"]:
+            self.normalizer(name).tokens("", 0)
+        specs, size_bytes = {}, 0
+        for name in sorted(self._defined["analyzer"].keys() | used.difference(CORE_NAMES)):
+            analyzer = self.analyzer(name)
+            specs[name], size_bytes = analyzer.spec, size_bytes + len(values.dumps(analyzer.spec))
+            if size_bytes > SPECS_BYTES_MAX:
+                raise illegal(f"the analyzers of an index take at most {SPECS_BYTES_MAX} bytes")
+            analyzer.tokens("", 0)
+        return specs
+
+    def analyzer(self, name: str) -> Analyzer:
+        """Return an analyzer, or raise a 400."""
+        if name == "default" and not self.defines(name):
+            name = "standard"
+        if name not in self._analyzers:
+            given = self._defined["analyzer"].get(name, {"type": name})
+            kind = given.get("type", "custom" if "tokenizer" in given else "")
+            options = Options(name, given)
+            if kind == "custom" and self.defines(name):
+                spec = self._chain(options, options.text("tokenizer"))
+            elif isinstance(kind, str) and kind in _ANALYZERS:
+                spec = _spec(_ANALYZERS[kind](options))
+            else:
+                raise illegal(f"unknown or unsupported analyzer [{values.shown(kind or name)}]")
+            options.check_all_read()
+            is_named = self.defines(name) or name in CORE_NAMES
+            self._analyzers[name] = Analyzer(spec, name if is_named else spec)
+        return self._analyzers[name]
+
+    def normalizer(self, name: str) -> Analyzer:
+        """Return a normalizer, or raise a 400."""
+        if name not in self._normalizers:
+            known = {"lowercase": {"filter": ["lowercase"]}} | self._defined["normalizer"]
+            if name not in known:
+                raise illegal(f"normalizer [{values.shown(name)}] not found")
+            values.choice(known[name].get("type", "custom"), "type", ["custom"])
+            options = Options(name, known[name])
+            spec = self._chain(options, _KEYWORD)
+            options.check_all_read()
+            if any(
+                it["type"] not in _NORMALIZING or it.get("keeps_original") for it in spec["filters"]
+            ):
+                raise illegal(f"the normalizer [{name}] may only have filters of single characters")
+            self._normalizers[name] = Analyzer(spec, spec)
+        return self._normalizers[name]
+
+    def composed(self, given: Json) -> Analyzer:
+        """Return the analyzer of a `tokenizer`, `filter` and `char_filter` in a request."""
+        spec = self._chain(Options("analyzer", given), given.get("tokenizer", _KEYWORD))
+        return Analyzer(spec, spec)
+
+    def _chain(self, options: Options, tokenizer: object) -> Json:
+        def steps(kind: str) -> list[Json]:
+            given = options.get(kind, [])
+            listed = options.texts(kind) if isinstance(given, str) else given
+            own = values.one_or_many(listed, kind, STEPS_MAX)
+            return [step for it in own for step in self._part(kind, it)]
+
+        return _spec([*self._part("tokenizer", tokenizer), *steps("filter")], steps("char_filter"))
+
+    def _part(self, kind: str, given: object) -> list[Json]:
+        """Return the steps of a part that is named, or defined in place."""
+        name = kind if isinstance(given, dict) else values.text(given, kind)
+        body = given if isinstance(given, dict) else self._defined[kind].get(name, {"type": name})
+        of_type = values.text(values.required(body, "type", name), "type")
+        of_type = {"nGram": "ngram", "edgeNGram": "edge_ngram"}.get(of_type, of_type)
+        if of_type not in _PARTS[kind]:
+            raise illegal(f"unknown or unsupported {kind} [{values.shown(of_type)}]")
+        options = Options(name, body)
+        steps = _PARTS[kind][of_type](options)
+        options.check_all_read()
+        if (
+            of_type == "ngram"
+            and steps[0]["grams"]["max"] - steps[0]["grams"]["min"] > self._gram_gap
+        ):
+            raise illegal(
+                f"[max_gram] of [{name}] may exceed [min_gram] by at most {self._gram_gap}; "
+                "raise the setting [index.max_ngram_diff]"
+            )
+        return steps
+
+
+def analysis_of(settings: Mapping[str, object]) -> Analysis:
+    """Return the analysis of an index's settings. Indexes with equal ones share it."""
+    own = {k: it for k, it in settings.items() if k.startswith(("analysis.", "max_ngram_diff"))}
+    return _parsed(values.dumps(own))
+
+
+@lru_cache(maxsize=64)
+def _parsed(settings: bytes) -> Analysis:
+    return Analysis(values.loads(settings))

@@ -1,0 +1,97 @@
+"""The parts of a request that rank documents across shards first: `knn` and `retriever`.
+
+Each takes a search of its own. Its hits then enter the request's query as given documents with
+given scores, so sorting, paging and aggregations work as for any query.
+"""
+
+from collections import defaultdict
+from collections.abc import Awaitable, Callable
+
+from phantomdb.server.search import values
+from phantomdb.server.search.errors import illegal, unsupported
+from phantomdb.server.search.query.compiler import Ranked
+from phantomdb.server.search.query.pages import WINDOW_MAX
+from phantomdb.server.search.query.request import Search
+from phantomdb.server.search.query.source import SourceFilter
+from phantomdb.server.search.query.spatial import NEAREST_MAX, OF_KNN
+from phantomdb.server.search.values import Json
+
+RETRIEVERS_MAX = 16
+_RANK_CONSTANT = 60
+
+
+class Retrieval:
+    """Resolves the retrievers of one request."""
+
+    def __init__(
+        self, search: Search, run: Callable[[Search], Awaitable[Json]], shard_count: int
+    ) -> None:
+        """`run` returns the body of a search's reply."""
+        self._search = search
+        self._run = run
+        self._shard_count = shard_count
+        self._count = 0
+        #: The replies so far.
+        self.replies: list[Json] = []
+
+    async def query(self) -> object:
+        """Return the query that stands for the request's `query`, `knn` and `retriever`."""
+        search = self._search
+        if search.retriever is not None:
+            return await self._retrieve(search.retriever, [])
+        nearest = [await self._retrieve({"knn": it}, []) for it in search.knn]
+        return {"bool": {"should": [search.query, *nearest]}}
+
+    async def _retrieve(self, given: object, filters: list[object]) -> object:
+        self._count += 1
+        if self._count > RETRIEVERS_MAX:
+            raise illegal(f"a request has at most {RETRIEVERS_MAX} retrievers")
+        kind, body = values.only_member(given, "retriever")
+        own = values.members(body, kind).get("filter") or []
+        filters = [*filters, *values.one_or_many(own, "filter", WINDOW_MAX)]
+        if kind == "standard":
+            query = values.members(body, kind, ("query", "filter")).get("query", {"match_all": {}})
+            return {"bool": {"must": query, "filter": filters}}
+        if kind == "knn":
+            return await self._nearest(values.members(body, kind, OF_KNN) | {"filter": filters})
+        if kind == "rrf":
+            known = ("retrievers", "filter", "rank_constant", "rank_window_size")
+            return await self._fused(values.members(body, kind, known), filters)
+        raise unsupported(f"the retriever [{values.shown(kind)}]")
+
+    async def _best(self, query: object, size: int) -> dict[tuple[str, str], float]:
+        search = self._search
+        own = Search(
+            query=query,
+            size=size,
+            source=SourceFilter(is_wanted=False),
+            timeout_s=search.timeout_s,
+            allows_partial=search.allows_partial,
+            staleness_ms=search.staleness_ms,
+        )
+        self.replies.append(reply := await self._run(own))
+        return {(it["_index"], it["_id"]): it["_score"] for it in reply["hits"]["hits"]}
+
+    async def _nearest(self, body: Json) -> object:
+        values.required(body, "field", "knn")
+        count = values.integer(body.get("k", self._search.size or 10), "k", 1, NEAREST_MAX)
+        query = {"knn": body | {"k": count}}
+        return query if self._shard_count <= 1 else Ranked.of(await self._best(query, count))
+
+    async def _fused(self, body: Json, filters: list[object]) -> object:
+        """Reciprocal rank fusion. Matches beyond the window count for totals and aggregations."""
+        end = self._search.skip + self._search.size
+        window = body.get("rank_window_size", max(end, 10))
+        window = values.integer(window, "rank_window_size", max(end, 1), WINDOW_MAX)
+        constant = values.integer(body.get("rank_constant", _RANK_CONSTANT), "rank_constant", 1)
+        given = values.array(
+            values.required(body, "retrievers", "rrf"), "retrievers", RETRIEVERS_MAX
+        )
+        if not given:
+            raise illegal("[retrievers] cannot be empty")
+        queries = [await self._retrieve(it, filters) for it in given]
+        scores: defaultdict[tuple[str, str], float] = defaultdict(float)
+        for query in queries:
+            for rank, hit in enumerate(await self._best(query, window), 1):
+                scores[hit] += 1 / (constant + rank)
+        return {"bool": {"should": [Ranked.of(scores), {"bool": {"should": queries, "boost": 0}}]}}
