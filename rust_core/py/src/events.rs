@@ -1,23 +1,11 @@
 //! Converts the reactor's events to tuples whose first item is their kind.
 
-use phantom_reactor::traffic::{Event, RespEvent};
+use phantom_reactor::traffic::{Event, RespEvent, binding_fields, trust_of};
 use phantom_wire::http::Request;
-use phantom_wire::pg::Admission;
-use phantom_wire::resp::Binding;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
 use crate::payload::Payload;
-
-/// How a connection authenticates, and the role or the reason for a refusal.
-pub fn trust_of(admission: Admission) -> (&'static str, String) {
-    match admission {
-        Admission::Anyone => ("anyone", String::new()),
-        Admission::Role(role) => ("certified", role),
-        Admission::Password(_) => ("encrypted", String::new()),
-        Admission::Nobody(why) => ("nobody", why.message.clone()),
-    }
-}
 
 pub fn tuple_of(py: Python<'_>, event: Event) -> PyResult<Bound<'_, PyTuple>> {
     let bytes = |bytes: &[u8]| PyBytes::new(py, bytes);
@@ -86,11 +74,4 @@ fn tuple_of_resp(py: Python<'_>, event: RespEvent) -> PyResult<Bound<'_, PyTuple
             ("resp_bindings", number, bindings).into_pyobject(py)
         }
     }
-}
-
-type BindingFields =
-    (u32, String, String, Option<String>, Option<String>, String, Vec<(String, String)>);
-
-pub fn binding_fields(it: Binding) -> BindingFields {
-    (it.table, it.schema, it.name, it.key_prefix, it.follow_prefix, it.key_column, it.columns)
 }

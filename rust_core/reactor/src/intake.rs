@@ -175,7 +175,7 @@ mod tests {
 
     fn open() -> (Intake, UnixStream, Receiver<Option<Vec<Command>>>) {
         let ((ours, theirs), (sender, reports)) = (UnixStream::pair().unwrap(), channel());
-        let channel = Channel::open(ours, 0, |_, _| {}, &RealSpawner);
+        let channel = Channel::open(ours, 0, &RealSpawner);
         (Intake::new(channel, Arc::new(Lengths(sender)), Box::new(RealSpawner)), theirs, reports)
     }
 

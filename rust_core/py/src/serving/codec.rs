@@ -1,80 +1,21 @@
-//! The CBOR on the sockets of a serving process. A frame is an array of events or commands.
+//! The CBOR from a serving process. A frame is an array of commands.
 //!
-//! An event has the fields of its tuple in `Reactor.take_events`. A command is the name of a method
-//! of `Reactor` or `Resp`, followed by its arguments. Payloads are copied, never decoded.
-
-use std::convert::Infallible;
+//! A command is the name of a method of `Reactor` or `Resp`, followed by its arguments. Payloads
+//! are copied, never decoded.
 
 use minicbor::decode::Error;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{GroupId, NodeId};
 use phantom_reactor::net::ConnId;
-use phantom_reactor::traffic::{Command, Event, Message, RespCommand, RespEvent};
+use phantom_reactor::traffic::{Command, RespCommand};
 use phantom_wire::http::Response;
 
-use crate::events::{binding_fields, trust_of};
 use crate::resp::{Resp, mode_of};
-
-type Out<'a> = Encoder<&'a mut Vec<u8>>;
-type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
 const WRITES: &str = "a Vec takes every write";
 /// The operations on sessions (`rust_core/node/src/session/own/control.rs`).
 const OPEN: u8 = 0;
 const CLOSE: u8 = 2;
-
-/// Appends a batch of messages.
-pub fn encode(batch: &[Message], into: &mut Vec<u8>) {
-    let out = &mut Encoder::new(into);
-    out.array(batch.len() as u64).expect(WRITES);
-    batch.iter().try_for_each(|message| write(message, out)).expect(WRITES);
-}
-
-fn write(message: &Message, out: &mut Out<'_>) -> Written {
-    match message {
-        Message::CatalogVersion(version) => out.encode(("catalog_version", version)),
-        Message::SearchLeft(conn) => out.encode(("search_left", conn.number())),
-        Message::Event(Event::Resp(event)) => return write_resp(event, out),
-        Message::Event(Event::Core(it)) => out.array(2)?.str("node")?.bytes(it),
-        Message::Event(Event::Control(peer, it)) => {
-            out.array(3)?.str("control")?.u32(peer.0)?.bytes(it)
-        }
-        Message::Event(Event::Ended(token, it) | Event::Results(token, it)) => {
-            out.array(3)?.str("ended")?.u64(*token)?.bytes(it)
-        }
-        Message::Event(Event::Search { conn, from, admission, request: it }) => {
-            let (trust, said) = trust_of(admission.clone());
-            out.array(10)?.str("search")?.u64(conn.number())?.str(from)?.str(trust)?.str(&said)?;
-            out.str(&it.method)?.str(&it.path)?.str(&it.query)?.encode(&it.headers)?.bytes(&it.body)
-        }
-        Message::Event(event) => unreachable!("{event:?} is for the control plane"),
-    }
-    .map(drop)
-}
-
-fn write_resp(event: &RespEvent, out: &mut Out<'_>) -> Written {
-    match event {
-        RespEvent::Opened(conn, from, admission) => {
-            let (trust, said) = trust_of(admission.clone());
-            out.encode(("resp_opened", conn.number(), from, trust, said))
-        }
-        RespEvent::Commands(conn, commands) => {
-            out.array(3)?.str("resp_commands")?.u64(conn.number())?.array(commands.len() as u64)?;
-            for words in commands {
-                out.array(words.len() as u64)?;
-                words.iter().try_for_each(|word| out.bytes(word).map(drop))?;
-            }
-            Ok(out)
-        }
-        RespEvent::Ended(conn) => out.encode(("resp_ended", conn.number())),
-        RespEvent::Closed(conn) => out.encode(("resp_closed", conn.number())),
-        RespEvent::Bindings(number, bindings) => {
-            let bindings: Vec<_> = bindings.iter().cloned().map(binding_fields).collect();
-            out.encode(("resp_bindings", number, bindings))
-        }
-    }
-    .map(drop)
-}
 
 /// The effects of a frame from the serving process.
 #[derive(Default)]

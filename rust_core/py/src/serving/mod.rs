@@ -41,7 +41,7 @@ struct Shared {
 impl Serving {
     #[new]
     fn new(reactor: Py<Reactor>, events: RawFd, queries: RawFd, first_token: u64) -> Self {
-        let channel = Channel::open(own(events).into(), first_token, codec::encode, &RealSpawner);
+        let channel = Channel::open(own(events).into(), first_token, &RealSpawner);
         let resp = Resp::new(reactor);
         resp.post(RespCommand::RouteTo(Arc::clone(&channel)));
         let (queries, sessions) = (own(queries).into(), Mutex::new(Some(Set::new())));

@@ -13,6 +13,7 @@ use phantom_base::Spawner;
 use phantom_base::sync::{Condvar, Mutex};
 use rustix::net::SendFlags;
 
+use super::encoding::encode;
 use super::{Event, RespEvent};
 use crate::net::ConnId;
 
@@ -35,9 +36,6 @@ pub enum Message {
     /// The catalog's version, which is at least as new as the messages that follow.
     CatalogVersion(u64),
 }
-
-/// Appends the encoding of a batch.
-pub type Encode = fn(&[Message], &mut Vec<u8>);
 
 #[derive(Debug)]
 enum Unsent {
@@ -62,7 +60,6 @@ pub struct Channel {
     socket: UnixStream,
     /// The start of the range of tokens that the process uses.
     pub(crate) first_token: u64,
-    encode: Encode,
     outbox: Mutex<Outbox>,
     changed: Condvar,
 }
@@ -77,14 +74,9 @@ impl Eq for Channel {}
 
 impl Channel {
     /// Starts the writing thread, which runs until `close`.
-    pub fn open(
-        socket: UnixStream,
-        first_token: u64,
-        encode: Encode,
-        spawner: &dyn Spawner,
-    ) -> Arc<Self> {
+    pub fn open(socket: UnixStream, first_token: u64, spawner: &dyn Spawner) -> Arc<Self> {
         let (outbox, changed) = (Mutex::default(), Condvar::new());
-        let channel = Arc::new(Self { socket, first_token, encode, outbox, changed });
+        let channel = Arc::new(Self { socket, first_token, outbox, changed });
         let writer = Arc::clone(&channel);
         spawner.spawn("serving-out", 0, Box::new(move || writer.write_backlog()));
         channel
@@ -121,7 +113,7 @@ impl Channel {
         }
         let size_bytes = OVERHEAD_BYTES + batch.iter().map(size_of).sum::<usize>();
         let unsent = if outbox.size_bytes == 0 && size_bytes <= DIRECT_BYTES_MAX {
-            let mut frame = self.frame(&batch, size_bytes);
+            let mut frame = Self::frame(&batch, size_bytes);
             let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
             // The thread meets any error again, and handles it.
             let sent = rustix::net::send(&self.socket, &frame, flags).unwrap_or(0);
@@ -145,10 +137,10 @@ impl Channel {
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 
-    fn frame(&self, batch: &[Message], size_bytes: usize) -> Vec<u8> {
+    fn frame(batch: &[Message], size_bytes: usize) -> Vec<u8> {
         let mut frame = Vec::with_capacity(size_bytes);
         frame.extend([0; 4]);
-        (self.encode)(batch, &mut frame);
+        encode(batch, &mut frame);
         let (header, body) = frame.split_at_mut(4);
         header.copy_from_slice(&(body.len() as u32).to_be_bytes());
         frame
@@ -158,7 +150,7 @@ impl Channel {
         while let Some((unsent, size_bytes)) = self.next() {
             let bytes = match unsent {
                 Unsent::Batch(batch) if size_bytes <= BACKLOG_BYTES_MAX => {
-                    self.frame(&batch, size_bytes)
+                    Self::frame(&batch, size_bytes)
                 }
                 Unsent::Batch(_) => break,
                 Unsent::Rest(bytes) => bytes,

@@ -4,6 +4,7 @@
 //! Failures are reported as events.
 
 mod channel;
+mod encoding;
 mod resp;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use phantom_wire::http::{Request, Response};
 use phantom_wire::pg::Admission;
 
 pub use self::channel::{Channel, Message, read_frame, write_frame};
+pub use self::encoding::{binding_fields, trust_of};
 pub use self::resp::{RespCommand, RespEvent};
 use crate::net::{ConnId, ListenerId};
 
