@@ -115,6 +115,16 @@ def test_other_kinds_of_vectors_are_keys_and_cross_shards(db, kind):
     assert refusal(db, "INSERT INTO t VALUES (0, ARRAY[1])").sqlstate == "22000"
 
 
+def test_half_vectors_are_summed_across_shards(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, v halfvec(2))")
+    db.execute("SELECT create_distributed_table('t', 'id', shard_count => 4)")
+    db.execute("INSERT INTO t SELECT n, ARRAY[n, 0.5] FROM generate_series(1, 30) n")
+    db.execute("INSERT INTO t VALUES (0, NULL)")
+    found = db.execute("SELECT sum(v), avg(v), pg_typeof(avg(v))::text FROM t").fetchone()
+    assert found == ("[465,15]", "[15.5,0.5]", "halfvec")
+    assert refusal(db, "SELECT sum(v * '[2000,1]') FROM t").sqlstate == "22003"
+
+
 def test_copy_takes_and_gives_the_binary_form(db):
     db.execute("CREATE TABLE t (v vector(2))")
 

@@ -25,9 +25,9 @@ pub enum Function {
     SumLengths,
     /// `avg(interval)`
     AverageLengths,
-    /// `sum(vector)`
+    /// `sum` of `vector` or `halfvec`
     SumVectors,
-    /// `avg(vector)`
+    /// `avg` of `vector` or `halfvec`
     AverageVectors,
     /// A variance or a standard deviation.
     Spread(Spread),
@@ -273,6 +273,8 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(6166, "bit_xor", &[T::INT8], (T::INT8, F::BitXor)),
     row(9440, "avg", &[T::VECTOR], (T::VECTOR, F::AverageVectors)),
     row(9441, "sum", &[T::VECTOR], (T::VECTOR, F::SumVectors)),
+    row(9500, "avg", &[T::HALFVEC], (T::HALFVEC, F::AverageVectors)),
+    row(9501, "sum", &[T::HALFVEC], (T::HALFVEC, F::SumVectors)),
 ];
 
 /// The aggregate with this OID.

@@ -180,12 +180,10 @@ impl States {
         if function.shows_order() {
             return self.list(groups, arguments, selection, format);
         }
-        if let (Vectors::Dimensions(states), Values::Vector(values)) =
-            (&mut self.vectors, column.values())
-        {
+        if let Vectors::Dimensions(states) = &mut self.vectors {
             for (at, row) in selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row)) {
                 self.heap_bytes += states[groups.at(at)]
-                    .add(&values[row], function == Function::AverageVectors)?;
+                    .add(column.value(row), function == Function::AverageVectors)?;
             }
             return Ok(());
         }
@@ -440,7 +438,7 @@ impl States {
             Vectors::Numerics(states) => states[group].finish(average),
             Vectors::Floats(states) => states[group].finish(average, self.ty),
             Vectors::Lengths(states) => states[group].finish(average),
-            Vectors::Dimensions(states) => states[group].finish(average),
+            Vectors::Dimensions(states) => states[group].finish(average, self.ty),
             Vectors::Pairs(states) => states[group].finish(self.aggregate.function),
             Vectors::Squares(states) => match self.aggregate.function {
                 Function::Spread(spread) => states[group].finish(spread),

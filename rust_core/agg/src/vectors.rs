@@ -2,7 +2,8 @@
 
 use phantom_base::Result;
 use phantom_base::bytes::Reader;
-use phantom_types::{Datum, vector};
+use phantom_types::vector::{self, half};
+use phantom_types::{Datum, TypeId, ValueRef};
 
 use crate::errors::{add_counts, short};
 use crate::sums::FloatSum;
@@ -24,9 +25,17 @@ impl VectorSum {
         }
     }
 
-    /// Adds a vector, and returns the bytes that it allocated. Fails with 22000 if its dimensions
-    /// differ.
-    pub fn add(&mut self, vector: &[f32], is_average: bool) -> Result<usize> {
+    /// Adds a `vector` or a `halfvec`, and returns the bytes that it allocated. Fails with 22000 if
+    /// its dimensions differ.
+    pub fn add(&mut self, value: ValueRef<'_>, is_average: bool) -> Result<usize> {
+        match value {
+            ValueRef::Vector(vector) => self.add_elements(vector, is_average),
+            ValueRef::Packed(_, packed) => self.add_elements(&half::unpack(packed), is_average),
+            other => panic!("{other:?} is no vector"),
+        }
+    }
+
+    fn add_elements(&mut self, vector: &[f32], is_average: bool) -> Result<usize> {
         let new_bytes = if self.0.is_empty() { vector.len() * size_of::<FloatSum>() } else { 0 };
         self.expect(vector.len(), is_average)?;
         let added = self.0.iter_mut().zip(vector).map(|(sum, value)| sum.add((*value).into()));
@@ -50,12 +59,12 @@ impl VectorSum {
         self.0.iter().map(|it| size_of::<FloatSum>() + it.sum.heap_bytes()).sum()
     }
 
-    /// The sum or the average; NULL for no vectors. 22003 on overflow.
-    pub fn finish(&self, is_average: bool) -> Result<Datum> {
+    /// The sum or the average, of type `ty`; NULL for no vectors. 22003 on overflow.
+    pub fn finish(&self, is_average: bool, ty: TypeId) -> Result<Datum> {
         let Some(first) = self.0.first() else { return Ok(Datum::Null) };
         let divisor = if is_average { first.count as f64 } else { 1.0 };
-        vector::computed(self.0.iter().map(|it| (it.sum.round() / divisor) as f32))
-            .map(Datum::Vector)
+        let elements = vector::computed(self.0.iter().map(|it| (it.sum.round() / divisor) as f32))?;
+        if ty == TypeId::HALFVEC { half::computed(&elements) } else { Ok(Datum::Vector(elements)) }
     }
 
     /// Serializes each sum, prefixed with its length.

@@ -137,6 +137,9 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
             .boxed(),
         TypeId::OID => any::<u32>().prop_map(Datum::Oid).boxed(),
         TypeId::VECTOR => [-1e6..1e6_f32, -1.0..1.0].prop_map(|it| Datum::Vector(it.into())).boxed(),
+        TypeId::HALFVEC => [-1e4..1e4_f32, -1.0..1.0]
+            .prop_map(|it| phantom_types::vector::half::computed(&it).unwrap())
+            .boxed(),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::TEXT => "[a-c\u{e9}]{0,4}".prop_map(|text| Datum::text(&text)).boxed(),
         TypeId::BPCHAR => "[a-c]{4}".prop_map(|text| Datum::Padded(text.into())).boxed(),

@@ -61,9 +61,7 @@ fn measure(arguments: &[Datum], cx: &EvalContext, of: fn(&[f32], &[f32]) -> f64)
 
 /// Rounds computed elements to a `halfvec`.
 fn computed(elements: Result<Arc<[f32]>>) -> Result<Datum> {
-    let overflow =
-        |_| Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow");
-    half::pack(&renamed(elements, TypeId::HALFVEC)?).map_err(overflow)
+    half::computed(&renamed(elements, TypeId::HALFVEC)?)
 }
 
 fn multiply(a: &[f32], b: &[f32]) -> Result<Datum> {

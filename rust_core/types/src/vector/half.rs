@@ -70,6 +70,15 @@ pub(crate) fn pack(elements: &[f32]) -> Result<Datum> {
     Ok(Datum::Packed(TypeId::HALFVEC, packed.into()))
 }
 
+/// Rounds the finite results of a computation.
+///
+/// # Errors
+/// `22003` if one is too large.
+pub fn computed(elements: &[f32]) -> Result<Datum> {
+    let message = "value out of range: overflow";
+    pack(elements).map_err(|_| Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message))
+}
+
 /// Whether bytes are a packed value.
 pub(super) fn is_whole(packed: &[u8]) -> bool {
     packed.len().is_multiple_of(2)
