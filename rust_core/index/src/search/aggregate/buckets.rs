@@ -149,6 +149,44 @@ impl Keys {
         }
     }
 
+    /// Counts a block's documents for each filter or range, without a branch for each document. `None` for other
+    /// keys, and if a range could count a document twice.
+    fn count(&mut self, block: Block<'_>) -> Result<Option<Vec<usize>>> {
+        Ok(match self {
+            Self::Filters(_, sets, has_other) => {
+                let docs = || block.docs.iter().copied();
+                let passed = sets.iter().map(|set| docs().filter(|doc| set.contains(*doc)).count());
+                let is_other = |doc: &u32| !sets.iter().any(|set| set.contains(*doc));
+                Some(passed.chain(has_other.then(|| docs().filter(is_other).count())).collect())
+            }
+            Self::Ranges(source, ranges) if source.is_single_valued(block)? => {
+                source.read(block)?;
+                let kind = source.kind;
+                let values: Vec<_> =
+                    source.read.values.iter().map(|it| float_of(kind, *it)).collect();
+                let within = |&(from, to): &(f64, f64)| {
+                    values
+                        .iter()
+                        .filter(|it| u8::from(from <= **it) & u8::from(**it < to) == 1)
+                        .count()
+                };
+                Some(ranges.iter().map(within).collect())
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether each document of a block gets at most one key.
+    fn is_single_valued(&self, block: Block<'_>) -> Result<bool> {
+        match self {
+            Self::Numbers(source)
+            | Self::Keywords(source, _)
+            | Self::Histogram(source, ..)
+            | Self::Dates(source, _) => source.is_single_valued(block),
+            Self::Ranges(..) | Self::Filters(..) => Ok(false),
+        }
+    }
+
     /// Whether keys are small numbers.
     fn is_dense(&self) -> bool {
         matches!(self, Self::Keywords(..) | Self::Ranges(..) | Self::Filters(..))
@@ -235,6 +273,44 @@ impl Buckets {
         })
     }
 
+    /// Counts a block of the top level, for buckets without aggregations. False if the keys do not allow that.
+    fn count_alone(&mut self, block: Block<'_>, used: &mut Used) -> Result<bool> {
+        if let Some(counts) = self.keys.count(block)? {
+            for (key, count) in (0..).zip(counts).filter(|(_, count)| *count > 0) {
+                let number = self.cached_bucket(0, key, used);
+                self.all[number as usize].count += count as u32;
+            }
+            return Ok(true);
+        }
+        if !self.keys.is_single_valued(block)? {
+            return Ok(false);
+        }
+        let mut found = std::mem::take(&mut self.found);
+        self.keys.find(block, &mut found, used)?;
+        for key in &found.values {
+            let number = self.cached_bucket(0, *key, used);
+            self.all[number as usize].count += 1;
+        }
+        self.found = found;
+        Ok(true)
+    }
+
+    #[inline]
+    fn cached_bucket(&mut self, parent: usize, key: u64, used: &mut Used) -> u32 {
+        match self.dense.get(key as usize) {
+            Some(number) if parent == 0 && *number != UNKNOWN => return *number,
+            _ => {}
+        }
+        let slot =
+            ((key ^ parent as u64).wrapping_mul(SPREAD) >> (u64::BITS - RECENT_BITS)) as usize;
+        let (of, under, _) = self.recent[slot];
+        if of != key || under != parent as u32 {
+            self.recent[slot] = (key, parent as u32, self.bucket(parent, key, used));
+        }
+        self.recent[slot].2
+    }
+
+    #[inline(never)]
     fn bucket(&mut self, parent: usize, key: u64, used: &mut Used) -> u32 {
         if parent >= self.numbers.len() {
             self.numbers.resize_with(parent + 1, NumberIndex::default);
@@ -267,23 +343,16 @@ impl Collector for Buckets {
     }
 
     fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()> {
+        if block.is_top && self.children.is_empty() && self.count_alone(block, used)? {
+            return used.check();
+        }
         let mut found = std::mem::take(&mut self.found);
         self.keys.find(block, &mut found, used)?;
         self.docs.clear();
         self.chosen.clear();
         for (position, key) in found.positions.iter().zip(&found.values) {
             let parent = block.buckets[*position as usize] as usize;
-            let slot =
-                ((key ^ parent as u64).wrapping_mul(SPREAD) >> (u64::BITS - RECENT_BITS)) as usize;
-            let number = match (self.dense.get(*key as usize), self.recent[slot]) {
-                (Some(number), _) if parent == 0 && *number != UNKNOWN => *number,
-                (_, (of, under, number)) if of == *key && under == parent as u32 => number,
-                _ => {
-                    let number = self.bucket(parent, *key, used);
-                    self.recent[slot] = (*key, parent as u32, number);
-                    number
-                }
-            };
+            let number = self.cached_bucket(parent, *key, used);
             let (bucket, overall) =
                 (&mut self.all[number as usize], self.offset + u64::from(*position));
             if std::mem::replace(&mut bucket.last_position, overall) != overall {

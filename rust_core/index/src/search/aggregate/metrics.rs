@@ -7,8 +7,6 @@
 //! distinct     {"hashes": [..]} or {"registers": hex}
 //! ```
 
-use std::fmt::Write as _;
-
 use phantom_base::{NumberIndex, Result};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
@@ -280,10 +278,9 @@ impl State for Distinct {
             hashes.sort_unstable();
             return json!({"hashes": hashes});
         }
-        let mut hex = String::with_capacity(2 * self.registers.len());
-        self.registers
-            .iter()
-            .for_each(|it| write!(hex, "{it:02x}").expect("a string takes every write"));
+        let digits = self.registers.iter().flat_map(|it| [it >> 4, it & 15]);
+        let hex: String =
+            digits.map(|it| char::from(b"0123456789abcdef"[usize::from(it)])).collect();
         json!({"registers": hex})
     }
 }

@@ -110,6 +110,11 @@ impl Source {
         })
     }
 
+    /// Whether no document of a block's segment has several values.
+    fn is_single_valued(&self, block: Block<'_>) -> Result<bool> {
+        Ok(block.body.column(block.level, self.field)?.is_none_or(Column::is_single_valued))
+    }
+
     fn read<'a>(&mut self, block: Block<'a>) -> Result<Option<&'a Column>> {
         let column = block.body.column(block.level, self.field)?;
         let after_last = column.map_or(0, Column::keyword_count) as u64;

@@ -144,6 +144,11 @@ impl Column {
         }))
     }
 
+    /// Whether no document has several values.
+    pub fn is_single_valued(&self) -> bool {
+        self.values.get_cardinality() != Cardinality::Multivalued
+    }
+
     /// The values of a document.
     #[inline]
     pub fn of(&self, doc: u32) -> impl Iterator<Item = u64> {
