@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import time
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -38,6 +38,8 @@ MODULES = {
         f"org.opensearch.plugin:mapper-extras-client:{VERSION}",
     ),
 }
+#: The plugins for `knn_vector` and `hybrid`. They lack native code, so only Lucene's engine works.
+VECTOR_PLUGINS = ("opensearch-knn", "neural-search")
 START_S = 240.0
 #: OpenSearch refuses to run as root.
 USER = "nobody"
@@ -85,8 +87,16 @@ def _add_module(home: Path, plugin: str) -> None:
     (module / "plugin-descriptor.properties").write_text(text)
 
 
+def _add_plugin(home: Path, name: str) -> None:
+    with zipfile.ZipFile(_download(f"org.opensearch.plugin:{name}:{VERSION}.0:zip")) as archive:
+        archive.extractall(home / "plugins" / name)
+    # One of them adds functions to the module for scripts, which is absent.
+    descriptor = home / "plugins" / name / "plugin-descriptor.properties"
+    descriptor.write_text(descriptor.read_text().replace("=lang-painless", "="))
+
+
 @contextmanager
-def opensearch(*java_options: str) -> Iterator[OpenSearchServer]:
+def opensearch(*java_options: str, plugins: Sequence[str] = ()) -> Iterator[OpenSearchServer]:
     """Run a fresh single node with a heap of 1 GiB."""
     # Under /tmp: its user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-opensearch-") as top:
@@ -95,6 +105,8 @@ def opensearch(*java_options: str) -> Iterator[OpenSearchServer]:
         [home] = Path(top).iterdir()
         for plugin in MODULES:
             _add_module(home, plugin)
+        for name in plugins:
+            _add_plugin(home, name)
         subprocess.run(["chmod", "-R", "u+x", home / "bin"], check=True)
         subprocess.run(["chown", "-R", USER, top], check=True)
         port, transport = free_ports(2, RealWorld.make().random)

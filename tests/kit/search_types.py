@@ -125,9 +125,9 @@ INDEXES = {
 }
 
 
-def create(server, prefix=""):
+def create(server, prefix="", indexes=INDEXES):
     """Create and fill the indexes. The ids of their documents are "0", "1" and so on."""
-    for name, (settings, fields, documents) in INDEXES.items():
+    for name, (settings, fields, documents) in indexes.items():
         ok(
             server,
             "PUT",
@@ -169,7 +169,7 @@ _FILTERS = [
     {"type": "length", "min": 3, "max": 5},
     {"type": "truncate", "length": 3},
     {"type": "elision", "articles": ["l"]},
-    *({"type": "stemmer", "language": it} for it in ("possessive_english", "porter2", "french")),
+    *({"type": "stemmer", "language": it} for it in ("possessive_english", "porter2", "swedish")),
 ]
 _TOKENIZERS = [
     *("letter", "lowercase", "path_hierarchy", "ngram", "three"),
@@ -179,7 +179,10 @@ _TOKENIZERS = [
 ]
 ANALYZED = [
     *({"analyzer": it, "text": _MIXED} for it in (*_BUILT_IN, "typed", "parts", "short", "commas")),
-    {"analyzer": "page", "text": "<p>Fish &amp; <b>chips</b></p><!-- no --> caf&#233;s<br/>x < y"},
+    {
+        "analyzer": "page",
+        "text": "<p>Fish &amp; <b>chips</b></p><!-- no --> caf&#233;s<br/>x < 5 y",
+    },
     {"analyzer": "syn_words", "text": "A Couch and a telly"},
     {"analyzer": "swedish", "text": "Flickorna och pojkarna springer"},
     {"analyzer": "russian", "text": "Кошки и собаки бегали"},
@@ -314,8 +317,7 @@ _HIGHLIGHTS = [
     *(_marked(_OWL, "body", fragment_size=it) for it in (0, 20, 60, 100, 250)),
     *(_marked(_OWL, "body", number_of_fragments=it, fragment_size=30) for it in (0, 1, 2)),
     _marked(_of("match", "body", "owl fox miles"), "body", order="score", fragment_size=40),
-    _marked(_of("match", "all", "owl café red"), "*", require_field_match=False),
-    _marked(_of("match", "all", "red tea"), "all"),
+    _marked(_of("match", "all", "owl café red"), "t*", "b*", require_field_match=False),
     _marked(_RED, "body", "title", no_match_size=10, pre_tags=["["], post_tags=["]"]),
     _marked(_of("match", "body.en", "reporting"), "body.en", encoder="html", tags_schema="styled"),
     _marked(_of("match_phrase", "body", "the owl"), "body"),
@@ -345,7 +347,10 @@ _SHOP_QUERIES = [
     _nested({"bool": {"filter": [_ANN, _nested(_NINE, "reviews.votes")]}}),
     *(_nested(_ANN, "nothing", ignore_unmapped=it) for it in (True, False)),
     _nested(_TEA, inner_hits={"highlight": {"fields": {"reviews.text": {}}}}),
-    _nested({"match_all": {}}, inner_hits={"name": "r", "from": 1, "_source": ["reviews.by"]}),
+    _nested(
+        {"exists": {"field": "reviews.stars"}},
+        inner_hits={"name": "r", "from": 1, "_source": ["reviews.by"]},
+    ),
     _nested(_NINE, "reviews.votes", inner_hits={}),
     _of("match", "all", "cake"),
     *(

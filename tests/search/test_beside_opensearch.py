@@ -6,24 +6,26 @@ import re
 from pathlib import Path
 
 import pytest
-from kit import search_requests, search_types
-from kit.opensearch import has_opensearch, opensearch
+from kit import search_options, search_requests, search_types, search_vectors
+from kit.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
 from kit.search import WORDS, client_of, corpus, load, send
+from kit.search_corpus import BODIES, QUERIES, aggregation
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.timeout(900),
     pytest.mark.skipif(not has_opensearch(), reason="needs Java, Maven and root"),
 ]
-#: Members that depend on the server, the time or the number of copies.
-VOLATILE = ("took", "_seq_no", "_shards", "print_format")
+#: Members that depend on the server, the time or the number of copies, or that are absent here.
+VOLATILE = ("took", "_seq_no", "_shards", "print_format", "_ignored")
 # Equal scores are ordered by id here and by arrival there, so ids are in the order of arrival.
 DOCUMENTS = {f"{int(key):04}": it for key, it in corpus(500).items()}
+SESSIONS = search_requests.SESSIONS | search_types.SESSIONS | search_vectors.SESSIONS
 
 
 @pytest.fixture(scope="module")
 def servers(search_node):
-    with opensearch("-XX:TieredStopAtLevel=1") as peer:
+    with opensearch("-XX:TieredStopAtLevel=1", plugins=VECTOR_PLUGINS) as peer:
         for server in (search_node, peer):
             with client_of(server) as client:
                 client.indices.refresh(index=load(client, DOCUMENTS, replicas=0, name="same"))
@@ -31,6 +33,7 @@ def servers(search_node):
                     load(client, documents, replicas=0, name=name, mappings=mappings)
                     client.indices.refresh(index=name)
             search_types.create(server)
+            search_types.create(server, indexes=search_vectors.INDEXES)
         yield search_node, peer
 
 
@@ -57,101 +60,6 @@ def compare(servers, method, path, body=None):
     assert status == wanted, (method, path, body, ours, theirs)
     if "error" not in theirs:
         assert list(differences(ours, theirs))[:6] == [], (method, path, body)
-
-
-def aggregation(kind, **options):
-    return {"size": 0, "aggs": {"it": {kind: options}}}
-
-
-def monthly(**options):
-    return aggregation("date_histogram", field="at", **({"calendar_interval": "month"} | options))
-
-
-SOLD = {"term": {"sold": True}}
-QUERIES = [
-    {"match_all": {"boost": 2}},
-    {"term": {"category": "c03"}},
-    {"term": {"tags": "a"}},
-    {"term": {"title": "oldfox"}},
-    {"term": {"stock": 7}},
-    {"terms": {"tags": ["a", "b"]}},
-    {"range": {"price": {"gt": 20, "lte": 30}}},
-    {"range": {"at": {"gt": "2024-03-01", "lte": "2024-03-09", "time_zone": "+09:00"}}},
-    {"range": {"at": {"gte": "01/06/2024||-1w/w", "lt": "01/06/2024||/d", "format": "dd/MM/yyyy"}}},
-    {"exists": {"field": "stock"}},
-    {"ids": {"values": ["0007", "0003"]}},
-    {"prefix": {"user": "u12"}},
-    {"match": {"title": "oldfox Bluecat"}},
-    {"match": {"title": {"query": "redcat redant redowl", "minimum_should_match": "67%"}}},
-    {"match_phrase": {"title": "redfox redcat"}},
-    {"multi_match": {"query": "redelk", "fields": ["title^2", "category"]}},
-    {
-        "bool": {
-            "must": {"match": {"title": "redant"}},
-            "filter": SOLD,
-            "should": {"term": {"category": "c00"}},
-        }
-    },
-    {"bool": {"must_not": SOLD}},
-    {"constant_score": {"filter": SOLD, "boost": 1.5}},
-]
-BODIES = [
-    {
-        "sort": [{"stock": {"order": "desc", "missing": 150}}, "n"],
-        "from": 45,
-        "_source": ["n", "t*"],
-    },
-    {
-        "sort": [{"tags": {"order": "desc"}}, {"at": "asc"}],
-        "search_after": ["e", 0],
-        "version": True,
-    },
-    {"sort": ["sold", "price"], "track_total_hits": 100, "_source": {"excludes": "title"}},
-    {"post_filter": SOLD, **aggregation("terms", field="sold")},
-    aggregation("terms", field="category", size=5),
-    aggregation("terms", field="stock", missing=-1, order={"_key": "asc"}),
-    aggregation("terms", field="at", size=2, format="yyyy-MM-dd"),
-    aggregation("terms", field="tags", exclude=["a"]),
-    *(
-        aggregation(it, field="price")
-        for it in ("avg", "min", "max", "sum", "stats", "extended_stats")
-    ),
-    *(
-        aggregation(it, field="nothing")
-        for it in ("avg", "sum", "stats", "extended_stats", "terms", "percentiles")
-    ),
-    *(aggregation(it, field="at") for it in ("min", "avg", "value_count")),
-    aggregation("cardinality", field="category"),
-    {"query": {"range": {"n": {"lt": 20}}}, **aggregation("percentiles", field="price")},
-    aggregation("histogram", field="price", interval=25, offset=3),
-    aggregation(
-        "histogram",
-        field="stock",
-        interval=50,
-        keyed=True,
-        extended_bounds={"min": -120, "max": 300},
-    ),
-    aggregation("histogram", field="stock", interval=50, hard_bounds={"min": 20, "max": 100}),
-    monthly(),
-    monthly(time_zone="America/New_York", format="yyyy-MM", keyed=True),
-    monthly(calendar_interval="day", time_zone="Europe/Berlin", offset="+6h"),
-    monthly(hard_bounds={"min": "2024-03-15", "max": "2024-06-15"}),
-    monthly(extended_bounds={"min": "2023-11-15", "max": "2025-02-15"}, order={"_count": "desc"}),
-    aggregation("date_histogram", field="at", fixed_interval="10d", time_zone="Europe/Berlin"),
-    aggregation(
-        "range",
-        field="price",
-        ranges=[{"from": 10}, {"to": 10.5}, {"from": 5, "to": 1e10, "key": "k"}],
-    ),
-    aggregation(
-        "date_range", field="at", keyed=True, ranges=[{"to": "2024-06-01"}, {"from": "2024-06-01"}]
-    ),
-    aggregation("filters", filters={"b": SOLD, "a": {"term": {"tags": "a"}}}, other_bucket=True),
-    {"size": 0, "aggs": {"f": {"filter": SOLD, "meta": {"x": 1}, "aggs": monthly()["aggs"]}}},
-    {"query": {"nothing": {}}},
-    {"size": 10_001},
-    {"sort": "title"},
-]
 
 
 @pytest.mark.parametrize(
@@ -218,8 +126,12 @@ def test_analyzers_give_equal_terms(servers, body):
     assert terms(servers[0]) == terms(servers[1])
 
 
-@pytest.mark.parametrize(("index", "body"), search_types.SEARCHES, ids=json.dumps)
-def test_searches_of_texts_and_types_are_equal(servers, index, body):
+@pytest.mark.parametrize(
+    ("index", "body"),
+    [*search_types.SEARCHES, *search_vectors.SEARCHES, *search_options.SEARCHES],
+    ids=json.dumps,
+)
+def test_searches_of_texts_types_vectors_and_options_are_equal(servers, index, body):
     compare(servers, "POST", f"/{index}/_search", {"_source": False, "size": 30} | body)
 
 
@@ -237,9 +149,9 @@ def test_english_words_have_equal_stems(servers):
     compare(servers, "POST", "/_analyze", {"analyzer": "english", "text": " ".join(words)})
 
 
-@pytest.mark.parametrize("name", search_requests.SESSIONS | search_types.SESSIONS)
+@pytest.mark.parametrize("name", SESSIONS)
 def test_index_management_is_equal(servers, name):
-    for request in (search_requests.SESSIONS | search_types.SESSIONS)[name]:
+    for request in SESSIONS[name]:
         compare(servers, *request)
 
 

@@ -5,7 +5,7 @@ import random
 
 import pytest
 from kit.cluster import wait_until
-from kit.search import ids, load, refusal
+from kit.search import ids, load, ok, refusal
 
 SCORES = {
     "l2_norm": lambda a, b: 1 / (1 + math.dist(a, b) ** 2),
@@ -98,9 +98,32 @@ def test_rank_fusion_adds_reciprocal_ranks(any_node, line):
     assert hits[0]["highlight"] == {"t": ["<em>owl</em>"]}
 
 
+def test_a_knn_query_without_k_fills_the_page(any_node):
+    name = index_of(any_node, points(30), {"type": "dense_vector", "dims": 4}, shards=1)
+    body = {"query": {"knn": {"field": "v", "query_vector": [1, 0, 0, 0]}}, "size": 25}
+    assert len(ids(any_node.search(index=name, body=body))) == 25
+
+
+def test_a_hybrid_query_has_the_scores_of_its_pipeline(search_cluster, line):
+    first, other = search_cluster.nodes[:2]
+    weighted = {"normalization-processor": {"combination": {"parameters": {"weights": [0.3, 0.7]}}}}
+    ok(first, "PUT", f"/_search/pipeline/{line}", {"phase_results_processors": [weighted]})
+    queries = [{"knn": {"v": {"vector": [0, 0], "k": 3}}}, {"match": {"t": "owl"}}]
+    body = {"query": {"hybrid": {"queries": queries}}, "size": 3}
+    assert "needs a [search_pipeline]" in refusal(other, "POST", f"/{line}/_search", body)[1]
+    hits = ok(other, "POST", f"/{line}/_search?search_pipeline={line}", body)["hits"]["hits"]
+    scores = {it["_id"]: it["_score"] for it in hits}
+    assert scores == pytest.approx({"9": 0.7, "0": 0.3, "1": 0.3 * (0.5 - 0.2) / (1 - 0.2)})
+    ok(first, "PUT", f"/{line}/_settings", {"search.default_pipeline": line})
+    assert ids(ok(other, "POST", f"/{line}/_search", body)) == ["9", "0", "1"]
+    ok(first, "DELETE", f"/_search/pipeline/{line}")
+    assert "is not defined" in refusal(other, "POST", f"/{line}/_search", body)[1]
+
+
 @pytest.mark.parametrize(
     ("path", "body", "words"),
     [
+        ("_search", {"query": {"bool": {"must": {"hybrid": {"queries": [ODD]}}}}}, "outermost"),
         ("_doc/x", {"v": [1, 2, 3]}, "2 finite numbers"),
         ("_doc/x", {"v": [1e39, 0]}, "2 finite numbers"),
         ("_search", {"knn": nearest(1, query_vector=[1])}, "1 dimensions"),

@@ -90,6 +90,19 @@ def test_highlights_can_escape_html(search):
     assert "&lt;b&gt;<em>reports</em>&lt;&#x2F;b&gt; &amp;" in hit["highlight"]["body.en"][0]
 
 
+def test_a_target_of_copy_to_is_highlighted_in_its_sources(search):
+    reply = search("texts", query={"match": {"all": "cup"}}, highlight={"fields": {"all": {}}})
+    assert reply["hits"]["hits"][0]["highlight"] == {"all": ["<em>cup</em> of green tea"]}
+
+
+def test_an_aggregation_reads_a_field_that_its_node_did_not_know(search_cluster):
+    first, second = search_cluster.nodes[:2]
+    name, body = index_of(first, {}), {"aggs": {"it": {"sum": {"field": "new"}}}}
+    assert ok(second, "POST", f"/{name}/_search", body)["aggregations"] == {"it": {"value": 0}}
+    ok(first, "PUT", f"/{name}/_doc/1", {"new": 7})
+    assert ok(second, "POST", f"/{name}/_search", body)["aggregations"] == {"it": {"value": 7}}
+
+
 def test_a_nested_query_matches_within_one_object(search):
     both = {"bool": {"filter": [{"term": {"reviews.by": "bob"}}, {"term": {"reviews.stars": 5}}]}}
     [hit] = search("shops", query={"nested": {"path": "reviews", "query": both, "inner_hits": {}}})[

@@ -33,7 +33,11 @@ FUNCTIONS = f"""
 OTHER_CALLS = [
     *((f"{{}} {name} {{}}", "vector vector") for name in ("<->", "<=>", "<#>", "<+>", "+", "*")),
     *((f"{name}({{}})", "vector") for name in ("vector_norm", "l2_normalize", "avg", "sum")),
-    ("subvector({}, {}, {})", "vector int4 int4"),
+    *((f"{{}} {name} {{}}", "halfvec halfvec") for name in ("<->", "<=>", "+", "*", "||")),
+    *((f"{name}({{}})", "halfvec") for name in ("l2_norm", "l2_normalize", "avg", "sum")),
+    *((f"{{}} {name} {{}}", "sparsevec sparsevec") for name in ("<->", "<=>", "<#>", "<+>", "<")),
+    *((f"{name}({{}})", "sparsevec") for name in ("l2_norm", "l2_normalize")),
+    *(("subvector({}, {}, {})", f"{kind} int4 int4") for kind in ("vector", "halfvec")),
     ("({})[{}]", "anyarray int4"),
     ("({})[{}:{}]", "anyarray int4 int4"),
     ("({})[{}:][:{}]", "anyarray int4 int4"),

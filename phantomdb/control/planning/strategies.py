@@ -20,8 +20,8 @@ LOCAL_ROWS_MIN = 50_000
 TASKS_MAX = 256
 #: With more than two tasks, the split rows outnumber the repeated ones at least by this factor.
 _SPLIT_PER_REPEATED = 4
-#: The functions of `<->`, `<#>` and `<=>`, by which an `hnsw` index orders rows.
-_DISTANCES = frozenset({9410, 9411, 9412})
+#: The functions of `<->`, `<#>` and `<=>` for `vector` and `halfvec`, which an index orders by.
+_DISTANCES = frozenset({9410, 9411, 9412, 9470, 9471, 9472})
 
 
 @dataclass(frozen=True, slots=True)

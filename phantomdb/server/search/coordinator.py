@@ -101,7 +101,7 @@ class Coordinator:
                 search.skip + search.size, min(map(int, filter(None, limits)), default=WINDOW_MAX)
             )
         earlier: list[Json] = []
-        if search.knn or search.retriever is not None:
+        if search.ranks_first:
 
             async def run(further: Search) -> Json:
                 return (await self._complete(further, indexes, began, pin, now_ms)).body
@@ -314,6 +314,7 @@ def _compile(
     definition = index.definition if index else Definition.empty({})
     fields = definition.fields
     compiler = Compiler(index.name if index else "", definition, now_ms)
+    compiler.nearest_count = max(search.skip + search.size, compiler.nearest_count)
     if index and index.filters:
         compiler.alias_filters = [either([compiler.compile(it) for it in index.filters])]
         compiler.inner_hits.clear()

@@ -1,15 +1,15 @@
-"""The parts of a request that rank documents across shards first: `knn` and `retriever`.
+"""The parts of a request that rank documents across shards first: `knn`, `retriever` and `hybrid`.
 
 Each takes a search of its own. Its hits then enter the request's query as given documents with
 given scores, so sorting, paging and aggregations work as for any query.
 """
 
-from collections import defaultdict
 from collections.abc import Awaitable, Callable
 
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal, unsupported
 from phantomdb.server.search.query.compiler import Ranked
+from phantomdb.server.search.query.fusion import QUERIES_MAX, RANK_CONSTANT, Fusion
 from phantomdb.server.search.query.pages import WINDOW_MAX
 from phantomdb.server.search.query.request import Search
 from phantomdb.server.search.query.source import SourceFilter
@@ -17,7 +17,6 @@ from phantomdb.server.search.query.spatial import NEAREST_MAX, OF_KNN
 from phantomdb.server.search.values import Json
 
 RETRIEVERS_MAX = 16
-_RANK_CONSTANT = 60
 
 
 class Retrieval:
@@ -39,8 +38,9 @@ class Retrieval:
         search = self._search
         if search.retriever is not None:
             return await self._retrieve(search.retriever, [])
+        query = await self._hybrid() if search.is_hybrid else search.query
         nearest = [await self._retrieve({"knn": it}, []) for it in search.knn]
-        return {"bool": {"should": [search.query, *nearest]}}
+        return {"bool": {"should": [query, *nearest]}}
 
     async def _retrieve(self, given: object, filters: list[object]) -> object:
         self._count += 1
@@ -56,13 +56,16 @@ class Retrieval:
             return await self._nearest(values.members(body, kind, OF_KNN) | {"filter": filters})
         if kind == "rrf":
             known = ("retrievers", "filter", "rank_constant", "rank_window_size")
-            return await self._fused(values.members(body, kind, known), filters)
+            return await self._rank_fusion(values.members(body, kind, known), filters)
         raise unsupported(f"the retriever [{values.shown(kind)}]")
 
-    async def _best(self, query: object, size: int) -> dict[tuple[str, str], float]:
+    async def _best(
+        self, query: object, size: int, post_filter: object = None
+    ) -> dict[tuple[str, str], float]:
         search = self._search
         own = Search(
             query=query,
+            post_filter=post_filter,
             size=size,
             source=SourceFilter(is_wanted=False),
             timeout_s=search.timeout_s,
@@ -78,20 +81,38 @@ class Retrieval:
         query = {"knn": body | {"k": count}}
         return query if self._shard_count <= 1 else Ranked.of(await self._best(query, count))
 
-    async def _fused(self, body: Json, filters: list[object]) -> object:
-        """Reciprocal rank fusion. Matches beyond the window count for totals and aggregations."""
-        end = self._search.skip + self._search.size
-        window = body.get("rank_window_size", max(end, 10))
-        window = values.integer(window, "rank_window_size", max(end, 1), WINDOW_MAX)
-        constant = values.integer(body.get("rank_constant", _RANK_CONSTANT), "rank_constant", 1)
-        given = values.array(
-            values.required(body, "retrievers", "rrf"), "retrievers", RETRIEVERS_MAX
-        )
-        if not given:
-            raise illegal("[retrievers] cannot be empty")
+    def _window(self, body: Json, key: str, least: int = 1) -> int:
+        """Return how many hits of each query are combined."""
+        end = max(self._search.skip + self._search.size, 1)
+        return values.integer(body.get(key, max(end, least)), key, end, WINDOW_MAX)
+
+    async def _rank_fusion(self, body: Json, filters: list[object]) -> object:
+        window = self._window(body, "rank_window_size", 10)
+        constant = values.integer(body.get("rank_constant", RANK_CONSTANT), "rank_constant", 1)
+        given = _queries(body, "retrievers", "rrf", RETRIEVERS_MAX)
         queries = [await self._retrieve(it, filters) for it in given]
-        scores: defaultdict[tuple[str, str], float] = defaultdict(float)
-        for query in queries:
-            for rank, hit in enumerate(await self._best(query, window), 1):
-                scores[hit] += 1 / (constant + rank)
-        return {"bool": {"should": [Ranked.of(scores), {"bool": {"should": queries, "boost": 0}}]}}
+        return await self._fused(queries, window, Fusion(rank_constant=constant))
+
+    async def _hybrid(self) -> object:
+        search = self._search
+        _, given = values.only_member(search.query, "query")
+        body = values.members(given, "hybrid", ("queries", "pagination_depth"))
+        queries = _queries(body, "queries", "hybrid", QUERIES_MAX)
+        window = self._window(body, "pagination_depth")
+        if search.fusion:
+            return await self._fused(queries, window, search.fusion)
+        if search.size or search.aggregations:
+            raise illegal("[hybrid] needs a [search_pipeline] that says how to combine its scores")
+        return {"bool": {"should": queries}}
+
+    async def _fused(self, queries: list[object], window: int, fusion: Fusion) -> object:
+        """Matches beyond the window have the score 0. They count for totals and aggregations."""
+        rankings = [await self._best(it, window, self._search.post_filter) for it in queries]
+        matches = {"bool": {"should": queries, "boost": 0}}
+        return {"bool": {"should": [Ranked.of(fusion.combine(rankings)), matches]}}
+
+
+def _queries(body: Json, key: str, what: str, most: int) -> list[object]:
+    if not (given := values.array(values.required(body, key, what), key, most)):
+        raise illegal(f"[{key}] cannot be empty")
+    return given

@@ -5,7 +5,7 @@ from contextlib import suppress
 from random import Random
 
 import pytest
-from kit import search_requests
+from kit import search_options, search_requests, search_types, search_vectors
 from kit.search import MAPPINGS
 
 from phantomdb.server.search import values
@@ -14,6 +14,7 @@ from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.indexes import aliases, templates
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.fusion import Fusion
 from phantomdb.server.search.query.request import Search
 
 DEFINITION = Definition.empty({}).with_mappings(MAPPINGS)
@@ -99,6 +100,43 @@ async def test_a_damaged_search_is_answered_or_refused():
             search.fetch.columns(DEFINITION.fields)
             answered += bool(values.dumps(await reduce_all(search.aggregations, [], round_)))
     assert 100 < answered < 2_900
+
+
+def typed_indexes():
+    """Return the bodies that create the indexes with analyzers, vectors and the rarer types."""
+    indexes = (search_types.INDEXES | search_vectors.INDEXES).items()
+    return {name: {"settings": it[0], "mappings": {"properties": it[1]}} for name, it in indexes}
+
+
+async def test_a_damaged_search_of_the_rarer_types_is_compiled_or_refused():
+    random, compiled_count = Random(4), 0
+    definitions = {
+        name: templates.Templates().define(name, templates.read_parts(body))
+        for name, body in typed_indexes().items()
+    }
+    searches = [*search_types.SEARCHES, *search_vectors.SEARCHES, *search_options.SEARCHES]
+    for index, body in random.choices(values.loads(values.dumps(searches)), k=2_000):
+        with suppress(SearchError):
+            search = Search.read(damaged(random, body), {})
+            compiler = Compiler(index, definitions.get(index, DEFINITION), int)
+            if search.pipeline is not None:
+                Fusion.of_pipeline(search.pipeline)
+            query, order = (
+                compiler.compile(search.query),
+                search.order.compile(compiler, search.after),
+            )
+            values.dumps([query, order[0], compile_all(search.aggregations, compiler, Round(1))])
+            compiled_count += 1
+    assert 100 < compiled_count < 1_900
+
+
+def test_damaged_analyzers_and_types_are_applied_or_refused():
+    random, applied = Random(5), 0
+    for body in random.choices([*typed_indexes().values()], k=300):
+        with suppress(SearchError):
+            parts = templates.read_parts(damaged(random, body))
+            applied += bool(templates.Templates().define("index", parts).text)
+    assert 10 < applied < 290
 
 
 def test_a_damaged_definition_is_applied_or_refused():

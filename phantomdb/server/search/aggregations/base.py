@@ -207,6 +207,7 @@ class OfField(Aggregation):
         #: The field in the first index that maps it.
         self.field: Field | None = None
         self._unmapped: set[str] = set()
+        self._round: Round | None = None
         self.now_ms: Callable[[], int] = int
 
     @property
@@ -218,6 +219,8 @@ class OfField(Aggregation):
 
     def compile(self, compiler: Compiler, round_: Round) -> Json:
         """Return the core's form for one index."""
+        if round_ is not self._round:  # A search runs again if its mappings were outdated.
+            self._round, self.field, self._unmapped = round_, None, set()
         self.now_ms = compiler.now_ms
         field = compiler.fields.get(self.field_name)
         children = {"aggs": self.compile_children(compiler, round_)}

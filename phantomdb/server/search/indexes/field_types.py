@@ -112,6 +112,8 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
     """Return a field as `rust_core/index/src/search/mapping/field.rs` reads it. Raises a 400."""
     kind = mapping["type"]
     if core_type(kind) == "vector":
+        if mapping.get("copy_to"):
+            raise bad_mapping(f"the vector field [{path}] cannot have [copy_to]")
         return {"path": path, "type": "vector", "vector": vector_options(mapping)}
     own = {key: mapping[key] for key in (*PARAMETERS[kind], "copy_to") if key in mapping}
     if not own.get("ignore_malformed", True):

@@ -45,6 +45,8 @@ _READERS: dict[str, Callable[[object, str], object]] = {
     "query.default_field": partial(_texts, _DEFAULT_FIELDS_MAX),
     "max_ngram_diff": partial(_integer, 0, values.INT_MAX),
     "knn": _flag,
+    "knn.algo_param.ef_search": partial(_integer, 2, values.INT_MAX),
+    "search.default_pipeline": values.text,
 }
 
 
@@ -82,6 +84,8 @@ def shown(settings: Json, *, is_flat: bool) -> Json:
     tree: Json = {}
     for name, value in flat.items():
         node, (*parents, last) = tree, name.split(".")
+        if name.startswith("index.knn."):  # `knn` has a value of its own.
+            parents = ["index", ".".join(parents[1:])]
         for part in parents:
             node = node.setdefault(part, {})
         node[last] = value

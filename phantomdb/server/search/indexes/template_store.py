@@ -17,6 +17,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
 from phantomdb.server.search.indexes.templates import Templates
+from phantomdb.server.search.values import Json
 
 #: Limits on all templates together, which are read whenever an index is created.
 TEMPLATES_MAX = 1_000
@@ -46,8 +47,18 @@ class TemplateStore:
 
     async def load(self) -> Templates:
         """Return all templates."""
+        return await self._read(_SELECT)
+
+    async def find(self, kind: str, name: str) -> Json | None:
+        """Return one template or pipeline, if it exists."""
+        if "\0" in name:
+            return None
+        found = await self._read(f"{_SELECT} WHERE kind = $1 AND name = $2", kind, name)
+        return found.of[kind].get(name)
+
+    async def _read(self, query: str, *arguments: str) -> Templates:
         try:
-            return _decode((await self._sessions.execute(SUPERUSER, _SELECT)).rows)
+            return _decode((await self._sessions.execute(SUPERUSER, query, *arguments)).rows)
         except PhantomError as error:
             if error.sqlstate not in _ABSENT:
                 raise

@@ -17,6 +17,8 @@ from phantomdb.server.search.indexes.settings import DEFAULTS, read_settings
 from phantomdb.server.search.values import Json
 
 INDEX, COMPONENT, LEGACY = "index_template", "component_template", "template"
+#: Search pipelines are stored with the templates.
+PIPELINE = "search_pipeline"
 PARTS = ("settings", "mappings", "aliases")
 #: The patterns of a template, and its components.
 NAMES_MAX = 100
@@ -62,7 +64,9 @@ def read_template(kind: str, given: Json) -> Json:
 class Templates:
     """All templates, by kind and name."""
 
-    of: dict[str, dict[str, Json]] = field(default_factory=lambda: {it: {} for it in _KEYS})
+    of: dict[str, dict[str, Json]] = field(
+        default_factory=lambda: {it: {} for it in (*_KEYS, PIPELINE)}
+    )
 
     def define(self, index: str, own: Json) -> Definition:
         """Return the definition of a new index, whose request has the parts `own`."""
@@ -101,6 +105,12 @@ class Templates:
                 check_name("alias", alias)
         return changed
 
+    def with_pipeline(self, name: str, pipeline: Json) -> Self:
+        """Return them with a search pipeline added or replaced."""
+        if len(name.encode()) > NAME_BYTES_MAX or name.startswith("_") or {*name} & {*"*,"}:
+            raise illegal(f"invalid name of a search pipeline [{values.shown(name)}]")
+        return type(self)(self.of | {PIPELINE: self.of[PIPELINE] | {name: pipeline}})
+
     def _check_priority(self, name: str, template: Json) -> None:
         priority = template.get("priority", 0)
         for other, it in self.of[INDEX].items():
@@ -123,7 +133,7 @@ class Templates:
         names = values.select(patterns, self.of[kind])
         if not names and patterns != ["*"]:
             reason = f"{kind} [{values.shown(','.join(patterns))}] missing"
-            error = "resource_not_found" if kind == COMPONENT else "index_template_missing"
+            error = "index_template_missing" if kind in (INDEX, LEGACY) else "resource_not_found"
             raise SearchError(404, f"{error}_exception", reason)
         for name in names if kind == COMPONENT else ():
             if users := self._users(name):

@@ -80,6 +80,8 @@ class Compiler(Leaves):
         #: The nested object whose documents the current query matches.
         self.path = ""
         self.inner_hits: list[InnerHits] = []
+        #: The `k` of a `knn` query that has none: enough for the requested page.
+        self.nearest_count = 10
 
     @contextmanager
     def within(self, path: str) -> Iterator[None]:
@@ -95,6 +97,8 @@ class Compiler(Leaves):
         if isinstance(query, Ranked):
             return {"type": "scored", "hits": query.hits.get(self.index, [])}
         name, body = values.only_member(query, "query")
+        if name == "hybrid":
+            raise illegal("[hybrid] must be the outermost query of a search")
         if name not in self._QUERIES:
             raise malformed(f"unknown or unsupported query [{values.shown(name)}]")
         with self.nested():
@@ -292,7 +296,7 @@ class Compiler(Leaves):
 
     def _knn(self, body: object) -> tuple[Json, Json]:
         options = spatial.read_knn(body)
-        return spatial.nearest(self, options, self.compile), options
+        return spatial.nearest(self, options, self.compile, self.nearest_count), options
 
     def _each(self, given: object) -> list[Json]:
         queries = [] if given is None else values.one_or_many(given, "clauses", CLAUSES_MAX)

@@ -12,6 +12,7 @@ from phantomdb.server.search.aggregations.reading import read_aggregations
 from phantomdb.server.search.errors import illegal, malformed, unsupported
 from phantomdb.server.search.query import pages, source
 from phantomdb.server.search.query.compiler import Condition
+from phantomdb.server.search.query.fusion import Fusion
 from phantomdb.server.search.query.pages import WINDOW_MAX, Page
 from phantomdb.server.search.query.sorting import KEYS_MAX
 from phantomdb.server.search.values import INT_MAX, Json
@@ -27,6 +28,7 @@ _KEYS = (
     *pages.KEYS,
     *("query", "post_filter", "search_after", "aggs", "aggregations", "min_score", "pit"),
     *("timeout", "track_total_hits", "collapse", "indices_boost", "profile", "knn", "retriever"),
+    "search_pipeline",
 )
 _ABSENT = ("suggest", "rank", "rescore", "script_fields", "runtime_mappings", "slice")
 #: The parameters that make a `query_string` query, with their names in it.
@@ -38,7 +40,7 @@ OF_TEXT = {
 PARAMETERS = (
     *(it for it in pages.KEYS if it not in ("fields", "highlight")),
     *(*source.PARAMETERS, *OF_TEXT, "timeout", "track_total_hits", "max_staleness"),
-    *("typed_keys", "rest_total_hits_as_int", "allow_partial_search_results"),
+    *("typed_keys", "rest_total_hits_as_int", "allow_partial_search_results", "search_pipeline"),
 )
 
 
@@ -70,6 +72,9 @@ class Search(Page):
     #: `retrieval` resolves these two into `query`.
     knn: tuple[object, ...] = ()
     retriever: object = None
+    #: The name or the body of a search pipeline, and then its method for a `hybrid` query.
+    pipeline: object = None
+    fusion: Fusion | None = None
     post_filter: object = None
     min_score: float | None = None
     #: Further conditions on the documents, such as those of a bucket.
@@ -91,6 +96,16 @@ class Search(Page):
     now_ms: int = 0
     #: Whether a page may have fewer hits than `size`, although more follow.
     is_scroll: bool = False
+
+    @property
+    def is_hybrid(self) -> bool:
+        """Whether its query is OpenSearch's `hybrid`."""
+        return isinstance(self.query, dict) and "hybrid" in self.query
+
+    @property
+    def ranks_first(self) -> bool:
+        """Whether its query depends on the results of other searches."""
+        return bool(self.knn) or self.retriever is not None or self.is_hybrid
 
     @classmethod
     def read(cls, given: object, parameters: Mapping[str, str]) -> Self:
@@ -116,6 +131,7 @@ class Search(Page):
             query=body.get("query", {"match_none" if knn else "match_all": {}}),
             knn=tuple(knn),
             retriever=body.get("retriever"),
+            pipeline=body.get("search_pipeline"),
             post_filter=body.get("post_filter"),
             min_score=None if min_score is None else values.number(min_score, "min_score"),
             after=None if after is None else values.array(after, "search_after", KEYS_MAX + 1),

@@ -10,7 +10,7 @@ from phantomdb.server.search.values import Json
 
 NEAREST_MAX = 10_000
 _FILTERS_MAX = 1_024
-#: A graph is asked for at least this many candidates, unless the request says otherwise.
+#: A graph is asked for at least this many candidates, unless a request or a setting differs.
 _CANDIDATES = 100
 _OF_AREAS = ("boost", "ignore_unmapped", "validation_method", "distance", "distance_type")
 _SIDES = ("top", "left", "bottom", "right")
@@ -83,14 +83,17 @@ def _least_score(similarity: str, bound: float) -> float:
     return (1 + bound) / 2
 
 
-def nearest(leaves: Leaves, options: Json, compile_: Callable[[object], Json]) -> Json:
-    """Compile the result of `read_knn`: the nearest documents of each shard."""
+def nearest(leaves: Leaves, options: Json, compile_: Callable[[object], Json], count: int) -> Json:
+    """Compile the result of `read_knn`: the nearest of each shard, by default `count`."""
     name = values.text(options["field"], "field")
     given = values.array(values.required(options, "query_vector", "knn"), "vector", DIMENSIONS_MAX)
     vector = [values.number(it, "vector") for it in given]
     most = options.get("num_candidates")
-    count = values.integer(options.get("k", 10 if most is None else most), "k", 1, NEAREST_MAX)
-    most = min(max(count * 3 // 2, _CANDIDATES), NEAREST_MAX) if most is None else most
+    count = values.integer(options.get("k", count if most is None else most), "k", 1, NEAREST_MAX)
+    if most is None:
+        usual = leaves.definition.settings.get("knn.algo_param.ef_search")
+        most = max(int(usual), count) if usual else max(count * 3 // 2, _CANDIDATES)
+        most = min(most, NEAREST_MAX)
     candidates = values.integer(most, "num_candidates", count, NEAREST_MAX)
     leaves.count(15)  # It costs as much as many other clauses.
     listed = values.one_or_many(options.get("filter") or [], "filter", _FILTERS_MAX)

@@ -9,7 +9,6 @@ from phantomdb.server.search.values import Json
 _PATHS = {
     "an ingest pipeline": "/_ingest/pipeline /_ingest/pipeline/*",
     "a script": "/_scripts/* /_search/template /{index}/_search/template",
-    "a search pipeline": "/_search/pipeline /_search/pipeline/*",
     "a background task": "/_tasks /_tasks/*",
     "closing an index": "/{index}/_close /{index}/_open",
     "a data stream": "/_data_stream/*",

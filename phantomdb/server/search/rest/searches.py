@@ -24,6 +24,7 @@ from phantomdb.server.search.errors import SearchError, illegal, invalid, transl
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.query import request
 from phantomdb.server.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
+from phantomdb.server.search.rest import pipelines
 from phantomdb.server.search.rest.calls import (
     OF_PATTERNS,
     PATTERNS_MAX,
@@ -159,6 +160,8 @@ async def _search(call: Call) -> Json:
 async def _answer(call: Call, body: object) -> Json:
     search = Search.read(body, call.parameters)
     call.allow(search.timeout_s + MERGE_S)
+    if search.pipeline is not None or search.is_hybrid:
+        search = await pipelines.resolve(call, search)
     if "scroll" in call.parameters:
         return await _first_page(call, search)
     if search.pit is not None:
@@ -266,8 +269,8 @@ def for_scroll(call: Call, search: Search) -> Search:
 async def _first_page(call: Call, search: Search) -> Json:
     if search.skip or search.after or search.pit or search.collapse or not search.size:
         raise invalid("a scroll takes no [from], [search_after], [pit], [collapse] or [size] of 0")
-    if search.knn or search.retriever is not None:
-        raise invalid("a scroll takes no [knn] or [retriever]")
+    if search.ranks_first:
+        raise invalid("a scroll takes no [knn], [retriever] or [hybrid]")
     cursors, search = call.services.cursors, for_scroll(call, search)
     pin = cursors.new_pin(call.parameters["scroll"])
     result, indexes = await run_call(call, search, pin)

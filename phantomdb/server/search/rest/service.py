@@ -40,6 +40,7 @@ from phantomdb.server.search.rest import (
     documents,
     fields,
     indices,
+    pipelines,
     searches,
     templates,
 )
@@ -63,7 +64,7 @@ _CHALLENGE = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
 
 _ROUTES = (
     *(absent, aliases, analyze, by_query, cat, cluster),
-    *(documents, fields, indices, searches, templates),
+    *(documents, fields, indices, pipelines, searches, templates),
 )
 
 #: A status, headers, and plain text or JSON.
