@@ -1,8 +1,8 @@
 """Search in one shard on one node, beside OpenSearch 2.19 without its request cache.
 
 `PHANTOMDB_BENCH_DOCUMENTS` is the size, 100,000 by default. `PHANTOMDB_BENCH_S` is how long a cell
-takes, 5 s by default, after a warm-up of `PHANTOMDB_BENCH_WARM_S`. Its default of 20 s is for
-OpenSearch's JIT compiler. A target is printed; that of aggregations is a known miss.
+takes, 5 s by default. Before it, OpenSearch runs until its JIT compiler no longer raises the rate.
+A target is printed; that of aggregations is a known miss.
 """
 
 import os
@@ -21,7 +21,8 @@ pytestmark = pytest.mark.timeout(1_800)
 
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
-WARM_S = float(os.environ.get("PHANTOMDB_BENCH_WARM_S", "20"))
+#: A warm-up ends once so many slices in a row have gained less than a share, or after the most.
+SLICE_S, STEADY_SLICES, SLICES_MAX, GAIN = 2, 3, 20, 0.03
 NAMES = ("PhantomDB", "OpenSearch")
 
 
@@ -63,11 +64,22 @@ def settle(servers):
             return
 
 
+def warm_up(server, body, clients):
+    best, steady = 0, 0
+    for _ in range(SLICES_MAX):
+        rate = hammer([server], "products", body, seconds=SLICE_S, clients=clients).rate
+        best, steady = max(best, rate), 0 if rate > best * (1 + GAIN) else steady + 1
+        if steady == STEADY_SLICES:
+            return
+
+
 def ratio(servers, name, body, clients):
     runs = []
     for who, server in zip(NAMES, servers, strict=True):
-        warm_s = WARM_S if who == "OpenSearch" else SECONDS
-        hammer([server], "products", body, seconds=warm_s, clients=clients)
+        if who == "OpenSearch":
+            warm_up(server, body, clients)
+        else:
+            hammer([server], "products", body, seconds=0.5, clients=clients)
         runs.append(hammer([server], "products", body, seconds=SECONDS, clients=clients))
         print(f"{name:15} {who:11}{runs[-1]}")
     return runs[0].rate / runs[1].rate

@@ -7,7 +7,8 @@ from urllib.parse import urlencode
 
 import pytest
 from kit import drawn_requests as drawn
-from kit.search import corpus, load, send
+from kit import search_options, search_types, search_vectors
+from kit.search import corpus, load, new_name, send
 
 from phantomdb.server.search.query.request import PARAMETERS
 
@@ -15,6 +16,7 @@ FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("PHANTOM_SEEDS", "8")))
 #: A seed and its number of requests.
 RUNS = [(0, 40), *(pytest.param(seed, 500, marks=pytest.mark.slow) for seed in SEEDS)]
+TYPED = search_types.INDEXES | search_vectors.INDEXES
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +39,8 @@ def check(node, requests):
     for method, path, body in requests:
         status, reply = send(node.search, method, path, body)
         items = [it for item in reply.get("items", ()) for it in item.values()]
-        shards = reply.get("_shards", {}).get("failures", ())
+        # No node is asked for the shards of an index whose mapping does not fit the request.
+        shards = [it for it in reply.get("_shards", {}).get("failures", ()) if it["node"]]
         statuses[status] += 1
         worst = max([status, *(it["status"] for it in items)])
         # An index whose stored mapping cannot be read is not found.
@@ -62,6 +65,32 @@ def test_searches(search_node, indexes, seed, count):
         return "POST", f"/{names}/_search?{query}", body
 
     check(search_node, (request() for _ in range(count)))
+
+
+@pytest.fixture(scope="module")
+def prefix(search_node):
+    """Give the prefix of the indexes with analyzers, vectors and the rarer types."""
+    search_types.create(search_node, own := f"{new_name()}-", TYPED)
+    return own
+
+
+@pytest.mark.parametrize(("seed", "count"), RUNS)
+def test_requests_for_the_rarer_types(search_node, prefix, seed, count):
+    random = Random(seed)
+    searches = (*search_types.SEARCHES, *search_vectors.SEARCHES, *search_options.SEARCHES)
+    requests = [
+        *((f"{index}/_search", body) for index, body in searches if index in TYPED),
+        *(("texts/_analyze", body) for body in search_types.ANALYZED),
+        *((f"{index}/_doc", it) for index, own in TYPED.items() for it in own[2]),
+    ]
+    chosen = random.choices(requests, k=count)
+    check(
+        search_node,
+        (
+            ("POST", f"/{prefix}{path}", drawn.as_text(random, drawn.mutated(random, body)))
+            for path, body in chosen
+        ),
+    )
 
 
 @pytest.mark.parametrize(("seed", "count"), RUNS)
