@@ -2,12 +2,14 @@
 
 import itertools
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import pytest
 from kit.cluster import running_cluster, session
 from kit.databases import fresh_database
 from kit.gauges import metric
 from kit.waiting import blocked, result
+from psycopg.errors import SerializationFailure
 
 KEYS_READ = "phantomdb_keys_read_total"
 FIRST = "SELECT id FROM jobs ORDER BY id LIMIT 1"
@@ -194,3 +196,15 @@ def test_so_does_one_whose_values_do_not_fit_in_memory(tmp_path):
             before = metric(node, KEYS_READ)
             assert db.execute(CORRELATED.format(2_000)).fetchall() == [(2_000, 4_000)]
             assert metric(node, KEYS_READ) - before < 40 * 60_000
+
+
+@pytest.mark.parametrize(("written", "conflicts"), [(1, True), (2, False), (3, True), (4, False)])
+def test_a_serializable_read_of_a_key_prefix_conflicts_only_there(db, other, written, conflicts):
+    db.execute("CREATE TABLE lines (tenant int, id int, n int, PRIMARY KEY (tenant, id))")
+    db.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    db.execute("SELECT count(*) FROM lines WHERE tenant = %s AND n > 0", [1])
+    db.execute("DELETE FROM lines WHERE tenant = 3")
+    db.execute("INSERT INTO lines VALUES (9, 1, 1)")
+    other.execute("INSERT INTO lines VALUES (%s, 1, 1)", [written])
+    with pytest.raises(SerializationFailure) if conflicts else nullcontext():
+        db.execute("COMMIT")

@@ -77,6 +77,8 @@ pub const NAMES: &[&str] = &[
     "replica_made_twice",
     "dropped_for_an_older_list",
     "snapshot_without_a_purge",
+    "no_proxies_of_parents",
+    "parents_not_confirmed",
 ];
 
 /// Whether the mutant `name` is active in this process.

@@ -71,6 +71,11 @@ impl RelationId {
         Self { set, number: 4 }
     }
 
+    /// Lock keys that stand for rows of reference tables in a shard; it has no rows.
+    pub const fn proxies(set: u32) -> Self {
+        Self { set, number: 40 }
+    }
+
     /// The prefix of all keys of the relation.
     pub fn prefix(self) -> [u8; RELATION_BYTES] {
         (u64::from(self.set) << 32 | u64::from(self.number)).to_be_bytes()

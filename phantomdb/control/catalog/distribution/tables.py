@@ -59,6 +59,8 @@ class Distribute:
     tables: tuple[Redistributed, ...]
     target: ShardRequest | Reference | None
     first_set: int | None = None
+    #: Tables that only get a new version, so that the change waits for their writers.
+    children: tuple[Table, ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -68,7 +70,9 @@ class Distribute:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
         unused = iter(numbers)
-        objects: dict[int, Descriptor | None] = {}
+        objects: dict[int, Descriptor | None] = {
+            child.oid: replace(child, version=child.version + 1) for child in self.children
+        }
         for changed in self.tables:
             table = changed.table
             if changed.hidden is not None:
@@ -106,12 +110,16 @@ def decode(fields: Sequence[Any], existing: Sequence[Table | None]) -> Distribut
     """Read a change in the form that `DistributionChange::write` produces."""
     changes, target = fields
     tables = [table for table in existing if table is not None]
+    tables, children = tables[: len(changes)], tuple(tables[len(changes) :])
     changed = tuple(Redistributed(it, *own) for it, own in zip(tables, changes, strict=True))
     if isinstance(target, str):
-        return Distribute(changed, Reference() if target == "reference" else None)
+        return Distribute(
+            changed, Reference() if target == "reference" else None, children=children
+        )
     count, type_oid, colocate_with, in_use, copies = target
     colocations = tuple(Colocation(*it) for it in in_use)
-    return Distribute(changed, ShardRequest(count, type_oid, colocate_with, colocations, copies))
+    request = ShardRequest(count, type_oid, colocate_with, colocations, copies)
+    return Distribute(changed, request, children=children)
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:

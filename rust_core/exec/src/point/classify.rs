@@ -110,7 +110,7 @@ fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
 }
 
 /// The indexes whose entries a statement may write.
-fn written(query: &Query, table: &Table) -> Indexes {
+pub(super) fn written(query: &Query, table: &Table) -> Indexes {
     match &query.command {
         Command::Select => Indexes::default(),
         Command::Update { assignments } => Indexes::changed_by(table, &query.indexes, |attnum| {
@@ -136,7 +136,7 @@ fn is_in_key_order(query: &Query, table: &Table, keys: &[Vec<Expr>]) -> bool {
     })
 }
 
-fn conjuncts(condition: &Expr) -> &[Expr] {
+pub(super) fn conjuncts(condition: &Expr) -> &[Expr] {
     match &condition.kind {
         ExprKind::And(of) => of,
         _ => std::slice::from_ref(condition),
@@ -176,7 +176,7 @@ fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
 }
 
 /// The value that `column = value` gives a column.
-fn equal_to(table: &Table, attnum: u16, conjunct: &Expr) -> Option<Expr> {
+pub(super) fn equal_to(table: &Table, attnum: u16, conjunct: &Expr) -> Option<Expr> {
     let ExprKind::Call(procedure, sides) = &conjunct.kind else { return None };
     let [left, right] = sides.as_slice() else { return None };
     if !is_equality(*procedure) {

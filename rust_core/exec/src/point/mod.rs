@@ -8,9 +8,11 @@
 //! are unknown until the row is read.
 
 mod classify;
+mod prefix;
 mod run;
 
 pub use classify::classify;
+pub use prefix::KeyPrefixes;
 pub use run::{Effect, PointRun, Touched};
 
 use phantom_base::sync::Arc;

@@ -308,9 +308,7 @@ impl Session {
         let Call::Local { planned, .. } = &query.call else { return None };
         let only_reads = !planned.takes_locks() && planned.sequences.is_empty();
         // A shard's replica has no timestamp in common with that of other tables.
-        let is_in_one_group =
-            planned.tables.windows(2).all(|it| it[0].is_distributed() == it[1].is_distributed());
-        let is_free = only_reads && is_in_one_group && self.held().is_none();
+        let is_free = only_reads && !planned.mixes_shards_and_references() && self.held().is_none();
         is_free.then(|| Staleness { max_ns, seen: self.seen() })
     }
 

@@ -122,6 +122,9 @@ pub struct CallContext<'a> {
 struct Plan {
     /// The tables that change, each with its new distribution column or 0.
     tables: Vec<(Arc<Table>, u16)>,
+    /// The other distributed tables that refer to reference tables among those. Their writers hold only proxies
+    /// of their parents, so the change must wait for them.
+    children: Vec<Arc<Table>>,
     target: Target,
     /// First set, shard count and column type of every colocation in the cluster.
     in_use: Set<(u32, u32, u32)>,
@@ -189,7 +192,13 @@ impl DistributionChange {
             Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
         };
         let in_use = context.cluster.tables().filter_map(colocation).collect();
-        let plan = Plan { tables, target, in_use, shard_copies: context.shard_copies, steps };
+        let parents = tables.iter().filter(|(table, _)| table.is_reference());
+        let children: Set<u32> = parents.flat_map(|(it, _)| &it.referenced_by).copied().collect();
+        let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
+        let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
+        let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
+        let plan =
+            Plan { tables, children, target, in_use, shard_copies: context.shard_copies, steps };
         Ok(Self { plan: Some(plan), ..self.clone() })
     }
 
@@ -198,8 +207,9 @@ impl DistributionChange {
     }
 
     pub(super) fn names(&self) -> Vec<TableName> {
-        let tables = self.plan.iter().flat_map(|plan| &plan.tables);
-        tables.map(|(table, _)| (table.schema.clone(), table.name.clone())).collect()
+        let Some(plan) = &self.plan else { return Vec::new() };
+        let tables = plan.tables.iter().map(|(table, _)| table).chain(&plan.children);
+        tables.map(|table| (table.schema.clone(), table.name.clone())).collect()
     }
 
     /// Writes [`distribute`, [[column, hidden table | null]..], target]. The target is `local`, `reference` or

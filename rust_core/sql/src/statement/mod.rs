@@ -6,7 +6,8 @@ mod session_calls;
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_exec::point::{self, PointPlan};
+use phantom_exec::Concerns;
+use phantom_exec::point::{self, KeyPrefixes, PointPlan};
 use phantom_query::bound::{
     self, Command, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
 };
@@ -185,6 +186,8 @@ pub struct Planned {
     pub tables: Vec<Arc<Table>>,
     /// The plan for running it by key; `None` if it needs the planner.
     pub point: Option<PointPlan>,
+    /// The leading key columns that its filter fixes, if it reads one table without a point plan.
+    pub prefixes: Option<KeyPrefixes>,
     /// The row locks of the query and its subqueries.
     pub locks: Vec<RowLock>,
     /// The CBOR form of the query.
@@ -245,6 +248,7 @@ impl Planned {
         assert_eq!(query.relations.len(), tables.len(), "a table for each relation");
         let query = Arc::new(query);
         let point = point::classify(&query, &tables);
+        let prefixes = point.is_none().then(|| KeyPrefixes::of(&query, &tables)).flatten();
         let hash = xxhash_rust::xxh3::xxh3_128(&encoded);
         let mut locks = Vec::new();
         query.locks_inside(&mut locks);
@@ -258,6 +262,7 @@ impl Planned {
             query,
             tables,
             point,
+            prefixes,
             locks,
             encoded,
             hash,
@@ -300,6 +305,19 @@ impl Planned {
         let has_some = self.tables.iter().any(|table| !table.is_distributed());
         let scanned = has_some.then(|| self.scanned_tables()).into_iter().flatten();
         scanned.map(|(_, table)| table).filter(|table| !table.is_distributed())
+    }
+
+    /// Whether it uses both distributed tables and others.
+    pub fn mixes_shards_and_references(&self) -> bool {
+        self.tables.windows(2).any(|it| it[0].is_distributed() != it[1].is_distributed())
+    }
+
+    /// The local and reference tables that it scans, and those that hold parents of the rows that it writes.
+    pub fn read_references(&self) -> impl Iterator<Item = &Arc<Table>> {
+        let checks_parents = self.tables.iter().any(|table| !table.is_distributed())
+            && Concerns::of_statement(&self.query, &self.tables).parents;
+        let parents = self.tables.iter().filter(move |it| checks_parents && it.is_reference());
+        self.scanned_references().chain(parents)
     }
 
     /// The tables that it writes, apart from those that foreign keys change.

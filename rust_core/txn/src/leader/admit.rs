@@ -386,6 +386,9 @@ impl GroupLeader {
         let active = self.get(request);
         active.stage = Stage::Latches;
         let mut wanted = active.job.latched_keys(&active.overlay);
+        if let Job::Steps(job) = &active.job {
+            wanted.extend_from_slice(job.proxies());
+        }
         let (owner, held, is_prepare) =
             (active.scope.owner, active.scope.held, active.prepare.is_some());
         let set = self.set().to_be_bytes();

@@ -45,6 +45,7 @@ mod commit;
 mod free_space;
 mod inputs;
 mod point;
+pub(crate) mod proxies;
 mod rows;
 mod sequences;
 mod shards;

@@ -246,6 +246,8 @@ pub(super) fn query_job(
         use_local_names(&context.shared.catalog, &mut eval, own)?;
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
+    // Only the executor reads the parents in reference tables from a shard.
+    is_point &= !planned.mixes_shards_and_references();
     // A statement that scans locks its rows afterwards, but must see the rows of the transaction
     // that holds its table.
     let scans_first = !is_point && planned.takes_locks();

@@ -12,6 +12,7 @@
 
 mod clock;
 mod fragments;
+mod parents;
 mod references;
 mod remote;
 mod snapshot;
@@ -38,6 +39,7 @@ use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
 use self::clock::{ClockRounds, Coverage};
 use self::fragments::{Fragments, TaskEvent};
 pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
+pub use self::parents::locks_proxied_rows;
 pub use self::references::ReferenceReads;
 use self::remote::Fetchers;
 pub use self::remote::RemoteReads;

@@ -13,11 +13,14 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
-use phantom_exec::{Finished, FragmentInput, RowWrite, Seen, Storage, concurrent_update};
+use phantom_exec::{
+    Finished, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
+};
 use phantom_query::bound::Command;
 use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
+use super::parents::lock_proxies;
 use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{Applying, empty, locked_keys, split};
@@ -301,8 +304,7 @@ impl Statement {
             Ok(Progress::Writes(writes)) => {
                 self.run.parked = Some(stepped.running);
                 self.check_snapshot(&writes)?;
-                let tables = &self.query.planned.tables;
-                let applies = split(tables, (&writes, &[]), Then::WriteIntents, true);
+                let applies = self.split((&writes, &[]), (Then::WriteIntents, true), flows);
                 self.reserve(&applies, flows)?;
                 self.apply(applies, Then::WriteIntents, None, flows);
                 Ok(())
@@ -416,7 +418,7 @@ impl Statement {
                 self.lock_tables(flows);
                 return Ok(());
             }
-            let applies = split(&planned.tables, (&writes, &locks), Then::Hold, true);
+            let applies = self.split((&writes, &locks), (Then::Hold, true), flows);
             let keys = locked_keys(&applies);
             if !keys.is_empty() && !self.held_keys.as_ref().is_some_and(|it| keys.is_subset(it)) {
                 mark!("a_spanning_statement_looks_for_children_again");
@@ -428,7 +430,7 @@ impl Statement {
         let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
         let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
         let then = if is_large || self.run.has_intents { Then::WriteIntents } else { Then::Keep };
-        let applies = split(&planned.tables, (&writes, &locks), then, finished.looked_for_children);
+        let applies = self.split((&writes, &locks), (then, finished.looked_for_children), flows);
         if applies.is_empty() {
             self.finish(finished, flows);
         } else {
@@ -436,6 +438,19 @@ impl Statement {
             self.apply(applies, then, Some(finished), flows);
         }
         Ok(())
+    }
+
+    /// Splits writes and locks by group, and adds the proxies of removed parents.
+    fn split(
+        &self,
+        rows: (&[RowWrite], &[LockedRow]),
+        (then, needs_locks): (Then, bool),
+        flows: &Flows<'_, '_>,
+    ) -> Map<GroupId, Apply> {
+        let tables = &self.query.planned.tables;
+        let mut applies = split(tables, rows, then, needs_locks);
+        lock_proxies(&mut applies, (tables, &flows.context.node.catalog.snapshot()), rows, then);
+        applies
     }
 
     /// Refuses to overwrite a row that is newer than the transaction's snapshot, as a cascade could.

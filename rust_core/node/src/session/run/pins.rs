@@ -60,6 +60,12 @@ pub fn set_of_pins(
     (distributed.all(|table| table.sets().contains(&set)) && !eval.meter.ran_out()).then_some(set)
 }
 
+/// Whether an INSERT by key has parents in local or reference tables, which only the executor can read in a shard.
+pub fn has_parents_outside(planned: &Planned) -> bool {
+    planned.tables.first().is_some_and(|table| table.is_distributed())
+        && planned.tables.iter().any(|table| !table.is_distributed())
+}
+
 /// Whether a statement that a user can write scans a distributed table.
 pub fn has_scans_to_pin(planned: &Planned) -> bool {
     is_ordinary(&planned.query) && planned.scanned_tables().any(|(_, it)| it.is_distributed())
@@ -135,7 +141,7 @@ fn can_run_in_a_shard(planned: &Planned) -> bool {
         && has_colocated_keys(planned)
 }
 
-/// Whether the foreign keys that a statement checks have both of their sides in one shard.
+/// Whether the foreign keys that a statement checks have both of their sides in one shard, or proxies there.
 fn has_colocated_keys(planned: &Planned) -> bool {
     let concerns = Concerns::of_statement(&planned.query, &planned.tables);
     let stays = |child: &Arc<Table>| {
@@ -144,7 +150,7 @@ fn has_colocated_keys(planned: &Planned) -> bool {
             planned.tables.iter().filter(|table| table.oid == key.parent).all(|parent| {
                 let is_checked =
                     concerns.parents && is_written || concerns.children && parent.is_distributed();
-                !is_checked || child.is_colocated_by(key, parent)
+                !is_checked || child.is_colocated_by(key, parent) || parent.has_proxies_for(key)
             })
         })
     };

@@ -13,7 +13,7 @@ use phantom_replication::features::PINNED;
 use phantom_sql::statement::Planned;
 use phantom_txn::gateway::{Owner, Transaction, Written};
 use phantom_txn::leader::work::{Call, Level, Query, Work};
-use phantom_txn::span::{self, Caller, Plan, Pushdown, Request};
+use phantom_txn::span::{self, Caller, Plan, Pushdown, Request, locks_proxied_rows};
 use phantom_types::{Datum, EvalContext, Meter};
 
 use super::pins;
@@ -45,23 +45,26 @@ impl Sessions {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
         if !is_distributed(planned) {
-            return (!is_old && running.plan.is_none()).then_some(group);
+            let spans = !planned.locks.is_empty() && locks_proxied_rows(planned, &self.snapshot());
+            return (!spans && !is_old && running.plan.is_none()).then_some(group);
         }
-        let reads_references = || planned.scanned_references().next().is_some();
+        let scans_references = || planned.scanned_references().next().is_some();
         let is_simple = transaction.is_none_or(|it| {
             let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
             let has_written = it.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
-            let needs_their_leader = has_written || it.state().level == Level::Serializable;
+            let needs_their_leader = has_written && planned.read_references().next().is_some()
+                || it.state().level == Level::Serializable && scans_references();
             !it.changes_catalog
                 && is_small
-                && !(needs_their_leader && reads_references())
+                && !needs_their_leader
                 && changed_tables(planned, it.state(), snapshot).is_empty()
         });
         let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
         if running.spans || !is_small || !is_simple || is_old || session.held().is_some() {
             return None;
         }
-        let set = if query.is_point && planned.sequences.is_empty() && !planned.query.draws() {
+        let is_by_key = query.is_point && !pins::has_parents_outside(planned);
+        let set = if is_by_key && planned.sequences.is_empty() && !planned.query.draws() {
             pins::set_of_keys(planned, parameters, &query.eval)
         } else if services.leaders.common_features() & PINNED != 0 {
             pins::set_of_pins(planned, running.plan.as_deref(), parameters, query)

@@ -204,6 +204,19 @@ impl Table {
         })
     }
 
+    /// Whether it is a reference table.
+    pub fn is_reference(&self) -> bool {
+        self.distribution == Distribution::Reference
+    }
+
+    /// Whether a foreign key refers to the primary key of this reference table, so that shards lock its
+    /// rows by proxy.
+    pub fn has_proxies_for(&self, key: &ForeignKey) -> bool {
+        self.is_reference()
+            && key.parent_columns.len() == self.primary_key.len()
+            && key.parent_columns.iter().all(|column| self.primary_key.contains(column))
+    }
+
     /// The sets that hold its rows.
     pub fn sets(&self) -> Range<u32> {
         self.sharding().map_or(self.colocation..self.colocation + 1, Sharding::sets)

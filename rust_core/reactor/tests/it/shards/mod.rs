@@ -18,7 +18,7 @@ use crate::statements::scenario;
 
 const SEEDS: u64 = 300;
 /// Rare branches that the seeds must reach, taken together.
-const MARKS: [&str; 11] = [
+const MARKS: [&str; 13] = [
     "a_participants_reply_was_lost",
     "a_prepared_part_is_aborted",
     "a_prepared_part_is_recovered",
@@ -28,6 +28,8 @@ const MARKS: [&str; 11] = [
     "a_row_changed_under_a_spanning_statement",
     "a_spanning_write_locks_its_groups_in_order",
     "a_spanning_statement_looks_for_children_again",
+    "a_statement_locks_the_proxies_of_parents",
+    "a_pinned_query_reads_its_parents_again",
     "a_transaction_writes_intents",
     "aborted_intents_are_forgotten",
 ];

@@ -7,6 +7,7 @@ use phantom_mvcc::COVERED;
 use phantom_query::bound::WhenTaken;
 
 use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::proxies::is_proxy;
 use crate::leader::transactions::locks::not_available;
 use crate::leader::work::{Apply, ShardWork, Then, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
@@ -58,6 +59,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let (apply, _) = self.apply_of(request).expect("the caller matched the job");
+        self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
             return self.prove(context, request, true, Err(error));
         }

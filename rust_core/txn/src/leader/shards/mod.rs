@@ -37,6 +37,8 @@ pub struct Shards {
     pub prepared: PreparedParts,
     /// Requests that go on when a prepared part is resolved.
     pub parked: Vec<RequestId>,
+    /// How many requests have locked proxies in order to remove parents (`leader::proxies`).
+    pub removals: u64,
     /// Outcomes that the next entry deletes.
     forgettable: Vec<TxnId>,
     /// When waiting requests are reported to the deadlock detector.

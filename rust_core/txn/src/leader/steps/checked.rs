@@ -1,9 +1,8 @@
 //! Validation of a query's writes against the versions that it read. On a mismatch the query restarts.
 
-use phantom_base::Set;
 use phantom_exec::{Seen, StoredRow, concurrent_update};
 
-use super::{Held, Tables, compared};
+use super::{Tables, compared, leaves_its_shard};
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::commit::{bound_to, keyed};
 use crate::leader::{Context, GroupLeader, RequestId};
@@ -59,12 +58,23 @@ impl GroupLeader {
             }
             return;
         }
+        if !self.has_current_parents(request) {
+            phantom_base::mark!("a_pinned_query_reads_its_parents_again");
+            if self.get(request).intents.is_empty() {
+                self.look_again(context, request);
+            } else {
+                self.fail(context, request, leaves_its_shard());
+            }
+            return;
+        }
         let job = self.steps_job(request);
         let rows = std::mem::take(&mut job.held);
         // A table must not change until its new constraint is committed. The absence of child rows holds only
         // while their parents stay locked.
-        let locks_rows =
-            !finished.locks.is_empty() || finished.looked_for_children || job.enforces();
+        let locks_rows = !finished.locks.is_empty()
+            || !job.proxies().is_empty()
+            || finished.looked_for_children
+            || job.enforces();
         let (count, side_effects) = (finished.count, finished.side_effects.clone());
         let answer = Answer { rows, count, kept: Vec::new(), locks_rows, side_effects };
         self.write(context, request, &planned.tables, &finished.writes, answer);
@@ -75,19 +85,12 @@ impl GroupLeader {
     fn has_seen_all(&mut self, request: RequestId) -> bool {
         let (last, term) = (self.recent.last(), self.get(request).latched_in);
         let job = self.steps_job(request);
-        if job.tables_since == Some(Tables::Had(term)) {
-            return true;
-        }
-        let keys: Set<Vec<u8>> = job.latched_keys().into_iter().map(|(key, _)| key).collect();
-        let had = |(of, held): &Held| *of == term && keys.is_subset(held);
-        if last <= job.read_at || job.held_since.as_ref().is_some_and(had) {
-            return true;
-        }
-        job.held_since = Some((term, keys));
-        false
+        job.tables_since == Some(Tables::Had(term))
+            || last <= job.read_at
+            || job.has_held_its_locks(term)
     }
 
-    /// Restarts a statement under the locks that it holds, to search the newest rows for children.
+    /// Restarts a statement under the locks that it holds, to read the newest children or parents.
     fn look_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_statement_looks_for_children_again");
         let job = self.steps_job(request);

@@ -15,12 +15,14 @@ mod running;
 
 use std::cell::LazyCell;
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
 use phantom_exec::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
+use phantom_query::scalar::Scope;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
 
@@ -29,7 +31,7 @@ use super::sequences::Calls;
 use super::storage::{GroupStorage, relation_in, whole_key, whole_key_of};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
 use super::transactions::snapshots::StorageCheck;
-use super::work::{Reply, Rows};
+use super::work::{KeyRange, Reply, Rows};
 use super::{Context, GroupLeader, RequestId};
 use running::PART_BYTES;
 
@@ -146,18 +148,31 @@ impl StepsJob {
         &self.planned
     }
 
-    /// One span over all tables that the query may read in its group.
+    /// One span over all rows that the query may read in its group.
     pub fn reads(&self) -> Reads {
         let relation = |table: &Arc<Table>| match &self.pin {
             Some(pin) => table.is_distributed().then(|| relation_in(pin.set, table)),
             None => Some(relation_in(table.colocation, table)),
         };
+        if let Some((start, end)) = self.range_of_prefixes()
+            && let Some(relation) = self.tables().first().and_then(relation)
+        {
+            return Reads::Span(relation.key(&start), relation.key(&end));
+        }
         let mut relations: Vec<_> = self.tables().iter().filter_map(relation).collect();
         relations.sort_unstable();
         match (relations.first(), relations.last()) {
             (Some(first), Some(last)) => Reads::Span(first.prefix().to_vec(), last.end().to_vec()),
             _ => Reads::Keys(Vec::new()),
         }
+    }
+
+    /// The keys to which the filter confines the query's only table, if they are cheap to compute.
+    fn range_of_prefixes(&self) -> Option<KeyRange> {
+        let prefixes = self.planned.prefixes.as_ref()?;
+        let eval = EvalContext { meter: Meter::brief(), ..self.eval.clone() };
+        let range = || Ok(prefixes.range(&Scope::new(&self.parameters, &eval)));
+        contain("computation of keys", range).ok()?
     }
 
     /// Whether the query enforces a new constraint or index on existing rows.
@@ -178,6 +193,22 @@ impl StepsJob {
         let locks = self.locks().iter();
         let locks = locks.map(|row| (whole_key_of(&row.table, &row.key), mode_of(row.strength)));
         writes.map(|(write, mode)| (whole_key(write), mode)).chain(locks).collect()
+    }
+
+    /// The proxies that the finished query locks in place of its parents in reference tables.
+    pub fn proxies(&self) -> &[(Vec<u8>, Mode)] {
+        self.pin.as_ref().map_or(&[], |pin| &pin.proxies)
+    }
+
+    /// Whether the query has held all of its locks since before it read. If not, notes them for its next run.
+    fn has_held_its_locks(&mut self, term: Option<Term>) -> bool {
+        let locks = self.latched_keys().into_iter().chain(self.proxies().iter().cloned());
+        let keys: Set<Vec<u8>> = locks.map(|(key, _)| key).collect();
+        if self.held_since.as_ref().is_some_and(|(of, held)| *of == term && keys.is_subset(held)) {
+            return true;
+        }
+        self.held_since = Some((term, keys));
+        false
     }
 
     /// Takes back the RETURNING rows of a commit that was postponed.
@@ -204,6 +235,7 @@ impl StepsJob {
         self.finished = None;
         if let Some(pin) = &mut self.pin {
             pin.references_at = None;
+            pin.proxies.clear();
         }
     }
 }
@@ -251,7 +283,7 @@ impl GroupLeader {
             known,
         };
         let planned = Arc::clone(&job.planned);
-        let is_local = job.is_local;
+        let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
         let taken = self.taken_rows(request, &planned);
         let newest = planned.query.is_write().then(|| self.newest_view(context, request)).flatten();
         let scope = &self.get(request).scope;
@@ -280,6 +312,7 @@ impl GroupLeader {
             intents_from_bytes: context.shared.intents_from_bytes,
             part_bytes: PART_BYTES,
             is_local,
+            is_pinned,
             is_cancelled,
         });
         self.give_to_worker(context, request, Task::Step(running));
@@ -441,13 +474,19 @@ impl GroupLeader {
     }
 
     /// Latches a query's writes, or a part of them, so that they can be validated.
-    fn has_writes(&mut self, context: &mut Context<'_>, request: RequestId, finished: Finished) {
-        if self.steps_job(request).pin.as_ref().is_some_and(|pin| !pin.holds(&finished)) {
+    fn has_writes(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        mut finished: Finished,
+    ) {
+        let locks = finished.locks.len();
+        if self.steps_job(request).pin.as_mut().is_some_and(|pin| !pin.holds(&mut finished)) {
             return self.fail(context, request, leaves_its_shard());
         }
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
-        let bytes = written + finished.locks.len() * LOCK_BYTES;
+        let bytes = written + locks * LOCK_BYTES;
         self.steps_job(request).finished = Some(Arc::new(finished));
         match self.get(request).held.grow(bytes) {
             Ok(()) => self.latch(context, request),

@@ -7,19 +7,22 @@
 //!   admitted twice for that. After the first time the clock is above every acknowledged commit that the
 //!   query must see in the shard. The leader of those tables then chooses a later timestamp, which covers
 //!   its own commits too, and the query is admitted again at that one.
+//! - Parents in reference tables are read in the same way, and locked by proxy (`leader::proxies`).
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Result, Timestamp, mark, mutant, sqlstate};
+use phantom_base::{Error, GroupId, Result, Set, Term, Timestamp, mark, mutant, sqlstate};
 use phantom_exec::{
-    Fetch, Finished, KeySpan, Neighbours, RowSource, Storage, StoredRow, VectorSearch,
+    Fetch, Finished, KeySpan, LockedRow, Neighbours, RowSource, Storage, StoredRow, VectorSearch,
+    concurrent_update,
 };
 use phantom_mvcc::key::set_of_group;
-use phantom_mvcc::{Overlay, Reader, View};
+use phantom_mvcc::{Mode, Overlay, Reader, View};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
 use crate::leader::active::{Job, Stage};
+use crate::leader::proxies::proxy;
 use crate::leader::shared::stale_schema;
 use crate::leader::storage::{GroupStorage, TakenRows, relation_in};
 use crate::leader::work::KeyRange;
@@ -40,23 +43,33 @@ pub fn has_left_its_shard(error: &Error) -> bool {
 /// The shard of a query.
 pub struct Pin {
     pub set: u32,
-    /// The local and reference tables that the query scans.
+    /// The local and reference tables that the query reads.
     references: Vec<Arc<Table>>,
     /// The timestamp at which this node's replica of them is up to date.
     pub references_at: Option<Timestamp>,
+    /// The term and its count of removals when that was requested; `None` if a removal was under way.
+    removals_then: Option<(Option<Term>, u64)>,
+    /// The proxies of the parents that the finished query has found.
+    pub proxies: Vec<(Vec<u8>, Mode)>,
 }
 
 impl Pin {
     /// `None` for a query without distributed tables.
     pub fn of(planned: &Planned, set: u32) -> Option<Self> {
         planned.tables.iter().any(|table| table.is_distributed()).then(|| {
-            let references = planned.scanned_references().cloned().collect();
-            Self { set, references, references_at: None }
+            let references = planned.read_references().cloned().collect();
+            Self { set, references, references_at: None, removals_then: None, proxies: Vec::new() }
         })
     }
 
-    /// Whether all writes and locks lie in the shard.
-    pub fn holds(&self, finished: &Finished) -> bool {
+    /// Replaces the locks on parents in reference tables by proxies. Returns whether all other writes and locks
+    /// lie in the shard.
+    pub fn holds(&mut self, finished: &mut Finished) -> bool {
+        let mut proxies = Set::new();
+        for row in finished.locks.extract_if(.., |row| is_proxied(row)) {
+            proxies.extend([&*row.key, &[]].map(|key| proxy(self.set, row.table.oid, key)));
+        }
+        self.proxies = proxies.into_iter().map(|key| (key, Mode::KeyShare)).collect();
         finished.writes.iter().all(|write| write.table.set_of(&write.key) == self.set)
             && finished.locks.iter().all(|row| row.table.set_of(&row.key) == self.set)
     }
@@ -75,15 +88,32 @@ impl GroupLeader {
         context: &mut Context<'_>,
         request: RequestId,
     ) -> bool {
-        let group = self.group;
-        let active = self.get(request);
-        let Job::Steps(job) = &active.job else { return false };
-        let pin = job.pin.as_ref().filter(|pin| pin.references_at.is_none());
-        let Some(range) = pin.and_then(Pin::range) else { return false };
+        let (group, removals) = (self.group, (self.term, self.shards.removals));
+        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let Job::Steps(job) = &mut active.job else { return false };
+        let pin = job.pin.as_mut().filter(|pin| pin.references_at.is_none());
+        let Some((range, pin)) = pin.and_then(|pin| Some((pin.range()?, pin))) else {
+            return false;
+        };
         mark!("a_pinned_query_reads_reference_tables");
+        let is_removed_from = |table: &Arc<Table>| {
+            let key = proxy(pin.set, table.oid, &[]);
+            self.admissions.is_taken(active.scope.owner, &key, Mode::NoKeyUpdate)
+        };
+        pin.removals_then = (!pin.references.iter().any(is_removed_from)).then_some(removals);
         active.stage = Stage::References;
         context.effects.push_back(Effect::References(group, request, range));
         true
+    }
+
+    /// Whether no parent that a query has found can have been removed before it got the proxies.
+    pub(super) fn has_current_parents(&mut self, request: RequestId) -> bool {
+        let now = (self.get(request).latched_in, self.shards.removals);
+        let job = self.steps_job(request);
+        let Some(pin) = job.pin.as_ref().filter(|pin| !pin.proxies.is_empty()) else { return true };
+        pin.removals_then == Some(now)
+            || mutant!("parents_not_confirmed")
+            || job.has_held_its_locks(now.0)
     }
 
     /// Admits a query again, at the timestamp of its local and reference tables.
@@ -120,12 +150,31 @@ impl GroupLeader {
         for table in tables.iter_mut().filter(|table| !is_write && table.has_global_index()) {
             *table = Arc::new(table.narrowed(|it| it == set));
         }
-        let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
-        let references = pin.references_at.map(open).transpose()?;
-        let storage = |own, newest| PinnedStorage { set, is_write, own, references: None, newest };
-        let newest = own.shared_newest().map(|newest| Box::new(storage(newest, None)));
-        Ok(Arc::new(PinnedStorage { references, ..storage(Arc::clone(own), newest) }))
+        let storage = |own, snapshot: Option<Timestamp>, newest| {
+            let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
+            let references = pin.references_at.map(open).transpose()?;
+            Ok::<_, Error>(PinnedStorage { set, is_write, own, references, newest })
+        };
+        let newest = own.shared_newest().map(|newest| storage(newest, None, None)).transpose()?;
+        Ok(Arc::new(storage(Arc::clone(own), snapshot, newest.map(Box::new))?))
     }
+}
+
+/// Whether a lock is that of a foreign key on its parent in a reference table.
+fn is_proxied(row: &LockedRow) -> bool {
+    row.table.is_reference() && row.version.is_none()
+}
+
+/// Checks that the parents which a query has found in its transaction's snapshot still exist.
+///
+/// # Errors
+/// `40001` if one does not.
+pub fn check_parents(storage: &dyn Storage, finished: &Finished) -> Result<()> {
+    let Some(newest) = storage.newest() else { return Ok(()) };
+    for row in finished.locks.iter().filter(|row| is_proxied(row)) {
+        newest.get(&row.table, &row.key)?.ok_or_else(concurrent_update)?;
+    }
+    Ok(())
 }
 
 /// Opens this node's replica of local and reference tables.

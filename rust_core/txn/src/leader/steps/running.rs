@@ -8,6 +8,7 @@ use phantom_exec::{
 };
 use phantom_mvcc::Reader;
 
+use super::pinned::check_parents;
 use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
@@ -35,6 +36,8 @@ pub struct Running {
     /// The size of those parts.
     pub(super) part_bytes: usize,
     pub(super) is_local: bool,
+    /// Whether it runs in a shard, where no leader compares its parents in reference tables.
+    pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
 }
 
@@ -84,6 +87,7 @@ impl Running {
             intents_from_bytes,
             part_bytes: intents_from_bytes,
             is_local: true,
+            is_pinned: false,
             is_cancelled,
         })
     }
@@ -131,6 +135,9 @@ impl Running {
             }
             Step::Yield => None,
             Step::Done(mut finished) => {
+                if self.is_pinned {
+                    check_parents(&*self.storage, &finished)?;
+                }
                 let bytes: usize = finished.writes.iter().map(RowWrite::size_bytes).sum();
                 if bytes <= self.intents_from_bytes {
                     return Ok(Some(Progress::Done(finished)));

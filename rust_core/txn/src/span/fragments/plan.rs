@@ -92,7 +92,7 @@ impl Plan {
     pub fn bind(&self, planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Planned {
         let mut planned = planned.clone();
         if let Some(query) = &self.gateway {
-            planned.query = Arc::clone(query);
+            (planned.query, planned.prefixes) = (Arc::clone(query), None);
         }
         let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
         let scope = Scope::new(parameters, &eval);

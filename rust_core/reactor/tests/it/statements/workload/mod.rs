@@ -7,7 +7,7 @@
 mod processes;
 
 use phantom_base::{Random, SeededRandom};
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{Distribution, Table};
 use phantom_types::TypeId;
 
 use super::client::{Answer, Client, Progress};
@@ -52,7 +52,10 @@ pub fn prepare(cluster: &mut Cluster) {
 /// Makes a table. A cluster with shards distributes most of them; the others bring the catalog's group into commits.
 fn create(cluster: &mut Cluster, mut table: Table) {
     if cluster.shards > 0 && !cluster.random.one_in(6) {
-        table.distribution = distribution(cluster.shards);
+        // In some clusters, the shards check their foreign keys against a reference table.
+        let is_reference = table.name == "parents" && cluster.shards == 3;
+        table.distribution =
+            if is_reference { Distribution::Reference } else { distribution(cluster.shards) };
     }
     cluster.create(0, &table);
 }
