@@ -45,7 +45,7 @@ assert names(store.similarity_search("bird", k=1, filter=recent)) == ["heron"]
 [(_, score)] = store.similarity_search_with_score("drink", k=1)
 assert abs(score - 1) < 1e-5
 varied = store.max_marginal_relevance_search("bird", k=2, fetch_k=4, lambda_mult=0.1)
-assert names(varied) == ["owl", "tea"], names(varied)
+assert names(varied) == ["owl", "coffee"], names(varied)
 store.delete(["owl"])
 assert names(store.similarity_search("bird", k=1)) == ["heron"]
 

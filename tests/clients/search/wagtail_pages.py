@@ -14,11 +14,12 @@ BACKEND = {
 settings.configure(
     INSTALLED_APPS=[
         *("django.contrib.auth", "django.contrib.contenttypes", "taggit"),
-        *("wagtail", "wagtail.search", "wagtail.documents"),
+        *("wagtail", "wagtail.admin", "wagtail.users", "wagtail.search", "wagtail.documents"),
     ],
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
     WAGTAILSEARCH_BACKENDS={"default": BACKEND},
     SECRET_KEY="none",
+    STATIC_URL="/static/",
     USE_TZ=True,
 )
 django.setup()
