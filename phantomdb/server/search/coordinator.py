@@ -6,7 +6,7 @@ Shards share no snapshot. Each answers from one state, which has every acknowled
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import cache, partial
+from functools import partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -94,7 +94,13 @@ class Coordinator:
         self, search: Search, indexes: Sequence[Index], began: float, pin: Pin | None = None
     ) -> Result:
         """Run a request that arrived at `began`. Raises `SearchError` or `Outdated`."""
-        now_ms = (lambda: search.now_ms) if search.now_ms else cache(self._now_ms)
+        instant_ms = search.now_ms
+
+        def now_ms() -> int:
+            nonlocal instant_ms
+            instant_ms = instant_ms or self._now_ms()
+            return instant_ms
+
         if not search.is_scroll:
             limits = (it.definition.settings.get("max_result_window") for it in indexes)
             check_window(
@@ -367,7 +373,7 @@ async def _merge_hits(
         if len(hits) > max(end, HITS_AT_ONCE):
             await search.order.sort(hits, round_.pacer)
             del hits[end:]
-    if round_.shard_count == 1:
+    if round_.shard_count == 1 or not hits:
         return hits
     await search.order.sort(hits, round_.pacer)
     return hits[search.skip : end]

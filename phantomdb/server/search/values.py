@@ -117,6 +117,8 @@ def scalar(value: object, what: str) -> Scalar:
 
 def text(value: object, what: str) -> str:
     """Return a scalar as text."""
+    if isinstance(value, bool):
+        return "true" if value else "false"
     return value if isinstance(value, str) else dumps(scalar(value, what)).decode()
 
 
@@ -140,6 +142,8 @@ def flag(body: Json, key: str, *, default: bool = False) -> bool:
 
 def number(value: object, what: str) -> int | float:
     """Return a finite number, which may be given as a string. Long integers stay exact."""
+    if type(value) is int and LONG_MIN <= value <= LONG_MAX:
+        return value
     found = value
     if isinstance(value, str) and len(value) < _SHOWN_MAX and "_" not in value:
         with suppress(ValueError):

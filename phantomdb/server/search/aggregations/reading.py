@@ -72,6 +72,8 @@ def _linked(siblings: Sequence[Aggregation], parent: Aggregation | None) -> tupl
         if isinstance(it, Pipeline):
             it.link(siblings, parent)
             inputs[it] = [of for of in it.inputs if isinstance(of, Pipeline)]
+    if not inputs:
+        return tuple(siblings)
     try:
         ordered = list(TopologicalSorter(inputs).static_order())
     except CycleError:

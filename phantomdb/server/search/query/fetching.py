@@ -51,8 +51,8 @@ class Fetch:
     def read(cls, body: Json) -> Self:
         """Read the `KEYS` of a body."""
         wanted = []
-        for key in KEYS:
-            for given in values.one_or_many(body.get(key, []), key, FIELDS_MAX):
+        for key in filter(body.__contains__, KEYS):
+            for given in values.one_or_many(body[key], key, FIELDS_MAX):
                 own = given if isinstance(given, dict) else {"field": given}
                 values.members(own, key, ("field", "format"))
                 format_ = values.text(own["format"], "format") if "format" in own else None

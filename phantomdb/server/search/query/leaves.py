@@ -353,10 +353,11 @@ def _read_minimum(given: object) -> tuple[str, ...]:
 
 def boolean(clauses: Mapping[str, Sequence[Json]], minimum_should_match: object = None) -> Json:
     """Combine `must`, `filter`, `should` and `must_not` clauses."""
-    count = len(clauses.get("should", ()))
-    _, is_negative, digits, is_share = _read_minimum(minimum_should_match or 0)
-    given = count * int(digits) // 100 if is_share else int(digits)
-    minimum = max(count - given, 0) if is_negative else given
+    count, minimum = len(clauses.get("should", ())), 0
+    if minimum_should_match:
+        _, is_negative, digits, is_share = _read_minimum(minimum_should_match)
+        given = count * int(digits) // 100 if is_share else int(digits)
+        minimum = max(count - given, 0) if is_negative else given
     if not any(clauses.values()):
         return ALL
     if count and not clauses.get("must") and not clauses.get("filter"):

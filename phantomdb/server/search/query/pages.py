@@ -43,7 +43,7 @@ class Page:
     @property
     def options(self) -> Json:
         """The fields of `Page`, by name."""
-        return {it.name: getattr(self, it.name) for it in fields(Page)}
+        return {name: getattr(self, name) for name in _OF_PAGE}
 
     @property
     def needs_source(self) -> bool:
@@ -81,6 +81,9 @@ class Page:
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1 or not self.source.is_whole:
                 await pacer.pause()
         return shown
+
+
+_OF_PAGE = tuple(it.name for it in fields(Page))
 
 
 def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -> Page:
