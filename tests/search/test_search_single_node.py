@@ -205,6 +205,15 @@ def test_pages_by_offset_and_by_search_after_follow_one_order(client, items):
     assert found == expected
 
 
+def test_an_id_with_a_nul_matches_nothing_and_is_no_place_to_resume(search_node, items):
+    def search(**body):
+        return send(search_node.search, "POST", f"/{items}/_search", body)
+
+    assert search(query={"ids": {"values": ["1", "1\0"]}})[1]["hits"]["total"]["value"] == 1
+    for key in ("_id", "_doc"):
+        assert search(sort=key, search_after=[f"{items}/\0"])[0] == 400
+
+
 def test_a_scroll_over_indexes_with_equal_ids_sees_one_state(client, name):
     other = load(client, dict(list(DOCUMENTS.items())[:40]), shards=2)
     load(client, dict(list(DOCUMENTS.items())[:40]), name=name)

@@ -162,7 +162,8 @@ class Leaves:
         if field is None or field.is_string:
             texts = [it if type(it) is str else values.text(it, name) for it in given]
             if name == "_id":
-                return {"type": "ids", "ids": texts}
+                # No id has a NUL, and the core cannot make a key of one.
+                return {"type": "ids", "ids": [it for it in texts if "\0" not in it]}
             if field is None:
                 return ALL if name == "_index" and self.index in texts else NONE
             if field.normalizer:

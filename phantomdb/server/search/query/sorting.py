@@ -92,8 +92,7 @@ class SortKey:
         if self.distance:
             return None if value == "Infinity" else values.number(value, "search_after")
         if not self.is_field:
-            read = values.number if self.name == "_score" else values.text
-            return read(value, "search_after")
+            return values.number(value, "search_after") if self.name == "_score" else _id_of(value)
         field = compiler.fields.get(self.name) or self.unmapped
         if value is None or field is None or value == self.shown_missing(field):
             return None
@@ -135,6 +134,12 @@ class SortKey:
         if self.missing not in ("_first", "_last"):
             compiled["missing"] = field.convert(self.missing, compiler.now_ms)
         return compiled | {"max": self.takes_max, "missing_first": self.missing == "_first"}
+
+
+def _id_of(value: object) -> str:
+    if "\0" in (text := values.text(value, "search_after")):
+        raise illegal("an id in [search_after] cannot contain a NUL character")
+    return text
 
 
 def check_has_column(field: Field) -> None:
@@ -210,7 +215,7 @@ class Order:
                 raise illegal(f"cannot page by [{name}], which [{compiler.index}] does not map")
             return {"sort": sort + [by_id] * is_behind, "after": read + [""] * is_behind}, absent
         if len(after) > count:
-            index, has_slash, last = values.text(after[-1], "search_after").partition("/")
+            index, has_slash, last = _id_of(after[-1]).partition("/")
             if not has_slash:
                 raise illegal("the last value of search_after must come from a hit's [sort]")
             if compiler.index >= index:
