@@ -249,8 +249,8 @@ class Reactor:
     def sql(self, token: int, command: bytes) -> None:
         """Open, use or close an internal session; `command` is CBOR."""
 
-    def commit(self, number: int, commands: bytes) -> None:
-        """Carry out commands for a commit across shards: CBOR [[action, [group..]]..]."""
+    def commit(self, numbers: list[int], commands: bytes) -> None:
+        """Carry out commands for each of some commits: CBOR [[action, [group..]]..]."""
 
     def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
         """Search a local shard replica of a table, by OID and version. Ends with JSON."""
@@ -314,6 +314,9 @@ class Reactor:
 
         Ends with false if this node does not lead the group, or if no member can take over.
         """
+
+    def leave_when_idle(self, token: int, group: int, heir: int, pause_ns: int) -> None:
+        """Like `leave`, but ends with false unless the open transactions end within `pause_ns`."""
 
     def control(self, peer: int, message: bytes) -> None:
         """Send a message to a peer's control plane."""

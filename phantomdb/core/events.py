@@ -137,6 +137,13 @@ class CommitReplies:
 
 
 @dataclass(frozen=True, slots=True)
+class CommitsResolved:
+    """These commits across shards were announced, and all their participants have resolved them."""
+
+    numbers: list[int] = field(hash=False)
+
+
+@dataclass(frozen=True, slots=True)
 class CommitExpired:
     """A commit across shards has been open for too long, and is left to recovery."""
 
@@ -337,6 +344,7 @@ Event = (
     | ShardsAllocated
     | TablesLeft
     | CommitReplies
+    | CommitsResolved
     | CommitExpired
     | LongLockWait
     | SupportWithdrawn
@@ -400,6 +408,8 @@ def _of_core(encoded: bytes) -> Event:
     match kind:
         case "commit":
             return CommitReplies(*fields)
+        case "commits_resolved":
+            return CommitsResolved(*fields)
         case "commit_expired":
             return CommitExpired(*fields)
         case "long_lock_wait":

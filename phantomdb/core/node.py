@@ -235,13 +235,24 @@ class Node:
         """Start elections in these groups, skipping any where this node cannot campaign."""
         self._core.campaign(list(groups))
 
-    async def leave(self, group: int, target: int = 0) -> bool:
+    async def leave(self, group: int, target: int = 0, *, pause_s: float = 0.0) -> bool:
         """Transfer leadership of a group once `target` has caught up; 0 is any member.
 
-        The group proposes nothing meanwhile. Returns false if this node does not lead the group, or
-        if no member can take over.
+        The group proposes nothing meanwhile. Its open transactions get `pause_s` to end, and may
+        fail with 40001 afterwards. Returns false if this node does not lead the group, or if no
+        member can take over.
         """
+        if pause_s and await self.leave_when_idle(group, target, pause_s):
+            return True
         return bool(await self._reactor.ask(lambda token: self._core.leave(token, group, target)))
+
+    async def leave_when_idle(self, group: int, target: int, pause_s: float) -> bool:
+        """Like `leave`, but return false unless the open transactions end within `pause_s`.
+
+        New transactions wait during that pause. It is skipped if an open one is older than that.
+        """
+        leave, pause_ns = self._core.leave_when_idle, int(pause_s * 1e9)
+        return bool(await self._reactor.ask(lambda token: leave(token, group, target, pause_ns)))
 
     # Snapshots. Each of these raises `Refused` if it is not possible now.
 
@@ -357,9 +368,11 @@ class Node:
 
     # Transactions across shards.
 
-    def command_commit(self, number: int, commands: Sequence[tuple[str, Sequence[int]]]) -> None:
-        """Answer `CommitReplies` with actions, each for some participants."""
-        self._core.commit(number, cbor2.dumps([(str(it), groups) for it, groups in commands]))
+    def command_commits(
+        self, numbers: list[int], commands: Sequence[tuple[str, Sequence[int]]]
+    ) -> None:
+        """Give each of some commits the same actions, each for some participants."""
+        self._core.commit(numbers, cbor2.dumps([(str(it), groups) for it, groups in commands]))
 
     async def lock_waits(self) -> list[LockWait]:
         """Return the requests that wait for locks, from all groups that have a leader."""

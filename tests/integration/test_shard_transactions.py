@@ -1,5 +1,6 @@
 """Transactions across shards, through two gateways of three nodes."""
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -223,3 +224,88 @@ def test_a_cancelled_statement_releases_its_locks_in_every_shard(sessions, apart
     a.execute("COMMIT")
     assert result(observer, "UPDATE account SET name = NULL") == f"UPDATE {ACCOUNTS}"
     assert result(observer, SUM) == TOTAL
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["ALTER TABLE account ADD note text", "CREATE INDEX ON account (balance)", "LOCK account"],
+)
+def test_a_waiting_schema_change_lets_holders_finish_and_queues_new_writers(
+    sessions, apart, change
+):
+    holder, changer, late = sessions
+    holder.execute(f"BEGIN; {add(apart[0], 1)}")
+    changer.execute("BEGIN")
+    changed = blocked(changer, change, observer=holder)
+    written = blocked(late, add(apart[1], -1 - ACCOUNTS), observer=holder)
+    assert result(holder, "UPDATE account SET balance = balance + 1") == f"UPDATE {ACCOUNTS}"
+    holder.execute("COMMIT")
+    assert changed().split()[0] == change.split()[0]
+    assert result(changer, SUM) == [(101 * ACCOUNTS + 1,)]
+    changer.execute("COMMIT")
+    assert written() == "UPDATE 1"
+    assert result(holder, SUM) == TOTAL
+
+
+def test_a_writer_that_queued_behind_a_table_lock_sees_the_rows_of_its_holder(sessions, apart):
+    holder, locker, late = sessions
+    holder.execute(f"BEGIN; {add(apart[0], 1)}")
+    locker.execute("BEGIN")
+    locked = blocked(locker, "LOCK account IN EXCLUSIVE MODE", observer=holder)
+    written = blocked(late, "UPDATE account SET balance = 0", observer=holder)
+    holder.execute("COMMIT")
+    assert locked() == "LOCK TABLE"
+    locker.execute("INSERT INTO account VALUES (0, 5); COMMIT")
+    assert written() == f"UPDATE {ACCOUNTS + 1}"
+
+
+def test_the_holder_of_a_table_may_change_it_before_a_waiting_change(sessions, apart):
+    holder, changer, observer = sessions
+    holder.execute(f"BEGIN; {add(apart[0], 1)}")
+    changed = blocked(changer, "ALTER TABLE account ADD second text", observer=observer)
+    holder.execute("ALTER TABLE account ADD first text; COMMIT")
+    assert changed() == "ALTER TABLE"
+    columns = changer.execute("SELECT * FROM account").description
+    assert [it.name for it in columns[-2:]] == ["first", "second"]
+
+
+def test_a_schema_change_that_times_out_lets_writers_in_again(sessions, apart):
+    holder, changer, late = sessions
+    holder.execute(f"BEGIN; {add(apart[0], 1)}")
+    changer.execute("SET lock_timeout = '50ms'")
+    assert result(changer, "ALTER TABLE account ADD note text") == "55P03"
+    assert result(late, add(apart[1], 1)) == "UPDATE 1"
+    holder.execute("COMMIT")
+
+
+@pytest.mark.slow
+def test_schema_changes_and_transfers_neither_deadlock_nor_starve(sessions):
+    def transfer(db, first):
+        results = set()
+        while not is_done.is_set():
+            # Rows are locked in the order of their keys, which is not that of their shards.
+            adds = "; ".join(add(key, 0) for key in range(first, ACCOUNTS, 3))
+            results.add(result(db, f"BEGIN; {adds}; COMMIT"))
+            db.execute("ROLLBACK")
+        return results
+
+    a, b, changer = sessions
+    is_done = threading.Event()
+    with ThreadPoolExecutor(2) as threads:
+        running = [threads.submit(transfer, a, 1), threads.submit(transfer, b, 4)]
+        changes = {result(changer, f"ALTER TABLE account ADD c{n} int") for n in range(20)}
+        is_done.set()
+    assert (changes, *(it.result() for it in running)) == ({"ALTER TABLE"}, {"BEGIN"}, {"BEGIN"})
+
+
+@pytest.mark.slow
+def test_a_commit_may_hold_more_locks_than_fit_into_an_entry(sessions):
+    db = sessions[0]
+    db.execute("""
+        CREATE TABLE page (url text PRIMARY KEY);
+        CREATE TABLE visit (id int PRIMARY KEY, url text REFERENCES page);
+        SELECT create_reference_table('page');
+        SELECT create_distributed_table('visit', 'id', shard_count => 4)""")
+    urls = "lpad(g::text, 1000, 'x') FROM generate_series(1, 5000) g"
+    db.execute(f"INSERT INTO page SELECT {urls}")
+    assert result(db, f"INSERT INTO visit SELECT g, {urls}") == "INSERT 0 5000"

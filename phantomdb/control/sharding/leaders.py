@@ -5,8 +5,8 @@ first eligible voter in the order in which voters campaign, in the preferred reg
 only the groups of a member that fails or returns ever move. Each node transfers the groups that it
 leads; there is no coordinator.
 
-A transfer pauses a group's writes, and fails its open transactions with 40001. So a move must have
-been due for a while, and repeated moves to one member wait longer each time.
+A transfer pauses a group's writes, and waits for its open transactions (`transfers`). So a move
+must have been due for a while, and repeated moves to one member wait longer each time.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -19,6 +19,7 @@ from phantomdb.control.cluster.availability.candidates import Candidate
 from phantomdb.control.consensus.elections import succession
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.control.sharding.store import PlacementStore
+from phantomdb.control.sharding.transfers import Transfers
 from phantomdb.core import Node
 
 #: How long a move must have been due. The wait doubles with each move to the same member.
@@ -99,12 +100,13 @@ class LeaderBalancer:
         self._members = members
         self._is_paused = is_paused
         self._backoff = Backoff()
+        self._transfers = Transfers(node)
 
     async def step(self) -> None:
         """Start the transfers that are due. One that fails is due again later."""
         node, placements = self._node, self._store.placements
         job = self._store.state.running
-        # Without shards or a preferred region a move gains nothing, and fails open transactions.
+        # Without shards or a preferred region a move gains nothing.
         is_useful = len(placements) > 1 or self._store.state.policy.prefer
         led = node.led() if is_useful and not self._is_paused() else []
         if job:
@@ -112,6 +114,10 @@ class LeaderBalancer:
         moves = plan(led, node.id, self._members(), node.group(SYSTEM_GROUP).leader, placements)
         if moves and node.stats()["open_intents"]:
             moves = {}  # A large transaction is open, and would have to start over.
-        for target in self._backoff.admit(moves, trio.current_time()):
-            for group in moves[target]:
-                await node.leave(group, target)
+        targets = {group: target for target, groups in moves.items() for group in groups}
+        self._transfers.keep_only(targets)
+        new = {target for group, target in targets.items() if group not in self._transfers}
+        admitted = self._backoff.admit(new, trio.current_time())
+        for group, target in targets.items():
+            if target in admitted or group in self._transfers:
+                await self._transfers.attempt(group, target)

@@ -16,6 +16,7 @@ from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.sharding.placement import Condition, Hosts
 from phantomdb.control.sharding.steps import Action, Wanted, next_step
 from phantomdb.control.sharding.store import PlacementStore
+from phantomdb.control.sharding.transfers import Transfers
 from phantomdb.core import GroupStatus, Node
 from phantomdb.core.status import Step
 
@@ -30,12 +31,14 @@ class Reconciler:
         self._node = node
         self._store = store
         self._hosts = hosts
+        self._transfers = Transfers(node)
         self._transferred_at: dict[int, float] = {}
 
     async def step(self) -> bool:
         """Return whether some group is still changing. Raises as `Node.read_rows` does."""
         await self._node.look()
         differing = self._differing()
+        self._transfers.keep_only({group.id for group, _ in differing})
         if any(step for _, step in differing):
             await self._store.refresh()
             for group, step in self._differing():
@@ -84,5 +87,5 @@ class Reconciler:
         # A large transaction would have to start over.
         if is_recent or self._node.stats()["open_intents"]:
             return
-        if await self._node.leave(group, target):
+        if await self._transfers.attempt(group, target):
             self._transferred_at[group] = now

@@ -5,7 +5,9 @@ round of consensus. The coordinator stores nothing. If it dies, recovery runs th
 a participant's leader, asks the participants, and reaches the same outcome.
 
 This module is a pure state machine. The core sends the Prepare requests, which carry the rows,
-keeps the timestamps, and refuses any command that the participants' replies do not justify.
+keeps the timestamps, and refuses any command that the participants' replies do not justify. While
+every reply is the expected one, the core also announces the decision, so that no lock waits for
+this module. Such commits arrive here in batches, only to be closed.
 """
 
 from collections.abc import Iterable, Mapping
@@ -100,14 +102,20 @@ def step(state: State, replies: Mapping[int, Reply]) -> tuple[State, list[Comman
         state = replace(state, is_answered=True)
         commands.append((Action.ANSWER, ()))
     if state.is_closed:
-        # The recovery of a prepared part leaves the outcomes: a slow coordinator may still ask.
-        if state.is_committed and state.origin is not Origin.PREPARED:
-            commands.append((Action.FORGET, ()))
-        return state, [*commands, (Action.CLOSE, ())]
+        last = close_committed(state.origin) if state.is_committed else [(Action.CLOSE, ())]
+        return state, commands + last
     action, targets = _next_request(state)
     if targets:
         commands.append((action, tuple(sorted(targets))))
     return replace(state, waiting=state.waiting | targets), commands
+
+
+def close_committed(origin: Origin) -> list[Command]:
+    """Return the last commands for a commit that all its participants have resolved."""
+    if origin is Origin.PREPARED:
+        # The recovery of a prepared part leaves the outcomes: a slow coordinator may still ask.
+        return [(Action.CLOSE, ())]
+    return [(Action.FORGET, ()), (Action.CLOSE, ())]
 
 
 def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:

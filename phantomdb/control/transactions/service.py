@@ -4,7 +4,7 @@ from phantomdb.control.transactions import coordinator
 from phantomdb.control.transactions.coordinator import Origin, Reply, State
 from phantomdb.control.transactions.deadlock import DeadlockDetector
 from phantomdb.core import Node
-from phantomdb.core.events import CommitExpired, CommitReplies, LongLockWait
+from phantomdb.core.events import CommitExpired, CommitReplies, CommitsResolved, LongLockWait
 
 
 class TransactionService:
@@ -19,11 +19,13 @@ class TransactionService:
         """Break deadlocks until cancelled."""
         await self._detector.run()
 
-    def take(self, event: CommitReplies | CommitExpired | LongLockWait) -> None:
+    def take(self, event: CommitReplies | CommitsResolved | CommitExpired | LongLockWait) -> None:
         """Handle an event without waiting."""
         match event:
             case CommitReplies():
                 self._on_replies(event)
+            case CommitsResolved(numbers):
+                self._node.command_commits(numbers, coordinator.close_committed(Origin.CLIENT))
             case CommitExpired(number):
                 self._open.pop(number, None)
             case LongLockWait():
@@ -38,4 +40,4 @@ class TransactionService:
         if not state.is_closed:
             self._open[event.number] = state
         if commands:
-            self._node.command_commit(event.number, commands)
+            self._node.command_commits([event.number], commands)

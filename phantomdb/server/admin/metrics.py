@@ -45,7 +45,7 @@ _GAUGES = {
     "requests": "Unfinished requests in the groups that this node leads.",
     "sessions": "Open client sessions.",
     "open_intents": "Uncommitted entries of large transactions. They delay garbage collection.",
-    "prepared_parts": "Unresolved parts of commits across shards. Each holds its locks.",
+    "prepared_parts": "Parts of commits across shards that are prepared and not yet resolved.",
     "commit_outcomes": "Outcomes of commits across shards, kept until all shards know them.",
     "fragments_running": "Fragments of other nodes' queries that are running on this node.",
     "flows": "Unfinished statements that this node has sent to leaders.",

@@ -25,6 +25,7 @@ from phantomdb.core.events import (
     ClockChanged,
     CommitExpired,
     CommitReplies,
+    CommitsResolved,
     ControlReceived,
     DiskChanged,
     Distrusted,
@@ -136,7 +137,7 @@ class Events:
         match event:
             case SessionRequest():
                 self._decisions.wanted(event)
-            case CommitReplies() | CommitExpired() | LongLockWait():
+            case CommitReplies() | CommitsResolved() | CommitExpired() | LongLockWait():
                 self._transactions.take(event)
             case LinkUp():
                 self._links.came(event)

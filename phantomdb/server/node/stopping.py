@@ -23,6 +23,8 @@ logger = logging.getLogger("phantomdb.node.stopping")
 #: How long the node tries to transfer its leaderships: one election timeout, which is enough for a
 #: healthy target to catch up.
 HAND_OVER_S = 1.0
+#: How long a group's open transactions may take to end before it is transferred.
+PAUSE_S = 0.25
 #: The polling interval for remaining leaderships and requests.
 LOOK_AGAIN_S = 0.01
 #: How long peers may take to close their links.
@@ -131,7 +133,7 @@ async def _leave_all(node: Node, targets: Targets) -> bool:
     started = []
 
     async def leave(group: int, target: int) -> None:
-        started.append(await node.leave(group, target) or await node.leave(group))
+        started.append(await node.leave(group, target, pause_s=PAUSE_S) or await node.leave(group))
 
     # Concurrently, so that one iteration of the reactor handles all groups.
     async with trio.open_nursery() as nursery:

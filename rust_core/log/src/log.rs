@@ -131,6 +131,24 @@ impl Log {
     /// Queues records contiguously and in order, and returns their end address. Rejects all of them
     /// if one is too large or the log is poisoned. Every kind except a batch requests a sync.
     pub fn push(&self, records: &[Record<'_>]) -> Result<Lsn> {
+        self.queue(records, false)
+    }
+
+    /// Like `push`, but requests no sync and wakes no worker. The records become durable with the
+    /// next sync that is requested.
+    pub fn push_lazily(&self, records: &[Record<'_>]) -> Result<Lsn> {
+        self.queue(records, true)
+    }
+
+    /// Requests a sync of all that was pushed.
+    pub fn request_sync(&self) {
+        let mut state = self.state.lock();
+        state.queue.wanted = state.queue.end;
+        self.mind_pace(&mut state);
+        self.wake_for_work(state);
+    }
+
+    fn queue(&self, records: &[Record<'_>], is_lazy: bool) -> Result<Lsn> {
         for record in records {
             let bytes = codec::encoded_len(record);
             if bytes > RECORD_BYTES_MAX {
@@ -139,11 +157,17 @@ impl Log {
         }
         let mut state = self.state.lock();
         state.refuse_if_poisoned()?;
+        let (wanted, segments) = (state.queue.wanted, state.index.segments.len());
         for record in records {
             state.push(record, &self.options);
         }
         let (written, end) = (state.queue.written, state.queue.end);
         state.index.shrink_cache(written);
+        // A segment that has just been closed is synced in any case.
+        if is_lazy && state.index.segments.len() == segments {
+            state.queue.wanted = wanted;
+            return Ok(end);
+        }
         self.mind_pace(&mut state);
         self.wake_for_work(state);
         Ok(end)

@@ -26,5 +26,5 @@ mod reader;
 pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId};
 pub use horizon::{Horizon, Reading};
 pub use intents::Fate;
-pub use overlay::{COVERED, OWN, Overlay, Own, Seen, View, ViewIter};
+pub use overlay::{COVERED, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter};
 pub use reader::{Entry, Reader, Row, RowIter};

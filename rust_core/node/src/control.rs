@@ -32,6 +32,8 @@ pub struct NodeSettings {
     /// The size in bytes from which a transaction's writes go to its group as intents before
     /// commit.
     pub intents_from_bytes: usize,
+    /// The longest delay of messages and log records for which nobody waits.
+    pub lazy_ns: Nanos,
     /// The log size in bytes beyond which entries are not kept for absent members.
     pub log_bytes_max: u64,
     /// How many statements `pg_stat_statements` tracks on this node; 0 disables that.
@@ -65,6 +67,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
                 .ok_or_else(|| minicbor::decode::Error::message("no network of that name"))?,
             keep_versions_ns: KEEP_VERSIONS_NS,
             intents_from_bytes: INTENTS_FROM_BYTES,
+            lazy_ns: phantom_replication::LAZY_NS,
             log_bytes_max: input.u64()?,
             tracked_statements: input.decode()?,
         })

@@ -168,8 +168,8 @@ impl Reactor {
         self.say(Command::Sql(token, command.to_vec()));
     }
 
-    fn commit(&self, number: u64, commands: Vec<u8>) {
-        self.say(Command::Commit(number, commands));
+    fn commit(&self, numbers: Vec<u64>, commands: Vec<u8>) {
+        self.say(Command::Commit(numbers, commands));
     }
 
     fn search(&self, token: u64, group: u64, table: (u32, u32), request: &[u8]) {
@@ -238,6 +238,10 @@ impl Reactor {
 
     fn leave(&self, token: u64, group: u64, heir: u32) {
         self.say(Command::Leave(token, GroupId(group), NodeId(heir)));
+    }
+
+    fn leave_when_idle(&self, token: u64, group: u64, heir: u32, pause_ns: u64) {
+        self.say(Command::LeaveWhenIdle(token, GroupId(group), NodeId(heir), pause_ns));
     }
 
     fn control(&self, peer: u32, message: Vec<u8>) {

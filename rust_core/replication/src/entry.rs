@@ -120,12 +120,15 @@ pub struct NewEntry {
     pub bytes: Arc<[u8]>,
     /// Whether it adds no rows, so that a full disk may accept it into its reserve.
     pub is_removal: bool,
+    /// Whether nobody waits for it, so that it may share a later sync and a later frame.
+    pub is_lazy: bool,
 }
 
 impl NewEntry {
     /// A no-op entry.
     pub fn noop() -> Self {
-        Self { kind: EntryKind::Noop, bytes: header(EntryKind::Noop, 0).into(), is_removal: false }
+        let (kind, bytes) = (EntryKind::Noop, header(EntryKind::Noop, 0).into());
+        Self { kind, bytes, is_removal: false, is_lazy: false }
     }
 
     /// A batch of a transaction's writes, bound to `tables`; `write` packs them directly into the
@@ -160,7 +163,7 @@ impl NewEntry {
         }
         let mut ops = Batch::behind(head);
         write(&mut ops);
-        Self { kind, bytes: ops.into_bytes().into(), is_removal: false }
+        Self { kind, bytes: ops.into_bytes().into(), is_removal: false, is_lazy: false }
     }
 
     /// The size of the body in bytes.

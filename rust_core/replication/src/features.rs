@@ -35,8 +35,12 @@
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// 137438953472 statements that are pinned to a shard, and fences of many groups
 /// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
+/// 35184372088832 commits across groups are announced to their participants, which release their locks at once
+/// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
 /// ```
 pub const FEATURES: u64 = 1
+    | DECISIONS
+    | TABLE_QUEUES
     | SEARCH_TYPES
     | PINNED
     | KEY_LISTS
@@ -65,6 +69,10 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Feature bit: commits across groups are announced to their participants, which release their locks at once.
+pub const DECISIONS: u64 = 1 << 45;
+/// Feature bit: queues for the locks of distributed tables, and prepared parts that do not list their row locks.
+pub const TABLE_QUEUES: u64 = 1 << 46;
 /// Feature bit: statements that are pinned to a shard, and fences of many groups in one message.
 pub const PINNED: u64 = 1 << 37;
 /// Feature bit: statements by lists of composite keys, and reads of many spans of a shard.

@@ -35,6 +35,14 @@ impl Replica for Replication {
     fn has_shards(&self) -> bool {
         Self::has_shards(self)
     }
+
+    fn has_feature(&self, feature: u64) -> bool {
+        self.common_features() & feature != 0
+    }
+
+    fn is_transferring(&self, group: GroupId) -> bool {
+        Self::is_transferring(self, group)
+    }
 }
 
 impl gateway::Leaders for Replication {

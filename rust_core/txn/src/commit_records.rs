@@ -46,7 +46,7 @@ pub struct Part {
     pub is_serializable: bool,
     /// The rows to write, by whole key, in key order. `None` deletes.
     pub rows: Vec<(Vec<u8>, NewRow)>,
-    /// The locks that it holds.
+    /// The locks that it holds. If they are too many, only those of tables, and `UNLISTED_LOCKS`.
     pub locks: Vec<(Vec<u8>, Mode)>,
     /// The timestamps of its intents.
     pub intents: Vec<Timestamp>,
@@ -101,6 +101,19 @@ impl Record {
 }
 
 impl Part {
+    /// The lock that stands for any number of others. No row has the empty key.
+    pub const UNLISTED_LOCKS: (Vec<u8>, Mode) = (Vec::new(), Mode::KeyShare);
+
+    /// Its write of a key, if it has one.
+    pub fn write_of(&self, key: &[u8]) -> Option<&(Vec<u8>, NewRow)> {
+        self.rows.get(self.rows.binary_search_by(|(of, _)| of.as_slice().cmp(key)).ok()?)
+    }
+
+    /// Whether it holds locks that it does not list.
+    pub fn has_unlisted_locks(&self) -> bool {
+        self.locks.last().is_some_and(|(key, _)| key.is_empty())
+    }
+
     fn read(input: &mut Decoder<'_>) -> Read<Self> {
         let is_serializable = input.bool()?;
         let rows = list(input, |input| {

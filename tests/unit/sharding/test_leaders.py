@@ -5,6 +5,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+import trio
 
 from phantomdb.control.consensus import elections
 from phantomdb.control.sharding import leaders
@@ -17,6 +18,7 @@ from phantomdb.control.sharding.leaders import (
     LeaderBalancer,
 )
 from phantomdb.control.sharding.placement import Placement
+from phantomdb.control.sharding.transfers import PATIENCE_S, PAUSE_S, PAUSE_S_MAX
 
 GROUPS = range(3, 123)
 
@@ -104,15 +106,16 @@ async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transac
 ):
     moved = []
 
-    async def leave(group, target):
+    async def leave_when_idle(group, target, _pause_s):
         moved.append((group, target))
+        return True
 
     node = SimpleNamespace(
         id=1,
         led=lambda: [2],
         group=lambda _: SimpleNamespace(leader=3),
         stats=lambda: {"open_intents": open_intents},
-        leave=leave,
+        leave_when_idle=leave_when_idle,
     )
     store = SimpleNamespace(placements=dict.fromkeys({1, groups} - {2}), state=Rebalancing())
     balancer = LeaderBalancer(node, store, members, lambda: False)
@@ -120,3 +123,33 @@ async def test_group_2_follows_the_primary_only_with_shards_and_no_large_transac
         await balancer.step()
         mock_clock.jump(1)
     assert moved == expected
+
+
+async def test_a_move_pauses_ever_longer_for_open_transactions_and_then_happens_anyway(mock_clock):
+    pauses, forced_at = [], []
+
+    async def leave_when_idle(_group, _target, pause_s):
+        pauses.append(pause_s)
+        return False
+
+    async def leave(_group, _target):
+        forced_at.append(trio.current_time())
+        return True
+
+    node = SimpleNamespace(
+        id=1,
+        led=lambda: [] if forced_at else [2],
+        group=lambda _: SimpleNamespace(leader=3),
+        stats=lambda: {"open_intents": 0},
+        leave_when_idle=leave_when_idle,
+        leave=leave,
+    )
+    store = SimpleNamespace(placements=dict.fromkeys({1, 3}), state=Rebalancing())
+    balancer = LeaderBalancer(node, store, members, lambda: False)
+    for _ in range(60):
+        await balancer.step()
+        mock_clock.jump(1)
+    assert forced_at == [SETTLE_S + PATIENCE_S]
+    assert len(pauses) == PATIENCE_S
+    assert pauses == sorted(set(pauses))
+    assert (pauses[0], max(*pauses, PAUSE_S_MAX)) == (PAUSE_S, PAUSE_S_MAX)

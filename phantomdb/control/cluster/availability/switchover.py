@@ -27,6 +27,8 @@ from phantomdb.core.messages import HandOver
 ASK_AGAIN_S = 0.02
 #: The time limit of a switchover, in lease promises. One attempt blocks writes for at most one.
 PATIENCE_SUPPORTS = 3
+#: How long a group's open transactions may take to end before it is transferred.
+PAUSE_S = 0.25
 #: The most transfer requests that can be queued. Dropped ones are sent again.
 _WISHES_MAX = 64
 
@@ -136,7 +138,7 @@ class Switcher:
         async for wish in self._wishes:
             terms = {group.id: group.term for group in self._node.status()}
             if terms.get(wish.group) == wish.term and wish.target in self._node.members:
-                await self._node.leave(wish.group, wish.target)
+                await self._node.leave(wish.group, wish.target, pause_s=PAUSE_S)
 
     async def look(self) -> None:
         """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
@@ -151,7 +153,7 @@ class Switcher:
                 plan = self.plan(leader=own.name, candidate="")
                 await self.switch_over(plan, f"{own.name} is tagged nofailover")
             else:
-                await self._node.leave(led[0], target)
+                await self._node.leave(led[0], target, pause_s=PAUSE_S)
 
     def _is_due(self, scheduled: Mapping[str, str]) -> bool:
         return bool(scheduled) and datetime.fromisoformat(scheduled["at"]) <= self._node.now()

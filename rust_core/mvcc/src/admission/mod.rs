@@ -111,6 +111,8 @@ struct Queue {
     beside: Vec<(Owner, Mode)>,
     /// The waiters in order. Lock upgrades go ahead of new requests.
     behind: VecDeque<(RequestId, Mode)>,
+    /// The waiter that others may pass.
+    yielding: Option<RequestId>,
 }
 
 /// The state of one owner.
@@ -159,7 +161,8 @@ impl Queue {
                 // Holders and their companions skip the queue: its waiters may be waiting for them.
                 let has_it =
                     held.is_some() || companions.iter().any(|it| self.mode_of(*it).is_some());
-                let is_behind = self.behind.iter().any(|(_, wanted)| wanted.conflicts(mode));
+                let mut ahead = self.behind.iter().filter(|(it, _)| Some(*it) != self.yielding);
+                let is_behind = ahead.any(|(_, wanted)| wanted.conflicts(mode));
                 !has_it && is_behind || self.is_closed_to(owner, companions, mode)
             }
         }
@@ -213,7 +216,7 @@ impl Admissions {
                 Entry::Vacant(free) => {
                     holding.taken.push((free.key().clone(), None));
                     let (beside, behind) = (Vec::new(), VecDeque::new());
-                    free.insert(Queue { holder: (owner, mode), beside, behind });
+                    free.insert(Queue { holder: (owner, mode), beside, behind, yielding: None });
                 }
                 Entry::Occupied(mut taken) => {
                     if !taken.get().keeps_waiting(owner, &companions, mode) {
@@ -249,6 +252,11 @@ impl Admissions {
             return Asked::Deadlock;
         }
         Asked::Waits
+    }
+
+    /// Lets later requests pass one that waits for `key`, if they conflict with no holder.
+    pub fn let_pass(&mut self, request: RequestId, key: &[u8]) {
+        self.queues.get_mut(key).expect("the request waits there").yielding = Some(request);
     }
 
     /// Whether an owner would wait for a lock.

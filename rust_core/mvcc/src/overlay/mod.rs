@@ -178,7 +178,12 @@ pub struct View {
     reader: Reader,
     /// `None` where nothing was written.
     own: Option<Arc<Overlay>>,
+    /// See `with_decided`.
+    decided: Option<Arc<DecidedRows>>,
 }
+
+/// Committed rows that are not in storage yet, by full key, with their versions. `None` is a deletion.
+pub type DecidedRows = Map<Vec<u8>, (Timestamp, Option<Arc<[u8]>>)>;
 
 /// A row of a view.
 pub enum Seen<'a> {
@@ -186,6 +191,8 @@ pub enum Seen<'a> {
     Stored(Row),
     /// A row from the transaction's write buffer.
     Own(&'a [u8]),
+    /// A committed row that is not in storage yet, with its version.
+    Decided(&'a [u8], Timestamp),
 }
 
 impl Seen<'_> {
@@ -193,7 +200,7 @@ impl Seen<'_> {
     pub fn bytes(&self) -> &[u8] {
         match self {
             Self::Stored(row) => row.bytes(),
-            Self::Own(row) => row,
+            Self::Own(row) | Self::Decided(row, _) => row,
         }
     }
 
@@ -202,6 +209,7 @@ impl Seen<'_> {
         match self {
             Self::Stored(row) => row.version,
             Self::Own(_) => OWN,
+            Self::Decided(_, version) => *version,
         }
     }
 }
@@ -209,11 +217,24 @@ impl Seen<'_> {
 impl View {
     /// Creates a view of `reader` with the writes in `own` on top.
     pub fn new(reader: Reader, own: &Arc<Overlay>) -> Self {
-        Self { reader, own: (!own.is_empty()).then(|| Arc::clone(own)) }
+        Self { reader, own: (!own.is_empty()).then(|| Arc::clone(own)), decided: None }
     }
 
-    fn own(&self, key: &[u8]) -> Option<&Own> {
-        self.own.as_ref()?.get(key)
+    /// A copy for lookups by key, in which `rows` replace the stored ones. It cannot be scanned.
+    #[must_use]
+    pub fn with_decided(&self, rows: DecidedRows) -> Self {
+        Self { decided: Some(Arc::new(rows)), ..self.clone() }
+    }
+
+    /// The row of a key, if storage need not be read for it.
+    fn in_memory(&self, key: &[u8]) -> Cached<Option<Seen<'_>>> {
+        if let Some(own) = self.own.as_ref().and_then(|own| own.get(key)) {
+            return Cached::Hit(own.as_seen());
+        }
+        match self.decided.as_ref().and_then(|rows| rows.get(key)) {
+            Some((at, row)) => Cached::Hit(row.as_deref().map(|row| Seen::Decided(row, *at))),
+            None => Cached::Miss,
+        }
     }
 
     /// The underlying reader, without the buffered writes.
@@ -226,9 +247,9 @@ impl View {
     /// # Errors
     /// Any error from storage.
     pub fn get(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
-        match self.own(key) {
-            Some(own) => Ok(own.as_seen()),
-            None => Ok(self.reader.get(key)?.map(Seen::Stored)),
+        match self.in_memory(key) {
+            Cached::Hit(row) => Ok(row),
+            Cached::Miss => Ok(self.reader.get(key)?.map(Seen::Stored)),
         }
     }
 
@@ -255,8 +276,8 @@ impl View {
     /// # Errors
     /// Any error from storage.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Seen<'_>>>, Error> {
-        if let Some(own) = self.own(key) {
-            return Ok(Cached::Hit(own.as_seen()));
+        if let Cached::Hit(row) = self.in_memory(key) {
+            return Ok(Cached::Hit(row));
         }
         Ok(match self.reader.get_cached(key)? {
             Cached::Miss => Cached::Miss,
@@ -294,6 +315,7 @@ impl View {
         start: &[u8],
         end: &[u8],
     ) -> Result<ViewIter, Error> {
+        assert!(self.decided.is_none(), "a scan waits until decided rows are stored");
         let has_own =
             |own: &&Arc<Overlay>| own.next(direction, Bound::Included(start), end).is_some();
         let merged = self.own.as_ref().filter(has_own).map(|own| Merged {

@@ -29,8 +29,8 @@ pub enum Purpose {
     Request(GroupId, RequestId),
     /// A read of the group's local replica, which must be up to date as of this time.
     Replica(GroupId, RequestId, Nanos),
-    /// A search of the local replica, by its token.
-    Search(u64),
+    /// A search of the local replica, by its token, and its group.
+    Search(u64, GroupId),
     /// Garbage collection, which must know all retention holds.
     Holds,
 }

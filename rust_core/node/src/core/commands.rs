@@ -185,7 +185,7 @@ impl NodeCore {
     /// Searches the local replica of a shard of a table, by OID and version; the result arrives in `Effects::rows`.
     pub fn search(&mut self, token: u64, group: GroupId, table: (u32, u32), request: &[u8]) {
         if self.indexes.search(token, (group, table), request, &self.replication) {
-            self.ask_barrier(group, self.clock.monotonic_ns(), Purpose::Search(token));
+            self.ask_barrier(group, self.clock.monotonic_ns(), Purpose::Search(token, group));
         }
     }
 

@@ -8,6 +8,8 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map, Nanos, NodeId, Set};
 use phantom_mvcc::Horizon;
+use phantom_replication::entry::NewEntry;
+use phantom_replication::{Refused, Replication};
 use phantom_runtime::Mailbox;
 use phantom_txn::leader::work::{Fragment, Origin};
 use phantom_txn::leader::{
@@ -119,6 +121,20 @@ impl Leaders {
         }
     }
 
+    /// Proposes a group's pending resolutions, and then `next` if they are accepted.
+    pub fn propose(
+        &mut self,
+        replication: &mut Replication,
+        group: GroupId,
+        next: Option<(RequestId, NewEntry)>,
+    ) -> Result<(), Refused> {
+        let mut propose = |token, entry| replication.propose(group, entry, token).map(drop);
+        match self.groups.get_mut(&group) {
+            Some(leader) => leader.propose_in_order(next, propose),
+            None => next.map_or(Ok(()), |(token, entry)| propose(token, entry)),
+        }
+    }
+
     /// Finds the group of a remote gateway's request, which its later messages do not name.
     pub fn group_of(&self, origin: Origin) -> Option<GroupId> {
         self.busy().find(|(_, leader)| leader.has(origin)).map(|(group, _)| group)
@@ -126,9 +142,10 @@ impl Leaders {
 
     /// The link to a gateway is gone.
     pub fn gateway_gone(&mut self, replica: &mut dyn Replica, gateway: NodeId) {
-        self.effects.retain(
-            |effect| !matches!(effect, Effect::Reply(origin, _) if origin.gateway == gateway),
-        );
+        self.effects.retain(|effect| match effect {
+            Effect::Reply(origin, _) | Effect::ReplyLazily(origin, _) => origin.gateway != gateway,
+            _ => true,
+        });
         for group in self.groups.keys().copied().collect::<Vec<_>>() {
             self.step(replica, group, Input::GatewayGone(gateway));
         }

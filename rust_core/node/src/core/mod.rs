@@ -12,6 +12,7 @@
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `collection`: garbage collection of old versions
+//! - `departures`: planned transfers of leadership
 //! - `replicas`: follower reads
 //! - `counts`: metrics
 //! - `status`: the status of the replicas
@@ -22,6 +23,7 @@ mod cancels;
 mod collection;
 mod commands;
 mod counts;
+mod departures;
 mod effects;
 mod groups;
 mod keys;
@@ -68,6 +70,8 @@ const QUERY_VALUES_BYTES: usize = 256 << 20;
 /// Freed statement memory is returned to the system only from this amount on, since that takes
 /// milliseconds.
 const TRIMMED_BYTES: usize = 64 << 20;
+/// The resolution of a decided part waits for its group's next entry for this many lazy delays.
+const RESOLVE_AFTER_DELAYS: u64 = 5;
 /// The time budget of replication in one round of a turn.
 const TURN_NS: Nanos = 2_000_000;
 /// Limits on the rounds and the duration of a turn, so that sockets are served under load.
@@ -125,6 +129,7 @@ pub struct NodeCore {
     clock: Arc<dyn Clock>,
     random: Box<dyn Random>,
     barriers: OwnBarriers,
+    departures: Vec<departures::Departure>,
     current: Current,
     collection: Collection,
     status: status::StatusWriter,
@@ -138,6 +143,8 @@ pub struct NodeCore {
     pending: Effects,
     /// When the sessions' view of whether this node is the primary is next refreshed.
     role_until: Nanos,
+    /// The version of the catalog that was last hurried to the other replicas.
+    hurried_catalog: u64,
     opened_at: Nanos,
 }
 
@@ -172,6 +179,7 @@ fn replication_settings(
         memory_bytes: settings.memory_bytes,
         cores: settings.cores,
         log_bytes_max: settings.log_bytes_max,
+        lazy_ns: settings.lazy_ns,
         limits: phantom_raft::Limits::of(settings.network),
         observer,
         ..phantom_replication::Settings::default()
@@ -235,6 +243,7 @@ impl NodeCore {
         shared.records = parts.clone();
         shared.random = SecureRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
+        shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;
         let around = shared.index_resources(fs, &runtime, &clock);
@@ -269,12 +278,14 @@ impl NodeCore {
             clock,
             random,
             barriers: OwnBarriers::new(),
+            departures: Vec::new(),
             current: Current::new(),
             memory,
             spills,
             disk,
             pending: Effects::default(),
             role_until: 0,
+            hurried_catalog: 0,
             opened_at,
         })
     }
@@ -403,6 +414,8 @@ impl NodeCore {
         self.report_shard_work(now);
         self.indexes.poll(&self.replication, now, &mut self.pending.rows);
         moved |= self.poll_vectors(now);
+        self.hurry_catalog();
+        let pause_ends = self.poll_departures(now);
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [
@@ -413,6 +426,7 @@ impl NodeCore {
             self.references.next_deadline(),
             self.commits.next_deadline(),
             self.indexes.next_deadline(),
+            pause_ends,
             retry,
         ];
         (now, moved, wake.into_iter().flatten().min())
@@ -464,7 +478,10 @@ impl NodeCore {
                     self.pending.rows.push((token, outcome));
                 }
                 Purpose::Holds => self.collection.holds_are_current(result.is_ok()),
-                Purpose::Search(token) => self.indexes.barrier_ended(token, result),
+                Purpose::Search(token, group) => {
+                    self.hurry_prepared_parts(group);
+                    self.indexes.barrier_ended(token, result);
+                }
                 Purpose::Catalog(wait) => {
                     let (sessions, mut services) = self.split(self.clock.monotonic_ns());
                     sessions.catalog_is_new(&mut services, wait, result);

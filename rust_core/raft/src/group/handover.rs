@@ -45,7 +45,7 @@ impl Group {
     }
 
     /// Whether a leadership transfer is pending, so that proposals are refused.
-    pub(super) fn is_leaving(&self) -> bool {
+    pub fn is_leaving(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.leaving_since.is_some())
     }
 

@@ -283,6 +283,11 @@ impl Machine {
         self.with(now, gid, |group, cx| group.leave(transfer_target, cx))
     }
 
+    /// Whether this node has begun to transfer a group's leadership, and still leads it.
+    pub fn is_transferring(&self, gid: GroupId) -> bool {
+        self.groups.get(&gid).is_some_and(Group::is_leaving)
+    }
+
     /// Sets this node's free space level. Leaders learn it from the next heartbeat answer.
     pub fn set_space(&mut self, free_space: FreeSpace) {
         self.free_space = free_space;
@@ -429,6 +434,14 @@ impl Machine {
             out.batch = out.batch.next();
         }
         ready
+    }
+
+    /// Sends a group's commit index with the next `Ready`, if some follower lacks it.
+    pub fn tell_now(&mut self, now: Nanos, gid: GroupId) {
+        if let Some(group) = self.groups.get_mut(&gid).filter(|it| it.notice_at().is_some()) {
+            group.tell_now(now);
+            self.touched.insert(gid);
+        }
     }
 
     /// Schedules the sending of a group's commit index to its followers.

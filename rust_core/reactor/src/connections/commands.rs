@@ -81,6 +81,7 @@ impl Connections {
         let refused =
             |token: u64, error: &Error| Event::Ended(token, control::encode_failed(error));
         let answered = |token: u64, it: bool| Event::Ended(token, control::encode_bool(it));
+        let bytes = |token: u64, it: &[u8]| Event::Ended(token, control::encode_bytes(it));
         match command {
             Command::Resume(session, event, outcome) => {
                 // An answer that does not decode has ended its statement with XX000.
@@ -99,7 +100,7 @@ impl Connections {
             Command::Barrier(token, group) => core.barrier(group, token),
             Command::Run(token, text) => core.run(token, &text),
             // A commit whose commands do not decode expires, and is recovered.
-            Command::Commit(number, commands) => drop(core.command_commit(number, &commands)),
+            Command::Commit(numbers, commands) => drop(core.command_commits(&numbers, &commands)),
             Command::Sql(token, command) => {
                 let result = core.command_session(token, &command);
                 self.events.extend(result.map(|result| Event::Results(token, result)));
@@ -123,13 +124,8 @@ impl Connections {
                 let counters = control::encode_bytes(&core.statement_statistics(resets));
                 self.events.push_back(Event::Ended(token, counters));
             }
-            Command::Churn(token, all) => {
-                self.events.push_back(Event::Ended(token, control::encode_bytes(&core.churn(all))));
-            }
-            Command::ShardSizes(token) => {
-                let sizes = control::encode_bytes(&core.shard_sizes());
-                self.events.push_back(Event::Ended(token, sizes));
-            }
+            Command::Churn(token, all) => self.events.push_back(bytes(token, &core.churn(all))),
+            Command::ShardSizes(token) => self.events.push_back(bytes(token, &core.shard_sizes())),
             Command::DistributedTables(token) => {
                 let tables = control::encode_bytes(&core.distributed_tables());
                 self.events.push_back(Event::Ended(token, tables));
@@ -141,9 +137,11 @@ impl Connections {
             Command::Role(token, name, from) => {
                 self.events.push_back(Event::Ended(token, core.role(&name, &from)));
             }
-            Command::Leave(token, group, transfer_target) => {
-                let goes = core.replication().leave_to(group, transfer_target).is_ok();
-                self.events.push_back(answered(token, goes));
+            Command::Leave(token, group, target) => {
+                self.events.push_back(answered(token, core.leave(group, target)));
+            }
+            Command::LeaveWhenIdle(token, group, target, pause_ns) => {
+                core.leave_when_idle(token, group, target, pause_ns);
             }
             Command::Look(token) => self.events.push_back(answered(token, true)),
             Command::StepDown(group) => drop(core.replication().step_down(group)),

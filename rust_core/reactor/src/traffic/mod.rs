@@ -165,8 +165,8 @@ pub enum Command {
     Replica(u64, Vec<u8>),
     /// Sends a peer's control plane a large message, on the bulk stream.
     Bulk(NodeId, Vec<u8>),
-    /// The coordinator's commands for a commit across groups: its number, and CBOR.
-    Commit(u64, Vec<u8>),
+    /// The coordinator's commands for each of some commits across groups: their numbers, and CBOR.
+    Commit(Vec<u64>, Vec<u8>),
     /// Collects the lock waits of all groups: a token.
     LockWaits(u64),
     /// Searches a local shard replica: a token, the group, the table's OID and version, and JSON.
@@ -182,6 +182,8 @@ pub enum Command {
     /// Transfers leadership: a token, the group, and the transfer target (`NONE` for any). The
     /// completion reports whether the transfer could start.
     Leave(u64, GroupId, NodeId),
+    /// Like `Leave`, if the group's open transactions end within this time. New ones wait meanwhile.
+    LeaveWhenIdle(u64, GroupId, NodeId, Nanos),
     /// Responds to an admin or search request.
     Respond(ConnId, Response),
     /// Updates the facts about the node that only the control plane knows.

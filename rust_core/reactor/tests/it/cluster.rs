@@ -12,12 +12,15 @@ use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::sync::Arc;
 
-use phantom_base::{Clock, Error, GroupId, Map, Nanos, NodeId, Random, Set, SqlState, sqlstate};
+use phantom_base::{
+    Clock, Error, GroupId, Map, Nanos, NodeId, Random, SeededRandom, Set, SqlState, sqlstate,
+};
 use phantom_node::control::NodeSettings;
 use phantom_node::core::NodeCore;
 use phantom_reactor::connections::{Connections, Kind, Limits};
 use phantom_reactor::net::sim::{SimNet, SimSockets, SimTrouble};
 use phantom_reactor::traffic::{Command, Event};
+use phantom_replication::features::FEATURES;
 use phantom_replication::{Formation, FormedMember, form};
 use phantom_runtime::Runtime;
 use phantom_sim::{Boot, DIR, MS, Machines, Simulation, cluster_id, fresh_disks};
@@ -76,6 +79,10 @@ pub struct Cluster {
     pub limits: Limits,
     /// How many shard groups a node adds when it starts.
     pub shards: u32,
+    /// The feature bits that the nodes announce to each other.
+    pub features: u64,
+    /// The longest delay of lazy output. It is drawn from the seed.
+    pub lazy_ns: Nanos,
     /// Whether the test answers requests for plans itself.
     pub keeps_plans: bool,
     /// A group in which nodes campaign only on the test's command.
@@ -137,6 +144,7 @@ impl Cluster {
         let (nodes, carried) = (plan.nodes, 2);
         let packets = SimTrouble { nodes, delay_max, carried, ..SimTrouble::default() };
         net.set_trouble(packets);
+        let mut draws = SeededRandom::new(plan.seed);
         let host = |n| Host {
             sql_waits_until: 0,
             coordinator_waits_until: 0,
@@ -149,6 +157,8 @@ impl Cluster {
             net,
             limits: Limits::default(),
             shards: 0,
+            features: FEATURES,
+            lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),
             keeps_plans: false,
             keeps_elections: None,
             packets,
@@ -319,6 +329,7 @@ impl Simulation for Cluster {
             keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
+            lazy_ns: self.lazy_ns,
         };
         let draws = Box::new(random.fork(2));
         let workers = Arc::clone(&runtime);
@@ -332,7 +343,9 @@ impl Simulation for Cluster {
         connections.add_listener(sockets.listen(PEER), Kind::Peers);
         connections.add_listener(sockets.listen(ADMIN), Kind::Operators);
         connections.attach(core);
-        let control = Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
+        let mut control =
+            Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
+        control.features = self.features;
         let groups = shards::sets(self.shards).map(shards::group_of);
         let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
         let (wakes_at, written) = (self.now(), Map::new());

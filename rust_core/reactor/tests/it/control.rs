@@ -52,10 +52,10 @@ impl Hello {
     }
 
     /// Adopts a connection as a stream of the link to the sender of this greeting.
-    fn adopt(self, conn: ConnId, message: Option<Vec<u8>>) -> Command {
+    fn adopt(self, conn: ConnId, features: u64, message: Option<Vec<u8>>) -> Command {
         let Self { node, incarnation, link, stream } = self;
         let node = NodeId(node as u32 + 1);
-        let peer = Peer { node, incarnation, features: FEATURES };
+        let peer = Peer { node, incarnation, features };
         Command::Adopt { conn, peer, link, stream, message }
     }
 }
@@ -76,6 +76,8 @@ pub struct Control {
     campaigns: Map<GroupId, Nanos>,
     changes: Changes,
     pub transactions: Transactions,
+    /// The feature bits that it takes all peers to have announced.
+    pub features: u64,
 }
 
 impl Control {
@@ -99,6 +101,7 @@ impl Control {
             campaigns: Map::new(),
             changes: Changes::new(node, incarnation, shards),
             transactions: Transactions::default(),
+            features: FEATURES,
         }
     }
 
@@ -167,7 +170,11 @@ impl Control {
             Event::First { conn, message, .. } => commands.push(match Hello::decode(message) {
                 Some(hello) => {
                     let Self { node, incarnation, .. } = *self;
-                    hello.adopt(*conn, Some(Hello { node, incarnation, ..hello }.encode()))
+                    hello.adopt(
+                        *conn,
+                        self.features,
+                        Some(Hello { node, incarnation, ..hello }.encode()),
+                    )
                 }
                 None => Command::Say(*conn, b"who?".to_vec()),
             }),
@@ -176,7 +183,7 @@ impl Control {
                 let adopted = self.dials.get(token).and_then(|(peer, said)| {
                     let hello = Hello::decode(message).filter(|hello| hello.node == *peer)?;
                     let hello = Hello { link: said.link, stream: said.stream, ..hello };
-                    Some(hello.adopt(*conn, None))
+                    Some(hello.adopt(*conn, self.features, None))
                 });
                 commands.push(adopted.unwrap_or(Command::Close(*conn)));
             }

@@ -27,6 +27,9 @@ pub const STREAM_CONTROL: u8 = 0;
 /// Bulk: large entries, batches of queries.
 pub const STREAM_BULK: u8 = 1;
 
+/// The time at which an urgent message is due.
+pub const AT_ONCE: Nanos = 0;
+
 /// Nothing was queued: the peer does not take bytes as fast as they come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the queue to the peer is full, or the message is over 1 MiB")]

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Timestamp, mark};
+use phantom_base::{Nanos, Timestamp, mark};
 use phantom_raft::{Parcel, encode_parcel, encoded_len, is_transferring};
 
-use super::{Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
+use super::{AT_ONCE, Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
 
 /// A larger parcel travels in pieces: an entry of 512 KiB plus overhead.
@@ -13,6 +13,8 @@ const WHOLE_BYTES_MAX: usize = (512 << 10) + 65;
 /// Content of one piece.
 const PIECE_BYTES: usize = 256 << 10;
 const PIECE_HEADER_BYTES: usize = 16;
+/// A queue of this size is sent at once: waiting for more would save little.
+const LAZY_BYTES_MAX: usize = 64 << 10;
 
 /// The newest heartbeat, support request, and answer to each. They supersede older ones.
 #[derive(Debug, Default)]
@@ -27,12 +29,25 @@ pub(super) struct Beats {
 pub(super) struct OutQueue {
     pub waiting: VecDeque<(Section, Vec<u8>)>,
     bytes: usize,
+    /// When the most urgent of the waiting messages must leave. All others leave with it.
+    due_at: Nanos,
 }
 
 impl Link {
     /// Whether bytes wait on a stream.
     pub fn has_out(&self, stream: u8) -> bool {
         self.out.get(usize::from(stream)).is_some_and(|queue| !queue.waiting.is_empty())
+    }
+
+    /// When a stream must be written; `None` if nothing waits on it.
+    pub fn due_at(&self, stream: u8) -> Option<Nanos> {
+        let queue = self.out.get(usize::from(stream))?;
+        (!queue.waiting.is_empty()).then_some(queue.due_at)
+    }
+
+    /// Makes all waiting messages due at once.
+    pub fn hurry(&mut self) {
+        self.out.iter_mut().for_each(|queue| queue.due_at = AT_ONCE);
     }
 
     /// Whether a heartbeat or an answer to one waits.
@@ -43,6 +58,11 @@ impl Link {
 
     /// Queues a parcel, unless the peer is away or its queue is full: Raft sends again.
     pub fn send_parcel(&mut self, parcel: &Parcel) {
+        self.send_parcel_by(parcel, AT_ONCE);
+    }
+
+    /// Like `send_parcel`, for a parcel that may wait for another message until `due_at`.
+    pub fn send_parcel_by(&mut self, parcel: &Parcel, due_at: Nanos) {
         if !self.is_connected() {
             return;
         }
@@ -60,7 +80,7 @@ impl Link {
         } else {
             let about_reads = matches!(parcel, Parcel::Group(m) if m.body.is_barrier());
             let section = if about_reads { Section::Barriers } else { Section::Raft };
-            self.send(STREAM_CONTROL, section, bytes)
+            self.send_by(STREAM_CONTROL, section, bytes, due_at)
         };
         if sent.is_err() {
             mark!("parcel_dropped_before_a_full_queue");
@@ -81,7 +101,7 @@ impl Link {
             piece.extend_from_slice(&offset.to_le_bytes());
             piece.extend_from_slice(&total.to_le_bytes());
             piece.extend_from_slice(chunk);
-            self.push(STREAM_BULK, Section::Piece, piece);
+            self.push(STREAM_BULK, Section::Piece, piece, AT_ONCE);
             offset += chunk.len() as u32;
         }
         Ok(())
@@ -89,18 +109,31 @@ impl Link {
 
     /// Queues the content of a section; refused whole if it is too large or the queue is full.
     pub fn send(&mut self, stream: u8, section: Section, bytes: Vec<u8>) -> Result<(), QueueFull> {
+        self.send_by(stream, section, bytes, AT_ONCE)
+    }
+
+    /// Like `send`, for content that may wait for another message until `due_at`.
+    pub fn send_by(
+        &mut self,
+        stream: u8,
+        section: Section,
+        bytes: Vec<u8>,
+        due_at: Nanos,
+    ) -> Result<(), QueueFull> {
         let queue = self.out.get(usize::from(stream)).ok_or(QueueFull)?;
         let full = queue.bytes > 0 && queue.bytes + bytes.len() > self.queue_bytes_max;
         if full || bytes.len() > SECTION_BYTES_MAX || !self.is_connected() {
             return Err(QueueFull);
         }
-        self.push(stream, section, bytes);
+        self.push(stream, section, bytes, due_at);
         Ok(())
     }
 
-    fn push(&mut self, stream: u8, section: Section, bytes: Vec<u8>) {
+    fn push(&mut self, stream: u8, section: Section, bytes: Vec<u8>, due_at: Nanos) {
         let queue = self.out.get_mut(usize::from(stream)).expect("checked by the caller");
         queue.bytes += bytes.len();
+        let due_at = if queue.bytes < LAZY_BYTES_MAX { due_at } else { AT_ONCE };
+        queue.due_at = if queue.waiting.is_empty() { due_at } else { due_at.min(queue.due_at) };
         queue.waiting.push_back((section, bytes));
     }
 

@@ -24,10 +24,13 @@ impl Replication {
         require_features(entry.kind.needs(), self.common_features())?;
         let now = self.clock.monotonic_ns();
         // A full leader with a transfer target must drain its proposals.
-        if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
-            return Ok(self.machine.propose_removal(now, gid, entry.bytes, token)?);
-        }
-        Ok(self.machine.propose(now, gid, entry.bytes, token)?)
+        let index = if entry.is_removal && !(self.disk().is_short() && self.is_leaving(gid)) {
+            self.machine.propose_removal(now, gid, entry.bytes, token)?
+        } else {
+            self.machine.propose(now, gid, entry.bytes, token)?
+        };
+        self.lazy.proposed(gid, index, entry.is_lazy.then(|| self.machine.term(gid)));
+        Ok(index)
     }
 
     /// Begins elections; an answer per group.
@@ -85,7 +88,18 @@ impl Replication {
         transfer_target: NodeId,
     ) -> std::result::Result<(), Refused> {
         self.refuse_while_starting()?;
+        self.hurry(gid);
         Ok(self.machine.leave_to(self.clock.monotonic_ns(), gid, transfer_target)?)
+    }
+
+    /// Whether this node leads a group, and another member could take over.
+    pub fn has_transfer_target(&mut self, gid: GroupId) -> bool {
+        self.machine.has_transfer_target(self.clock.monotonic_ns(), gid)
+    }
+
+    /// Whether this node has begun to transfer a group's leadership, and still leads it.
+    pub fn is_transferring(&self, gid: GroupId) -> bool {
+        self.machine.is_transferring(gid)
     }
 
     /// A fresh timestamp, if this node's lease of the group covers it: no later leader exists at

@@ -67,6 +67,7 @@ impl Replication {
         let has_more = self.has_more || self.machine.has_ready() || self.pending.has_any();
         let due = self.machine.next_tick().min(self.next_release);
         let due = due.min(self.watch.next_look()).min(self.syncs.next_look());
+        let due = due.min(self.lazy.sync_at.unwrap_or(Nanos::MAX));
         !has_more
             && !self.runtime.has_rung()
             && self.stamps.is_settled()
@@ -87,8 +88,8 @@ impl Replication {
             let is_acquainted = peers.is_acquainted(peer);
             let has_out = [STREAM_CONTROL, STREAM_BULK].map(|stream| {
                 let has_liveness = has_liveness && stream == STREAM_CONTROL;
-                let has_rest =
-                    if is_covered { link.has_out(stream) } else { link.has_beside(stream) };
+                let is_due = link.due_at(stream).is_some_and(|at| at <= now);
+                let has_rest = is_due && (is_covered || link.has_beside(stream));
                 (has_liveness || (is_acquainted && has_rest)).then_some((peer, stream))
             });
             has_out.into_iter().flatten()
@@ -118,6 +119,9 @@ impl Replication {
                 break more;
             }
         };
+        if self.lazy.sync_at.is_some_and(|at| at <= start) {
+            self.sync_lazy_records();
+        }
         moved |= self.release(start)?;
         self.prepare_segment();
         Ok(moved)
@@ -197,7 +201,7 @@ impl Replication {
         }
         let Ready { records, messages, committed, done, barriers, events } = ready;
         if !records.is_empty() {
-            let end = self.push_records(&records)?;
+            let end = self.push_records(&records, now)?;
             self.watch.pushed(end);
             self.machine.pushed(end);
         }
@@ -208,8 +212,10 @@ impl Replication {
             {
                 released.term = Term(0);
             }
+            let due_at = self.due_at(peer, &parcel, now);
             if let Some(link) = self.links.get_mut(&peer) {
-                link.send_parcel(&parcel);
+                self.traffic.raft_messages += u64::from(matches!(parcel, Parcel::Group(_)));
+                link.send_parcel_by(&parcel, due_at);
             }
         }
         for range in committed {
@@ -247,13 +253,14 @@ impl Replication {
     }
 
     /// Pushes records in the machine's order: a term and a commit index must precede their entries.
-    fn push_records(&self, records: &[LogRecord]) -> Result<Lsn> {
+    fn push_records(&mut self, records: &[LogRecord], now: Nanos) -> Result<Lsn> {
         if records.iter().any(is_of_membership) {
             mark_membership(&self.log, &self.formation)?;
         }
         let encoded: Vec<_> = records.iter().flat_map(encode_record).collect();
         let queue: Vec<_> = encoded.iter().map(Encoded::as_record).collect();
-        Ok(self.log.push(&queue)?)
+        let is_lazy = self.lazy.delays_records(records, now);
+        Ok(if is_lazy { self.log.push_lazily(&queue) } else { self.log.push(&queue) }?)
     }
 
     /// Releases the entries that all members hold and that are flushed to tables. If the log is
@@ -315,11 +322,13 @@ impl Replication {
             return 0;
         }
         let now = self.clock.monotonic_ns();
-        // A report that is already due needs no timer: its link takes it when it can.
-        let reports = self.reports_due.values().filter(|at| **at > now);
-        let report = reports.min().copied().unwrap_or(Nanos::MAX);
+        // Output that is already due needs no timer: its link takes it when it can.
+        let due = |link: &Link| [STREAM_CONTROL, STREAM_BULK].map(|stream| link.due_at(stream));
+        let queued = self.links.values().flat_map(due).flatten();
+        let output = self.reports_due.values().copied().chain(queued).filter(|at| *at > now);
+        let output = output.chain(self.lazy.sync_at).min().unwrap_or(Nanos::MAX);
         let next = self.machine.next_tick().min(self.next_release).min(self.watch.next_look());
-        let left = next.min(report).saturating_sub(now);
+        let left = next.min(output).saturating_sub(now);
         let is_covered = self.stamps.present(&*self.clock).is_some();
         if is_covered { left } else { left.min(LOOK_AGAIN_NS) }
     }

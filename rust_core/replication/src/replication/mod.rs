@@ -18,6 +18,7 @@
 //!   `Effects::received`. Links keep order, and lose messages only by breaking.
 //! - `Settings::observer` receives every applied batch. Batches flushed before a restart are not
 //!   repeated: read their state from the engine between `open` and the first `poll`.
+//! - Output for which nobody waits is delayed briefly (`lazy`). Call `hurry` before waiting for it.
 //! - On a full disk (`free_space`), proposals are refused and leadership is transferred.
 //! - Replicas are made, changed and dropped by the commands in `groups`, and brought up to date by
 //!   those in `snapshots`.
@@ -42,6 +43,7 @@ mod formation;
 mod free_space;
 mod frontiers;
 mod groups;
+mod lazy;
 mod log_view;
 mod peers;
 mod restore;
@@ -69,7 +71,8 @@ pub use error::{Error, Refused, Result};
 pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
 pub use groups::stored::records_span;
-pub use peers::{Peer, Peers, Received, require_features};
+pub use lazy::LAZY_NS;
+pub use peers::{Peer, Peers, Received, Traffic, require_features};
 pub use restore::{RestoredRow, Restorer};
 pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
 pub use survivor::{SurvivingReplica, Survivor};
@@ -81,6 +84,7 @@ use formation::{node_slot, read_bound, read_formation, renew_formation};
 use free_space::SpaceWatch;
 use frontiers::Frontiers;
 use groups::stored::{self, Dropped, Found};
+use lazy::Lazy;
 use peers::{Features, read_features};
 use snapshots::Snapshots;
 use snapshots::worker::Worker;
@@ -118,6 +122,8 @@ pub struct Settings {
     pub chunk_bytes: usize,
     /// The number of cores, which determines the number of flush and compaction workers.
     pub cores: usize,
+    /// The longest delay of output for which nobody waits.
+    pub lazy_ns: Nanos,
     /// Receives every applied batch.
     pub observer: Box<dyn Observer>,
 }
@@ -136,6 +142,7 @@ impl Default for Settings {
             queue_bytes_max: 32 << 20,
             chunk_bytes: 512 << 10,
             cores: 2,
+            lazy_ns: LAZY_NS,
             observer: Box::new(NoObserver),
         }
     }
@@ -202,6 +209,8 @@ pub struct Replication {
     ceiling: Ceiling,
     frontiers: Frontiers,
     links: Map<NodeId, Link>,
+    lazy: Lazy,
+    traffic: Traffic,
     features: Features,
     barriers: Barriers,
     applier: Arc<Applier>,
@@ -289,6 +298,8 @@ impl Replication {
             machine,
             stamps,
             links: Map::new(),
+            lazy: Lazy::new(settings.lazy_ns),
+            traffic: Traffic::default(),
             features,
             barriers: Barriers::default(),
             applier,

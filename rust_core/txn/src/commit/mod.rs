@@ -5,8 +5,13 @@
 //! node's clients and for the recovery of others. Python sees groups and the kinds of their
 //! replies.
 //!
+//! No client and no lock waits for Python. If a commit is not strict and every Prepare is answered
+//! with a vote, it is *announced* at the last one: the client is answered, and the participants get
+//! the timestamp. Announced commits that all participants have resolved are reported in batches.
+//!
 //! ```text
 //! event     ["commit", number, origin, is strict, [participant..], [[group, reply]..]]
+//!           ["commits_resolved", [number..]]
 //!           ["commit_expired", number]
 //! commands  [[command, [group..]]..]     status, commit, abort, forget, answer, close
 //! ```
@@ -20,6 +25,7 @@ use std::collections::VecDeque;
 use minicbor::Decoder;
 use phantom_base::{Error, GroupId, Map, Nanos, Set, mark, sqlstate};
 use phantom_replication::entry::TxnId;
+use phantom_replication::features::DECISIONS;
 use phantom_types::Share;
 
 use self::ledger::{Ledger, OUTCOME_KEPT_MS};
@@ -35,17 +41,20 @@ const OPEN_NS: Nanos = 10_000_000_000;
 const RETRY_NS: Nanos = 20_000_000;
 /// Replies that have no waiter are reported with the next event, or after this long.
 const IDLE_REPORT_NS: Nanos = 5_000_000;
+/// Announced commits that are resolved are reported together, after this long.
+const BATCH_NS: Nanos = 50_000_000;
 /// A prepared part is recovered once its vote is this old, in milliseconds.
 const RECOVER_AFTER_MS: u64 = 1_000;
 /// The time between two searches for records to recover.
 const SEARCH_EVERY_NS: Nanos = 250_000_000;
-/// No recovery begins while this many commits are open.
+/// No recovery begins while this many are under way.
 const RECOVERIES_MAX: usize = 1_024;
 
-/// Whether an encoded event is the report of a commit, which the control plane handles without the node's status.
+/// Whether an encoded event is a report of commits, which the control plane handles without the node's status.
 pub fn is_report(event: &[u8]) -> bool {
     let mut input = Decoder::new(event);
-    input.array().is_ok() && input.str().is_ok_and(|kind| kind == "commit")
+    input.array().is_ok()
+        && input.str().is_ok_and(|kind| matches!(kind, "commit" | "commits_resolved"))
 }
 
 /// A transaction to commit in several groups.
@@ -74,10 +83,12 @@ struct Open {
     in_flight: Map<GroupId, bool>,
     /// Replies that the coordinator has not seen.
     unreported: Vec<(GroupId, &'static str)>,
+    /// Whether every reply has been the expected one, so that the coordinator has seen none.
+    is_smooth: bool,
     /// The first participant's reason to refuse.
     refusal: Option<Error>,
     expires: Nanos,
-    _memory: Share,
+    memory: Share,
 }
 
 /// Counters for `/metrics`.
@@ -98,6 +109,8 @@ pub struct Commits {
     due: Set<(Nanos, u64)>,
     /// Resolved commits that are not reported yet, and when that is due.
     resolved: (Vec<u64>, Nanos),
+    /// The same for announced commits.
+    batch: (Vec<u64>, Nanos),
     next_search: Nanos,
     answers: VecDeque<(Owner, FlowEvent)>,
     events: Vec<Vec<u8>>,
@@ -113,6 +126,7 @@ impl Commits {
             next: 1,
             due: Set::new(),
             resolved: (Vec::new(), 0),
+            batch: (Vec::new(), 0),
             next_search: 0,
             answers: VecDeque::new(),
             events: Vec::new(),
@@ -162,7 +176,8 @@ impl Commits {
             is_strict,
             client: Some(client),
             in_flight: groups.iter().map(|group| (*group, true)).collect(),
-            _memory: memory,
+            is_smooth: !is_strict && context.leaders.common_features() & DECISIONS != 0,
+            memory,
             ..Open::new(txn, ledger, "client", context.now)
         });
         for start in prepares {
@@ -179,7 +194,14 @@ impl Commits {
     }
 
     /// Takes a participant's reply. Replies that decide nothing are reported together, with the last.
-    pub fn reply(&mut self, number: u64, group: GroupId, result: FlowEvent, now: Nanos) {
+    pub fn reply(
+        &mut self,
+        (number, group): (u64, GroupId),
+        result: FlowEvent,
+        gateway: &mut Gateway,
+        context: Context<'_>,
+    ) {
+        let now = context.now;
         let Some(open) = self.open.get_mut(&number) else { return };
         let was_prepare = open.in_flight.remove(&group) == Some(true);
         let was_decided = open.is_decided();
@@ -202,7 +224,12 @@ impl Commits {
             _ => "lost",
         };
         open.unreported.push((group, reply));
-        if reply == "lost" {
+        open.is_smooth &= reply == if was_prepare { "prepared" } else { "committed" };
+        if open.is_smooth {
+            if open.in_flight.is_empty() {
+                self.advance_smoothly(number, gateway, context);
+            }
+        } else if reply == "lost" {
             mark!("a_participants_reply_was_lost");
             self.due.insert((now + RETRY_NS, number));
         } else if open.client.is_none() && open.ledger.is_finished() {
@@ -222,13 +249,33 @@ impl Commits {
         }
     }
 
-    /// Carries out the coordinator's commands, as far as the ledger permits them.
+    /// Announces a commit that has all its votes, or adds it to the batch once it is resolved.
+    fn advance_smoothly(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
+        let open = self.open.get_mut(&number).expect("the caller has found it");
+        if open.ledger.is_finished() {
+            if self.batch.0.is_empty() {
+                self.batch.1 = context.now + BATCH_NS;
+            }
+            return self.batch.0.push(number);
+        }
+        let commit = open.ledger.commit_timestamp().expect("every participant has voted");
+        // Should a reply go wrong, the coordinator takes these requests for the Prepares.
+        open.unreported.clear();
+        open.memory.release();
+        for group in open.ledger.participants().collect::<Vec<_>>() {
+            open.send((number, group), Resolution::Decided(commit), gateway, context);
+        }
+        self.answer(number);
+    }
+
+    /// Carries out the coordinator's commands for each of some commits, as far as their ledgers
+    /// permit them.
     ///
     /// # Errors
     /// Fails if the commands do not decode.
     pub fn command(
         &mut self,
-        number: u64,
+        numbers: &[u64],
         commands: &[u8],
         gateway: &mut Gateway,
         context: Context<'_>,
@@ -237,6 +284,19 @@ impl Commits {
             expect_fields(input, 2)?;
             Ok((input.str()?.to_owned(), list(input, |input| input.u64().map(GroupId))?))
         })?;
+        for number in numbers {
+            self.carry_out(*number, &commands, gateway, context);
+        }
+        Ok(())
+    }
+
+    fn carry_out(
+        &mut self,
+        number: u64,
+        commands: &[(String, Vec<GroupId>)],
+        gateway: &mut Gateway,
+        context: Context<'_>,
+    ) {
         for (command, groups) in commands {
             let Some(open) = self.open.get_mut(&number) else { break };
             let resolution = match command.as_str() {
@@ -261,15 +321,9 @@ impl Commits {
             };
             let Some(resolution) = resolution else { continue };
             for group in groups {
-                if open.ledger.has(group) && !open.in_flight.contains_key(&group) {
-                    open.in_flight.insert(group, false);
-                    let work = Work::Shard(ShardWork::Resolve(open.txn, resolution));
-                    let start = Start::new(Owner::Commit(number, group), group, work);
-                    gateway.step(Input::Start(start), context);
-                }
+                open.send((number, *group), resolution, gateway, context);
             }
         }
-        Ok(())
     }
 
     /// Answers the client with the outcome that the ledger proves, regardless of the coordinator's.
@@ -309,6 +363,10 @@ impl Commits {
                 self.events.push(open.report(number));
             }
         }
+        if now >= self.batch.1 && !self.batch.0.is_empty() {
+            let event = ("commits_resolved", std::mem::take(&mut self.batch.0));
+            self.events.push(minicbor::to_vec(event).expect(WRITES));
+        }
         // Commits expire in the order of their numbers.
         while let Some((&number, open)) = self.open.first_key_value()
             && open.expires <= now
@@ -332,10 +390,9 @@ impl Commits {
                 && context.leaders.leader(group) == gateway.node()
         });
         let mut known: Set<TxnId> = self.open.values().map(|open| open.txn).collect();
-        for (txn, record) in old {
-            if self.open.len() >= RECOVERIES_MAX || !known.insert(txn) {
-                continue;
-            }
+        let under_way = self.open.values().filter(|open| open.origin != "client").count();
+        let new = old.into_iter().filter(|(txn, _)| known.insert(*txn));
+        for (txn, record) in new.take(RECOVERIES_MAX.saturating_sub(under_way)) {
             let origin = if record.part.is_some() { "prepared" } else { "outcome" };
             if record.part.is_some() {
                 mark!("a_prepared_part_is_recovered");
@@ -353,10 +410,9 @@ impl Commits {
         let due = self.due.first().map(|(at, _)| *at);
         let expires = self.open.first_key_value().map(|(_, open)| open.expires);
         let search = (!self.records.is_empty()).then_some(self.next_search);
-        [due, expires, search, self.resolved.0.first().map(|_| self.resolved.1)]
-            .into_iter()
-            .flatten()
-            .min()
+        let [resolved, batch] =
+            [&self.resolved, &self.batch].map(|(it, at)| it.first().map(|_| *at));
+        [due, expires, search, resolved, batch].into_iter().flatten().min()
     }
 }
 
@@ -370,9 +426,26 @@ impl Open {
             client: None,
             in_flight: Map::new(),
             unreported: Vec::new(),
+            is_smooth: false,
             refusal: None,
             expires: now + OPEN_NS,
-            _memory: Share::default(),
+            memory: Share::default(),
+        }
+    }
+
+    /// Sends a request to a participant, unless one is in flight.
+    fn send(
+        &mut self,
+        (number, group): (u64, GroupId),
+        resolution: Resolution,
+        gateway: &mut Gateway,
+        context: Context<'_>,
+    ) {
+        if self.ledger.has(group) && !self.in_flight.contains_key(&group) {
+            self.in_flight.insert(group, false);
+            let work = Work::Shard(ShardWork::Resolve(self.txn, resolution));
+            let start = Start::new(Owner::Commit(number, group), group, work);
+            gateway.step(Input::Start(start), context);
         }
     }
 

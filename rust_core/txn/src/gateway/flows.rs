@@ -49,7 +49,10 @@ pub struct Flow {
     pub in_doubt_term: Option<Term>,
     /// The column types of the result, looked up when the first rows arrive from a peer.
     types: Option<Vec<TypeId>>,
-    refusals: u32,
+    /// Whether a node has answered that it does not lead.
+    is_refused: bool,
+    /// How many such answers have named another leader.
+    redirects: u32,
     /// How often its leader was lost.
     pub losses: u32,
     /// How many of those losses were broken links.
@@ -92,7 +95,8 @@ impl Flow {
             sent: None,
             in_doubt_term: None,
             types: None,
-            refusals: 0,
+            is_refused: false,
+            redirects: 0,
             losses: 0,
             breaks: 0,
             give_up,
@@ -328,11 +332,11 @@ impl Gateway {
                     self.send(context, id);
                     return;
                 }
-                flow.refusals += 1;
-                if flow.refusals == 1 {
+                flow.redirects += u32::from(leader != NodeId::NONE);
+                if !std::mem::replace(&mut flow.is_refused, true) {
                     flow.give_up = context.now + LEADER_WAIT_NS;
                 }
-                if flow.refusals > NOT_LEADER_MAX && leader != NodeId::NONE {
+                if flow.redirects > NOT_LEADER_MAX {
                     let error = no_leader(flow.fragment.group, flow.is_write);
                     self.finish(id, FlowEvent::Failed(error));
                 } else {

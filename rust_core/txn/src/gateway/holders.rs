@@ -58,13 +58,24 @@ impl Gateway {
         }
     }
 
+    /// Sends a message that needs no reply to a group's present leader, if that can be reached.
+    pub(super) fn notify(&mut self, context: Context<'_>, group: GroupId, message: ToLeader) {
+        let leader = context.leaders.leader(group);
+        if leader == self.node || context.leaders.is_connected(leader) {
+            self.notify_leader(leader, group, message);
+        }
+    }
+
     /// Sends a message that needs no reply, unless `leader` is `NONE`.
     pub(super) fn notify_leader(&mut self, leader: NodeId, group: GroupId, message: ToLeader) {
         if leader == self.node {
             self.effects.push_back(Effect::Here(group, message));
         } else if leader != NodeId::NONE {
-            let message = wire::encode_to_leader(&message, false);
-            self.effects.push_back(Effect::Send(leader, Section::Requests, message));
+            let bytes = wire::encode_to_leader(&message, false);
+            self.effects.push_back(match message {
+                ToLeader::Forget(..) => Effect::SendLazily(leader, bytes),
+                _ => Effect::Send(leader, Section::Requests, bytes),
+            });
         }
     }
 }

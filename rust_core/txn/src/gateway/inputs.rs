@@ -166,6 +166,8 @@ pub enum Input {
     EndExcept(TxnId, Vec<GroupId>),
     /// The outcome of a commit across groups may be deleted in this group.
     Forget(GroupId, TxnId),
+    /// A reader of the local replica waits for this group's prepared parts.
+    Hurry(GroupId),
     /// An open transaction releases advisory locks, or downgrades them to the given modes.
     Leave(GroupId, TxnId, Vec<(Vec<u8>, Option<Mode>)>),
     /// A transaction rolls back to a savepoint, undoing this flow and all later ones.
@@ -183,6 +185,8 @@ pub enum Effect {
     Here(GroupId, ToLeader),
     /// A message for a peer.
     Send(NodeId, Section, Vec<u8>),
+    /// A request to a peer for which nobody waits.
+    SendLazily(NodeId, Vec<u8>),
     /// A result for an owner.
     Notify(Owner, FlowEvent),
 }

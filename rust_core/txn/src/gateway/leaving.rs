@@ -24,7 +24,10 @@ impl Gateway {
             (holder.leader, holder.has) = (NodeId::NONE, None);
         }
         // Drop queued messages to the peer, which would not arrive.
-        self.effects.retain(|effect| !matches!(effect, Effect::Send(to, ..) if *to == peer));
+        self.effects.retain(|effect| match effect {
+            Effect::Send(to, ..) | Effect::SendLazily(to, _) => *to != peer,
+            Effect::Here(..) | Effect::Notify(..) => true,
+        });
         let there = self.live.iter_mut().filter(|(_, flow)| flow.is_at(peer)).map(|(id, flow)| {
             flow.breaks += 1;
             *id

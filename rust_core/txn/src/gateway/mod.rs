@@ -175,12 +175,8 @@ impl Gateway {
             Input::AskToCancel(owner) => self.ask_to_cancel(owner),
             Input::End(txn) => self.end(txn, |_| true),
             Input::EndExcept(txn, groups) => self.end(txn, |group| !groups.contains(&group)),
-            Input::Forget(group, txn) => {
-                let leader = context.leaders.leader(group);
-                if leader == self.node || context.leaders.is_connected(leader) {
-                    self.notify_leader(leader, group, ToLeader::Forget(group, txn));
-                }
-            }
+            Input::Forget(group, txn) => self.notify(context, group, ToLeader::Forget(group, txn)),
+            Input::Hurry(group) => self.notify(context, group, ToLeader::Hurry(group)),
             Input::Leave(group, txn, locks) => {
                 if let Some(holder) = self.transactions.get(&(txn, group)) {
                     self.notify_leader(holder.leader, group, ToLeader::Leave(group, txn, locks));

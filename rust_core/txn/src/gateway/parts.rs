@@ -31,10 +31,18 @@ const REPLY_HEAD_BYTES: usize = 64;
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
 
+/// An outgoing part.
+struct Part {
+    section: Section,
+    bytes: Vec<u8>,
+    /// Whether nobody waits for it.
+    is_lazy: bool,
+}
+
 /// Outgoing parts that wait for space in the links' queues, and partly received messages.
 #[derive(Default)]
 pub struct Parts {
-    waiting: Map<NodeId, VecDeque<(Section, Vec<u8>)>>,
+    waiting: Map<NodeId, VecDeque<Part>>,
     arriving: Map<(NodeId, Section), Vec<u8>>,
     memory: Share,
     requests: u64,
@@ -75,7 +83,7 @@ impl Parts {
             let last = if at + 1 == count { LAST } else { 0 };
             part.push(first | last);
             part.extend_from_slice(chunk);
-            queue.push_back((section, part));
+            queue.push_back(Part { section, bytes: part, is_lazy: false });
         }
         self.memory.count(self.memory.held() + message.len() + count);
     }
@@ -103,19 +111,28 @@ impl Parts {
             self.push(gateway, Section::Replies, None, message);
         } else {
             self.memory.count(self.memory.held() + part.len());
-            self.waiting.entry(gateway).or_default().push_back((Section::Replies, part));
+            let part = Part { section: Section::Replies, bytes: part, is_lazy: false };
+            self.waiting.entry(gateway).or_default().push_back(part);
         }
     }
 
-    /// Passes each peer's parts to `send` until it refuses one. Returns whether any parts still wait.
-    pub fn flush(&mut self, mut send: impl FnMut(NodeId, Section, Vec<u8>) -> bool) -> bool {
+    /// Lets the message that was just queued for a peer wait for a later frame.
+    pub fn mark_lazy(&mut self, peer: NodeId) {
+        if let Some(part) = self.waiting.get_mut(&peer).and_then(VecDeque::back_mut) {
+            part.is_lazy = true;
+        }
+    }
+
+    /// Passes each peer's parts to `send`, with whether they are lazy, until it refuses one. Returns whether
+    /// any parts still wait.
+    pub fn flush(&mut self, mut send: impl FnMut(NodeId, Section, Vec<u8>, bool) -> bool) -> bool {
         let mut bytes = 0;
         for (peer, queue) in &mut self.waiting {
-            while let Some((section, part)) = queue.front() {
-                if !send(*peer, *section, part.clone()) {
+            while let Some(part) = queue.front() {
+                if !send(*peer, part.section, part.bytes.clone(), part.is_lazy) {
                     break;
                 }
-                bytes += part.len();
+                bytes += part.bytes.len();
                 queue.pop_front();
             }
         }
@@ -127,7 +144,7 @@ impl Parts {
     /// The parts that wait for a peer.
     #[cfg(test)]
     pub fn waiting(&self, peer: NodeId) -> Vec<Vec<u8>> {
-        self.waiting[&peer].iter().map(|(_, part)| part.clone()).collect()
+        self.waiting[&peer].iter().map(|part| part.bytes.clone()).collect()
     }
 
     /// Accepts a part from a peer. Returns the whole message if this part completes it.
@@ -171,7 +188,7 @@ impl Parts {
     pub fn forget(&mut self, peer: NodeId) {
         self.waiting.remove(&peer);
         self.arriving.retain(|(from, _), _| *from != peer);
-        let waiting = self.waiting.values().flatten().map(|(_, part)| part.len());
+        let waiting = self.waiting.values().flatten().map(|part| part.bytes.len());
         let arriving = self.arriving.values().map(Vec::len);
         self.memory.count(waiting.chain(arriving).sum());
     }

@@ -22,7 +22,7 @@ use super::transactions::schema::SchemaLocks;
 use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Prepare, Query, RowPut, RowSpan, Rows, ShardReply,
-    ShardWork, SystemRows, Work,
+    ShardWork, SystemRows, TableLocks, Work,
 };
 
 /// The initial flow control window: bytes of rows that a flow may send before its gateway consumes
@@ -51,8 +51,10 @@ pub struct Active {
     pub intents: Vec<Timestamp>,
     /// Set if the commit is one part of a commit across groups.
     pub prepare: Option<Box<Prepare>>,
-    /// Whether a read has waited for a prepared part, and takes a new timestamp for that once.
+    /// Whether a read has met a commit across groups, and takes a new timestamp for that once.
     pub has_met_prepared: bool,
+    /// A read waits for the prepared parts with votes up to this timestamp.
+    pub admitted_upto: Timestamp,
     /// Writes over rows that are buffered at the gateway, to be returned to it.
     pub kept: Vec<(Vec<u8>, Own)>,
     /// Bytes of rows that may still be sent.
@@ -89,6 +91,7 @@ impl Active {
             repeats: 0,
             prepare: None,
             has_met_prepared: false,
+            admitted_upto: Timestamp::MIN,
             intents: Vec::new(),
             kept: Vec::new(),
             credit: CREDIT_BYTES,
@@ -223,12 +226,21 @@ impl Job {
             Self::Advisory(Advisory { ask: AdvisoryAsk::Take { key, mode, .. }, .. }) => {
                 vec![(key.clone(), *mode)]
             }
+            Self::Advisory(Advisory { ask: AdvisoryAsk::Tables(locks), .. }) => locks.wanted(),
             Self::ReadRows(_)
             | Self::OfNewer(_)
             | Self::Blocked(..)
             | Self::WantsValues(..)
             | Self::Advisory(_)
             | Self::Shard(_) => Vec::new(),
+        }
+    }
+
+    /// The tables that the job locks in several groups, if it is a step of that.
+    pub fn table_locks(&self) -> Option<&TableLocks> {
+        match self {
+            Self::Advisory(Advisory { ask: AdvisoryAsk::Tables(locks), .. }) => Some(locks),
+            _ => None,
         }
     }
 
@@ -245,11 +257,6 @@ impl Job {
     /// The timestamp that a statement shares with the local and reference tables that it reads.
     pub fn references_at(&self) -> Option<Timestamp> {
         if let Self::Steps(job) = self { job.references_at() } else { None }
-    }
-
-    /// Whether the job reads at a timestamp that its gateway has chosen.
-    pub fn has_given_stamp(&self) -> bool {
-        matches!(self, Self::Shard(work) if work.read_ts().is_some())
     }
 
     /// The tables that a statement was bound to.
@@ -299,6 +306,8 @@ pub enum Stage {
     Catalog,
     /// Waiting for a `Blocker` to clear.
     Blocked,
+    /// Waiting for this gate of a table (`gates`).
+    Gate(Vec<u8>),
     /// Waiting for the first barrier of a new leader.
     Ready,
     /// Waiting for the barrier whose timestamp becomes the transaction's snapshot.
@@ -319,6 +328,8 @@ pub enum Stage {
     /// Waiting for a prepared part to release a lock, although the request normally waits for no
     /// lock.
     Prepared,
+    /// Waiting for the resolution of a decided part to be applied.
+    Resolution,
     /// Waiting for sequence values.
     Values,
     /// Running on a worker.

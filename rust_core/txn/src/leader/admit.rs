@@ -1,7 +1,7 @@
 //! Admission of requests: barriers for reads, latches for writes, then the lookup of rows.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Term, Timestamp, sqlstate};
+use phantom_base::{Error, Term, Timestamp, mutant, sqlstate};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::{Asked, Reader, Reads, View};
@@ -22,6 +22,9 @@ use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, 
 
 impl GroupLeader {
     pub(super) fn begin(&mut self, context: &mut Context<'_>, request: RequestId) {
+        if self.stops_at_a_gate(context, request) {
+            return;
+        }
         let (group, set) = (self.group, self.set());
         let active = self.get(request);
         if let Job::Point(job) = &active.job
@@ -140,12 +143,7 @@ impl GroupLeader {
             }
             Blocker::Schema(key) => {
                 self.attach_session_locks(request);
-                let owner = self.get(request).scope.owner;
-                match self.admissions.lock(request, owner, vec![(key, WRITER)]) {
-                    Asked::Held => self.freed.push_back(request),
-                    Asked::Waits => self.begin_to_wait(context, request),
-                    Asked::Deadlock => self.fail(context, request, deadlock()),
-                }
+                self.wait_for(context, request, (key, WRITER));
             }
         }
     }
@@ -201,7 +199,6 @@ impl GroupLeader {
             // pass a prepared part.
             self.became_ready(context, term);
         }
-        let has_prepared = !self.shards.prepared.is_empty();
         let active = self.get(request);
         match std::mem::replace(&mut active.stage, Stage::Barrier) {
             Stage::Confirm(result) if active.latched_in == Some(term) => {
@@ -215,44 +212,58 @@ impl GroupLeader {
                     self.return_to_gateway(context, request);
                 }
             }
-            Stage::Barrier => {
-                let reads = active.job.reads().expect("only reads ask for such a barrier");
-                if active.scope.staleness.is_some() {
-                    // No commit at or below this timestamp is outstanding.
-                    active.scope.read_ts = Some(stamp);
-                    self.read(context, request, stamp, term, Some(reads));
-                    return;
-                }
-                // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
-                let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
-                let snapshot = snapshot.or(active.job.references_at());
-                let at = snapshot.unwrap_or(stamp);
-                let until = if let Job::Shard(work) = &active.job
-                    && let Some(at) = work.read_ts()
-                {
-                    at
-                } else {
-                    self.note_reads(request, &reads);
-                    // A prepared schema change above the snapshot may be in the catalog already.
-                    if has_prepared { stamp } else { at }
-                };
-                let reads = self.with_schema_changes(request, reads);
-                if self.admissions.read(request, &reads, until) {
-                    self.read(context, request, at, term, Some(reads));
-                } else {
-                    let active = self.get(request);
-                    let is_own_stamp = snapshot.is_none() && !active.job.has_given_stamp();
-                    active.has_met_prepared =
-                        has_prepared && is_own_stamp && !active.has_met_prepared;
-                    active.stage = Stage::InFlight(at, term);
-                }
-            }
+            Stage::Barrier => self.admit_read(context, request, stamp, term),
             _ => panic!("a barrier was answered that nobody asked for"),
         }
     }
 
-    /// The commits that a read has waited for have ended. A commit across groups may have been acknowledged before
-    /// the read began and yet lie above its timestamp, so after one of those it takes a new timestamp, once.
+    /// Admits a read whose barrier has opened at `stamp`, or makes it wait for commits in flight.
+    ///
+    /// A commit across groups may have been acknowledged before the read began, and yet lie above that
+    /// timestamp. So the read takes a new one, once: after it has waited for a prepared part, or else if a
+    /// greater decision has arrived during the barrier.
+    fn admit_read(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        stamp: Timestamp,
+        term: Term,
+    ) {
+        let has_prepared = !self.shards.prepared.is_empty();
+        let is_overtaken = self.shards.newest_decision > stamp && !mutant!("read_below_a_decision");
+        let active = self.get(request);
+        let reads = active.job.reads().expect("only reads ask for such a barrier");
+        if active.scope.staleness.is_some() {
+            // No commit at or below this timestamp is outstanding.
+            active.scope.read_ts = Some(stamp);
+            return self.read(context, request, stamp, term, Some(reads));
+        }
+        // A transaction with a snapshot reads at the snapshot, not at the barrier's timestamp.
+        let snapshot = active.scope.read_ts.filter(|_| !active.job.looks_again());
+        let snapshot = snapshot.or(active.job.references_at());
+        let at = snapshot.unwrap_or(stamp);
+        let given = if let Job::Shard(work) = &active.job { work.read_ts() } else { None };
+        // A prepared schema change above the snapshot may be in the catalog already.
+        let upto = given.unwrap_or(if has_prepared { stamp } else { at });
+        let may_stamp_again = snapshot.is_none() && given.is_none() && !active.has_met_prepared;
+        if given.is_none() {
+            self.note_reads(request, &reads);
+        }
+        let reads = self.with_schema_changes(request, reads);
+        let is_admitted = self.admissions.read(request, &reads, upto);
+        let active = self.get(request);
+        active.admitted_upto = upto;
+        active.has_met_prepared = may_stamp_again && (is_overtaken || has_prepared && !is_admitted);
+        if !is_admitted {
+            active.stage = Stage::InFlight(at, term);
+        } else if active.has_met_prepared {
+            self.ask_barrier(context, request, Stage::Barrier);
+        } else {
+            self.read(context, request, at, term, Some(reads));
+        }
+    }
+
+    /// Resumes a read whose wait for commits has ended.
     pub(super) fn has_awaited_commits(
         &mut self,
         context: &mut Context<'_>,
@@ -292,11 +303,13 @@ impl GroupLeader {
             self.fail(context, request, stale_schema());
             return;
         }
+        if self.awaits_references(context, request)
+            || self.awaits_resolution(context, request, (stamp, term))
+        {
+            return;
+        }
         if let Job::Shard(_) = self.get(request).job {
             return self.fenced(context, request, stamp);
-        }
-        if self.awaits_references(context, request) {
-            return;
         }
         let scope = &self.get(request).scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
@@ -366,7 +379,7 @@ impl GroupLeader {
 
     /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
     /// request then waits anyway: the part's client may have seen the commit acknowledged, and
-    /// expects the locks to be released.
+    /// expects the locks to be released. A part whose locks are unknown blocks every request.
     fn awaits_prepared(&self, request: RequestId) -> bool {
         if self.shards.prepared.is_empty() {
             return false;
@@ -379,7 +392,8 @@ impl GroupLeader {
             }
             _ => self.taken_row(request).is_some(),
         };
-        is_impatient && self.is_held_by_prepared(&active.job.latched_keys(&active.overlay))
+        self.shards.prepared.has_unknown_locks()
+            || is_impatient && self.is_held_by_prepared(&active.job.latched_keys(&active.overlay))
     }
 
     pub(super) fn lock(&mut self, context: &mut Context<'_>, request: RequestId) {
@@ -446,7 +460,9 @@ impl GroupLeader {
                 self.note_reads(request, &Reads::Keys(keys.clone()));
             }
             if has_snapshot && let Some(snapshot) = self.snapshot_view(context, request) {
-                if is_changed(&view, &snapshot, &keys) {
+                let prepared = &self.shards.prepared;
+                if is_changed(&prepared.over(&view, &keys), &prepared.over(&snapshot, &keys), &keys)
+                {
                     self.fail(context, request, concurrent_update());
                     return;
                 }
@@ -473,13 +489,14 @@ impl GroupLeader {
             }
             _ => Wanted::Versions,
         };
+        let view = self.shards.prepared.over(view, &keys);
         let needs_worker = !open.is_empty() || !check.is_empty();
-        let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(view, &keys, wanted) };
+        let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(&view, &keys, wanted) };
         match cached {
             Ok(Some(found)) => self.fetched(context, request, Ok((found, Share::default()))),
             Ok(None) => {
                 let memory = context.shared.memory.share();
-                let fetch = Fetch { view: view.clone(), keys, open, check, wanted, memory };
+                let fetch = Fetch { view: view.into_owned(), keys, open, check, wanted, memory };
                 self.give_to_worker(context, request, Task::Fetch(fetch));
             }
             Err(error) => self.fetched(context, request, Err(error)),

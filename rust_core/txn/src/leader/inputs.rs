@@ -24,6 +24,8 @@ pub enum Input {
     Undo(TxnId, FlowId),
     /// The outcome of a commit across groups may be deleted.
     Forget(TxnId),
+    /// A reader of a replica waits for the parts that are prepared now.
+    Hurry,
     /// A gateway cancels a request. A proposal in flight continues, and its outcome is still
     /// reported.
     Cancel(Origin),
@@ -33,6 +35,9 @@ pub enum Input {
     Led(Term),
     /// This node has lost leadership.
     Lost,
+    /// New transactions are turned away until this time, so that the open ones can end before a
+    /// leadership transfer.
+    TurnAway(Nanos),
     /// A barrier has opened at this timestamp, in this term.
     Open(RequestId, Timestamp, Term),
     /// A proposal has ended; a committed one is applied.
@@ -62,6 +67,7 @@ impl Input {
             ToLeader::Leave(_, txn, locks) => Self::Leave(txn, locks),
             ToLeader::Undo(_, txn, from) => Self::Undo(txn, from),
             ToLeader::Forget(_, txn) => Self::Forget(txn),
+            ToLeader::Hurry(_) => Self::Hurry,
         }
     }
 }
@@ -85,8 +91,12 @@ pub enum Effect {
     /// Request a timestamp of the local replica within the staleness bound, whichever node leads.
     /// Answered by `Open` or `Refused`.
     Replica(GroupId, RequestId, Staleness),
-    /// Propose an entry. Answered by `Ended` or `Refused`.
+    /// Propose an entry, through `GroupLeader::propose_in_order`. Answered by `Ended` or `Refused`.
     Propose(GroupId, RequestId, NewEntry),
+    /// Propose only the resolutions of decided parts. Those that are accepted are answered by `Ended`.
+    Resolve(GroupId),
+    /// Make the group's lazy output urgent.
+    Hurry(GroupId),
     /// Run a task on a SQL worker. Answered by `Worked`.
     Work(GroupId, RequestId, Task),
     /// Catch up with the newest catalog. Answered by `CatalogIsNew`.
@@ -96,6 +106,8 @@ pub enum Effect {
     References(GroupId, RequestId, KeyRange),
     /// Send a reply to a gateway.
     Reply(Origin, Reply),
+    /// Send a reply for which no client waits.
+    ReplyLazily(Origin, Reply),
 }
 
 /// The leader's synchronous calls to the local replica.
@@ -115,6 +127,10 @@ pub trait Replica {
     fn applied(&self, group: GroupId) -> LogIndex;
     /// Whether the cluster has shards.
     fn has_shards(&self) -> bool;
+    /// Whether all members support a feature.
+    fn has_feature(&self, feature: u64) -> bool;
+    /// Whether this node is transferring a group's leadership.
+    fn is_transferring(&self, group: GroupId) -> bool;
 }
 
 /// The environment of one `step`.

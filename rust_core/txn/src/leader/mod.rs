@@ -82,6 +82,7 @@ pub(crate) use storage::{GroupStorage, TakenRows, whole_span};
 use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
+use transactions::gates::Gates;
 use transactions::intents::GivenUp;
 use transactions::locks::lost_locks;
 pub(crate) use transactions::locks::mode_of;
@@ -120,6 +121,9 @@ pub struct GroupLeader {
     transactions: Map<TxnId, Transaction>,
     recent: Recent,
     watches: Watches,
+    gates: Gates,
+    /// See `Input::TurnAway`.
+    turns_away_until: Nanos,
     active: NumberIndex<Box<Active>>,
     by_origin: Map<Origin, RequestId>,
     /// Requests whose wait has ended, queued to resume.
@@ -147,6 +151,8 @@ impl GroupLeader {
             transactions: Map::new(),
             recent: Recent::default(),
             watches: Watches::default(),
+            gates: Gates::default(),
+            turns_away_until: 0,
             active: NumberIndex::default(),
             by_origin: Map::new(),
             freed: VecDeque::new(),
@@ -195,14 +201,19 @@ impl GroupLeader {
             Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
             Input::Undo(txn, from) => self.undo(txn, from),
             Input::Forget(txn) => self.forget(context, txn),
+            Input::Hurry => self.hurry_prepared(context),
             Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
             Input::Led(term) => self.led(context, term),
             Input::Lost => self.lost(context),
+            Input::TurnAway(until) => self.turns_away_until = until,
             Input::Open(READY, _, term) => self.became_ready(context, term),
             Input::Ended(ABORTS, outcome) => {
                 self.aborts_ended(context, outcome == Outcome::Committed);
             }
             Input::Refused(ABORTS, _) => self.aborts_ended(context, false),
+            Input::Ended(token, outcome) if self.shards.resolutions.is_proposed(token) => {
+                self.resolution_ended(context, token, outcome);
+            }
             Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
             Input::Time(now) => {
                 self.look_at_time(context, now);
@@ -326,6 +337,7 @@ impl GroupLeader {
             _ if is_given_up && !mutant!("writes_of_a_former_term") => {
                 self.not_leader(context, origin);
             }
+            _ if self.is_turned_away(context, fragment) => self.not_leader(context, origin),
             Work::Ask(term) => self.report_outcome(context, origin, fragment.txn, term),
             Work::Locks => context.reply(origin, Reply::SystemRows(vec![self.shown_locks()])),
             _ => return false,
@@ -455,6 +467,7 @@ impl GroupLeader {
                 Stage::Turn => self.ask_barrier(context, next, Stage::Barrier),
                 Stage::Prepared => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),
+                Stage::Gate(_) => self.pass_gate(context, next),
                 Stage::Values => self.draw_values(context, next),
                 _ => {}
             }

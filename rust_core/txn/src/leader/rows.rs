@@ -211,7 +211,7 @@ impl GroupLeader {
 
     /// Whether a read of a key at `stamp` would wait for a commit in flight or a prepared part.
     pub fn is_committing(&self, key: &[u8], stamp: Timestamp) -> bool {
-        self.admissions.is_committing(key, stamp)
+        self.admissions.is_committing(key, stamp) || self.shards.prepared.has_decided(key)
     }
 
     pub(super) fn system_rows(

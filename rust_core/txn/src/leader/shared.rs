@@ -2,7 +2,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Clock, Error, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
+use phantom_base::{Clock, Error, Nanos, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::bound::codec;
@@ -61,6 +61,8 @@ pub struct Shared {
     pub(super) sequences: Sequences,
     /// The size in bytes beyond which a transaction's writes are stored as intents.
     pub intents_from_bytes: usize,
+    /// How long the resolution of a decided part waits for another entry of its group.
+    pub resolve_after_ns: Nanos,
     /// The clock for the timings of EXPLAIN ANALYZE.
     pub clock: Option<Arc<dyn Clock>>,
 }
@@ -93,6 +95,7 @@ impl Shared {
             awaits_stamps: false,
             sequences: Sequences::default(),
             intents_from_bytes: ENTRY_BYTES_MAX / 2,
+            resolve_after_ns: 0,
             clock: None,
         }
     }

@@ -12,8 +12,9 @@
 use phantom_base::{Error, GroupId, NodeId, Set, Term, sqlstate};
 
 use super::active::Stage;
+use super::transactions::gates::Gates;
 use super::transactions::watches::Watches;
-use super::work::Origin;
+use super::work::{Finish, Fragment, Origin};
 use super::{Context, Effect, GroupLeader, READY, RequestId};
 
 impl GroupLeader {
@@ -29,6 +30,18 @@ impl GroupLeader {
     pub(super) fn outlived(&mut self, context: &mut Context<'_>, request: RequestId) {
         phantom_base::mark!("a_write_outlived_its_leadership");
         self.return_to_gateway(context, request);
+    }
+
+    /// Whether a request would open a transaction here just before leadership moves, and so lose its
+    /// locks. Its gateway sends it again until the group has a leader that stays.
+    pub(super) fn is_turned_away(&self, context: &Context<'_>, fragment: &Fragment) -> bool {
+        // A session that holds advisory locks must be able to release them.
+        let opens = fragment.finish == Finish::Keep
+            && fragment.held.is_none()
+            && !self.transactions.contains_key(&fragment.txn);
+        let is_held_back =
+            self.turns_away_until > 0 && context.replica.now() < self.turns_away_until;
+        opens && (is_held_back || context.replica.is_transferring(self.group))
     }
 
     pub(super) fn led(&mut self, context: &mut Context<'_>, term: Term) {
@@ -53,18 +66,22 @@ impl GroupLeader {
         self.drop_shard_state();
         self.recent.stop();
         self.watches = Watches::default();
+        self.gates = Gates::default();
+        self.turns_away_until = 0;
         let is_stranded = |stage: &Stage| {
             matches!(
                 stage,
                 Stage::Ready
                     | Stage::Turn
                     | Stage::Prepared
+                    | Stage::Resolution
                     | Stage::Latches
                     | Stage::Intents(_)
                     | Stage::InFlight(..)
                     | Stage::Catalog
                     | Stage::References
                     | Stage::Blocked
+                    | Stage::Gate(_)
                     | Stage::Values
             )
         };

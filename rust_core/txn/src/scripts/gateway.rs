@@ -198,7 +198,7 @@ fn reply(words: &[&str], is_local: bool) -> Reply {
 fn shown(effect: Effect) -> String {
     match effect {
         Effect::Here(_, message) => format!("here: {}", show_message(&message)),
-        Effect::Send(peer, _, bytes) => {
+        Effect::Send(peer, _, bytes) | Effect::SendLazily(peer, bytes) => {
             let message = wire::decode_to_leader(&bytes).expect("a message");
             format!("to {peer}: {}", show_message(&message))
         }
@@ -233,6 +233,7 @@ fn show_message(message: &ToLeader) -> String {
             format!("run {}, {how}{}", fragment.flow, over(fragment))
         }
         ToLeader::Credit(flow, bytes) => format!("credit {flow}, {bytes} bytes"),
+        ToLeader::Hurry(group) => format!("hurry in group {}", group.0),
         ToLeader::Cancel(flow) => format!("cancel {flow}"),
         ToLeader::End(group, txn) => format!("end of transaction {} in group {}", txn[0], group.0),
         ToLeader::Forget(_, txn) => format!("forget transaction {}", txn[0]),

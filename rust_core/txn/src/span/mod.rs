@@ -8,6 +8,7 @@
 //! writes     takes its writes to their leaders    storage   the executor's view of them
 //! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
 //! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
+//! tables     locks tables in all their groups
 //! ```
 
 mod clock;
@@ -18,6 +19,7 @@ mod remote;
 mod snapshot;
 mod statement;
 mod storage;
+mod tables;
 mod writes;
 
 use std::collections::VecDeque;
@@ -45,6 +47,7 @@ use self::remote::Fetchers;
 pub use self::remote::RemoteReads;
 use self::statement::Statement;
 use self::storage::ShardedStorage;
+pub use self::tables::TableLocking;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Spanned, Start};
@@ -114,6 +117,8 @@ pub enum Request {
     Snapshot,
     /// Sends a request to each of several groups at once, and joins their answers.
     Each(Caller, Vec<(GroupId, Work)>),
+    /// Locks tables in all their groups. Ends as `Spanned`.
+    Tables(Caller, TableLocking),
 }
 
 /// The resources of the node that jobs use.
@@ -298,6 +303,7 @@ enum Kind {
     Snapshot,
     /// With the requests that have not been sent, and the joined answers.
     Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
+    Tables(TableLocking),
 }
 
 /// An event for one job.
@@ -338,7 +344,9 @@ impl Kind {
                 let result = join(joined.take(), group, result)?;
                 if flows.is_waiting() { *joined = Some(result) } else { flows.end(result) }
             }
-            (Self::Snapshot | Self::Each(..), _) => {}
+            (Self::Tables(it), Event::Start) => it.start(flows),
+            (Self::Tables(it), Event::Answer(of, result)) => return it.answered(of, result, flows),
+            (Self::Snapshot | Self::Each(..) | Self::Tables(_), _) => {}
         }
         Ok(())
     }
@@ -412,6 +420,7 @@ impl Spans {
                 (caller, Kind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
             }
             Request::Snapshot => (Caller::default(), Kind::Snapshot),
+            Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
             Request::Each(caller, requests) => {
                 assert!(!requests.is_empty(), "a job without requests would never end");
                 (caller, Kind::Each(requests, None))

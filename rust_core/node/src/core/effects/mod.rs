@@ -12,7 +12,6 @@ mod shards;
 use phantom_base::{GroupId, Nanos, NodeId};
 use phantom_raft::{BarrierOutcome, Done, Event};
 use phantom_replication::frame::Section;
-use phantom_replication::link::STREAM_BULK;
 use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
 use phantom_txn::gateway::wire::{self, envelope};
@@ -67,11 +66,15 @@ impl NodeCore {
                 self.read_replica(now, group, request, staleness);
             }
             leader::Effect::Propose(group, request, entry) => {
-                if let Err(refused) = replication.propose(group, entry, request) {
+                let next = Some((request, entry));
+                if let Err(refused) = self.leaders.propose(replication, group, next) {
                     let input = Input::Refused(request, refusal(replication, group, refused));
                     self.leaders.step(replication, group, input);
                 }
             }
+            // After a refusal, the leader asks again.
+            leader::Effect::Resolve(group) => _ = self.leaders.propose(replication, group, None),
+            leader::Effect::Hurry(group) => replication.hurry(group),
             leader::Effect::Work(group, request, task) => {
                 let worked = self.leaders.worked.clone();
                 let mut task = Some(task);
@@ -90,13 +93,19 @@ impl NodeCore {
             leader::Effect::References(group, request, range) => {
                 self.references.join(group, request, range);
             }
-            leader::Effect::Reply(Origin { gateway, flow }, reply) => {
-                if gateway == self.replication.node() {
-                    self.reply(now, gateway, flow, reply);
-                } else {
-                    self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
-                }
+            leader::Effect::Reply(origin, reply) => self.send_reply(now, origin, reply),
+            leader::Effect::ReplyLazily(origin, reply) => {
+                self.send_reply(now, origin, reply);
+                self.parts.mark_lazy(origin.gateway);
             }
+        }
+    }
+
+    fn send_reply(&mut self, now: Nanos, Origin { gateway, flow }: Origin, reply: Reply) {
+        if gateway == self.replication.node() {
+            self.reply(now, gateway, flow, reply);
+        } else {
+            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
         }
     }
 
@@ -109,6 +118,10 @@ impl NodeCore {
             }
             gateway::Effect::Send(peer, section, message) => {
                 self.parts.push(peer, section, self.envelope_stamp(), &message);
+            }
+            gateway::Effect::SendLazily(peer, message) => {
+                self.parts.push(peer, Section::Requests, None, &message);
+                self.parts.mark_lazy(peer);
             }
             gateway::Effect::Notify(owner, event) => self.deliver(now, owner, event),
         }
@@ -128,7 +141,10 @@ impl NodeCore {
             Owner::Control(token) => self.report_to_control(token, event),
             Owner::Span(job, group) => self.spans.answered(job, group, event),
             Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, event),
-            Owner::Commit(number, group) => self.commits.reply(number, group, event, now),
+            Owner::Commit(number, group) => {
+                let context = gateway::Context { leaders: &self.replication, now };
+                self.commits.reply((number, group), event, &mut self.gateway, context);
+            }
             Owner::Remote(run, request) => {
                 self.remote_reads.answered((run, request), event, &self.runtime);
             }
@@ -138,8 +154,9 @@ impl NodeCore {
     /// Passes as many queued parts to the links as they accept; returns whether any remain.
     pub(super) fn flush(&mut self) -> bool {
         let replication = &mut self.replication;
-        self.parts
-            .flush(|peer, section, part| replication.send(peer, STREAM_BULK, section, part).is_ok())
+        self.parts.flush(|peer, section, part, is_lazy| {
+            replication.send_part(peer, section, part, is_lazy).is_ok()
+        })
     }
 
     fn reply(&mut self, now: Nanos, from: NodeId, flow: FlowId, reply: Reply) {
@@ -254,7 +271,8 @@ impl NodeCore {
             ToLeader::End(group, _)
             | ToLeader::Leave(group, ..)
             | ToLeader::Undo(group, ..)
-            | ToLeader::Forget(group, _) => Some(*group),
+            | ToLeader::Forget(group, _)
+            | ToLeader::Hurry(group) => Some(*group),
             ToLeader::Credit(flow, _) | ToLeader::Cancel(flow) => {
                 // No group is found if the request has already ended.
                 self.leaders.group_of(Origin { gateway, flow: *flow })

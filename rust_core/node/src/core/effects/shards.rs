@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, GroupId, Nanos, NodeId, Timestamp, sqlstate};
 use phantom_replication::entry::TxnId;
+use phantom_replication::features::DECISIONS;
 use phantom_replication::frame::Section;
 use phantom_txn::cbor::WRITES;
 use phantom_txn::gateway::wire::envelope;
@@ -103,14 +104,32 @@ impl NodeCore {
         }
     }
 
-    /// Carries out the coordinator's commands for a commit.
+    /// Has a group's leader resolve its prepared parts without delay, if the local replica has some.
+    pub(in crate::core) fn hurry_prepared_parts(&mut self, group: GroupId) {
+        let has_decisions = self.replication.common_features() & DECISIONS != 0;
+        if has_decisions && self.leaders.horizon().has_prepared(group) {
+            let context =
+                gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
+            self.gateway.step(gateway::Input::Hurry(group), context);
+        }
+    }
+
+    /// Sends a change of the catalog to its learners without delay: their sessions bind to it.
+    pub(in crate::core) fn hurry_catalog(&mut self) {
+        let version = self.catalog.version();
+        if std::mem::replace(&mut self.hurried_catalog, version) != version {
+            self.replication.hurry(GroupId::ROWS);
+        }
+    }
+
+    /// Carries out the coordinator's commands for each of some commits.
     ///
     /// # Errors
     /// `22023` for commands that do not decode.
-    pub fn command_commit(&mut self, number: u64, commands: &[u8]) -> Result<(), Error> {
+    pub fn command_commits(&mut self, numbers: &[u64], commands: &[u8]) -> Result<(), Error> {
         let now = self.clock.monotonic_ns();
         let context = gateway::Context { leaders: &self.replication, now };
-        self.commits.command(number, commands, &mut self.gateway, context).map_err(|error| {
+        self.commits.command(numbers, commands, &mut self.gateway, context).map_err(|error| {
             Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("commands of a commit: {error}"))
         })
     }

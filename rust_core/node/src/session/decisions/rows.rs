@@ -2,10 +2,13 @@
 //! that the objects still have the versions that the change was decided for.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{Access, CatalogSnapshot, Object, Table};
+use phantom_query::catalog::{Access, CatalogSnapshot, NO_COLOCATION, Object, Table};
+use phantom_replication::features::TABLE_QUEUES;
 use phantom_txn::catalog::{OwnObjects, name_key, number_key};
 use phantom_txn::leader::work::{Expected, RowPut};
+use phantom_txn::span::TableLocking;
 use phantom_types::SCHEMAS;
 
 /// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
@@ -76,6 +79,17 @@ pub fn shard_puts(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Map<u32, V
         }
     }
     puts
+}
+
+/// The job that locks the changed tables before anything is written, if some are distributed.
+pub fn table_locking(
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+    features: u64,
+) -> Option<TableLocking> {
+    let tables = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
+    let stored = tables.filter(|table| table.colocation != NO_COLOCATION);
+    TableLocking::of(stored, Mode::Update).filter(|_| features & TABLE_QUEUES != 0)
 }
 
 /// The writes that reset the statistics of truncated tables.

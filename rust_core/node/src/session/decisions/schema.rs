@@ -39,7 +39,7 @@ use super::super::state::{Again, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
 use super::WRITES;
 use super::cursors::check_unused;
-use super::rows::{emptied, puts, schema_put, shard_puts};
+use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
 #[derive(Default)]
@@ -57,6 +57,8 @@ pub struct Change {
     enforces: bool,
     /// Whether it waits for locks on the schemas and types whose dependents it changes.
     takes_schemas: bool,
+    /// The catalog rows to write once its distributed tables are locked.
+    puts: Vec<RowPut>,
     /// The schema keys to write in shards, by set, once the descriptors are written.
     shard_puts: Map<u32, Vec<RowPut>>,
 }
@@ -219,23 +221,36 @@ impl Sessions {
         } else {
             Vec::new()
         };
+        let locking = table_locking(&change.catalog, &objects, services.leaders.common_features());
         match puts((&change.catalog, change.database), objects, role) {
             Ok(puts) if puts.is_empty() => {
                 let end = change.end();
                 self.end_running(services, id, end);
             }
             Ok(puts) => {
+                change.puts = [puts, known].concat();
                 if has_shards {
                     self.begin_implicit_transaction(services, id);
                 }
-                let group = self.catalog.group();
-                self.send_work(services, id, group, Work::WriteRows([puts, known].concat()));
+                match locking {
+                    Some(locking) => self.lock_in_all_groups(services, id, locking),
+                    None => self.write_puts(services, id),
+                }
             }
             Err(error) => self.fail_running(services, id, error),
         }
     }
 
-    /// Starts the next phase of a schema change: schema keys in shards, then new indexes and foreign keys on
+    /// Sends the catalog rows of a session's change to their leader.
+    fn write_puts(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let change = running.and_then(|running| running.procedure.change_mut());
+        let puts = std::mem::take(&mut change.expect("the caller looked it up").puts);
+        let group = self.catalog.group();
+        self.send_work(services, id, group, Work::WriteRows(puts));
+    }
+
+    /// Starts the next phase of a schema change: catalog rows, schema keys in shards, then new indexes and foreign keys on
     /// existing rows. Returns the statement's outcome if no phase is left.
     pub(in crate::session) fn enforce(
         &mut self,
@@ -250,6 +265,11 @@ impl Sessions {
         let (Some(change), Outcome::Done { notices, .. }) = (change, &end) else {
             return Some(end);
         };
+        if !change.puts.is_empty() {
+            change.notices.clone_from(notices);
+            self.write_puts(services, id);
+            return None;
+        }
         if !change.shard_puts.is_empty() {
             let puts = std::mem::take(&mut change.shard_puts).into_iter();
             let requests =

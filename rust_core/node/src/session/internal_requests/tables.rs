@@ -11,19 +11,30 @@ use phantom_base::{Error, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::TABLE_LOCKS;
+use phantom_replication::features::{TABLE_LOCKS, TABLE_QUEUES};
 use phantom_replication::require_features;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
-use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Kept, Work};
+use phantom_txn::gateway::Spanned;
+use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Work};
 use phantom_txn::leader::{WRITER, schema_key_in};
+use phantom_txn::span::{Request, TableLocking};
 use phantom_wire::pg::Outcome;
 
 use crate::session::plans::{Awaited, is_current};
 use crate::session::state::{Again, Procedure, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
-/// The locks that a LOCK TABLE does not hold yet, with their sets. The last one is requested next.
-pub type PendingLocks = Vec<(Arc<Table>, u32, AdvisoryAsk)>;
+/// The locks that a LOCK TABLE does not hold yet. The last one is requested next.
+pub type PendingLocks = Vec<(Arc<Table>, PendingLock)>;
+
+/// One request of a LOCK TABLE.
+#[derive(Clone)]
+pub enum PendingLock {
+    /// A lock in one set.
+    Key(u32, AdvisoryAsk),
+    /// The schema keys of a distributed table in all its groups.
+    Everywhere(Mode),
+}
 
 /// The modes of the schema key and of the second key.
 fn key_modes(mode: TableLockMode) -> (Mode, Option<Mode>) {
@@ -52,17 +63,24 @@ impl Sessions {
         {
             return self.fail_running(services, id, refused.to_client_error());
         }
+        let may_queue = lock.waits && services.leaders.common_features() & TABLE_QUEUES != 0;
         let mut pending = PendingLocks::new();
         for table in lock.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
             let take = |set, suffix: &[u8], mode| {
                 let key = [&schema_key_in(set, table.oid), suffix].concat();
-                (Arc::clone(table), set, AdvisoryAsk::Take { key, mode, waits: lock.waits })
+                let ask = AdvisoryAsk::Take { key, mode, waits: lock.waits };
+                (Arc::clone(table), PendingLock::Key(set, ask))
             };
-            pending.push(take(table.colocation, &[], first));
-            pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
             // Writers of a distributed table lock it only in the shards that they write.
-            let shards = table.sets().filter(|_| table.is_distributed() && first.conflicts(WRITER));
-            pending.extend(shards.map(|set| take(set, &[], first)));
+            let needs_shards = table.is_distributed() && first.conflicts(WRITER);
+            if needs_shards && may_queue {
+                pending.push((Arc::clone(table), PendingLock::Everywhere(first)));
+            } else {
+                pending.push(take(table.colocation, &[], first));
+                pending
+                    .extend(table.sets().filter(|_| needs_shards).map(|it| take(it, &[], first)));
+            }
+            pending.extend(second.map(|mode| take(table.colocation, &[0], mode)));
         }
         pending.reverse();
         self.request_table_lock(services, id, pending);
@@ -74,26 +92,41 @@ impl Sessions {
         id: SessionId,
         pending: PendingLocks,
     ) {
-        let Some((_, set, ask)) = pending.last().cloned() else {
+        let Some((table, lock)) = pending.last().cloned() else {
             // The previous holder may have renamed or dropped a table.
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
         running.expect("its statement runs").procedure = Procedure::LockTables(pending);
-        self.send_work(
-            services,
-            id,
-            group_of_set(set),
-            Work::Advisory(Advisory { beside: None, ask }),
-        );
+        match lock {
+            PendingLock::Key(set, ask) => {
+                let work = Work::Advisory(Advisory { beside: None, ask });
+                self.send_work(services, id, group_of_set(set), work);
+            }
+            PendingLock::Everywhere(mode) => {
+                let locking = TableLocking::of([&table].into_iter(), mode);
+                self.lock_in_all_groups(services, id, locking.expect("the table is distributed"));
+            }
+        }
     }
 
-    /// Handles the leader's answer to a lock request.
+    /// Starts the job that locks tables in all their groups, for a session's statement.
+    pub(in crate::session) fn lock_in_all_groups(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        locking: TableLocking,
+    ) {
+        let caller = self.caller(services, id);
+        self.submit_job(services, id, Request::Tables(caller, locking), Stage::Submitted);
+    }
+
+    /// Handles the leaders' answers to a lock request.
     pub(in crate::session) fn on_table_lock(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: Kept,
+        answers: Spanned,
     ) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let running = session.running.as_mut().expect("the caller looked it up");
@@ -102,7 +135,7 @@ impl Sessions {
             unreachable!("the caller has checked it")
         };
         let (table, ..) = pending.pop().expect("a lock was requested");
-        match self.keep_writes(id, kept) {
+        match self.keep_spanned(id, answers) {
             Outcome::Failed(error) => self.fail_running(services, id, error),
             Outcome::Done { rows: 0, .. } => {
                 let message = format!("could not obtain lock on relation \"{}\"", table.name);

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Severity};
 use phantom_mvcc::Reading;
-use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner};
+use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, Spanned};
 use phantom_wire::pg::Outcome;
 
 use crate::session::state::{Procedure, Running, Stage};
@@ -35,7 +35,11 @@ impl Sessions {
                 return self.key_taken(services, id, *kept);
             }
             FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
-                return self.on_table_lock(services, id, *kept);
+                let answers = Spanned { count: kept.count, kept: vec![(running.group, *kept)] };
+                return self.on_table_lock(services, id, answers);
+            }
+            FlowEvent::Spanned(it) if matches!(running.procedure, Procedure::LockTables(_)) => {
+                return self.on_table_lock(services, id, *it);
             }
             FlowEvent::Failed(error) if error.severity == Severity::Fatal => {
                 running.stage = Stage::Local;

@@ -1,148 +1,17 @@
 //! A transfer between two shards, stopped at the steps of its commit that random faults seldom hit.
 
-use phantom_base::{GroupId, NodeId, marks};
+use phantom_base::{NodeId, marks};
+use phantom_node::control::encode_bool;
 use phantom_query::catalog::{Index, IndexKey, Table};
 use phantom_reactor::traffic::Command;
 use phantom_sim::{MS, Simulation};
-use phantom_types::{Datum, TypeId};
+use phantom_types::TypeId;
 use phantom_vfs::Crash;
 
-use super::transactions::{Action, commit_command};
-use super::{distribution, group_of, sets};
-use crate::cluster::Cluster;
-use crate::statements::client::{Answer, Client};
+use super::bank::{Bank, GATEWAY, WAIT_STEPS, balances, shard_of};
+use super::distribution;
 use crate::statements::control;
-use crate::statements::resets::{answered, connected, small_steps};
-
-/// The node of the transfer's client. It leads no shard.
-const GATEWAY: usize = 0;
-/// Long enough for any statement that does not wait, and too short for a commit to expire.
-const WAIT_STEPS: u64 = 2_000;
-
-/// Two accounts of 100 each. Account `n` lies in shard `n`, which node `n + 1` leads.
-struct Bank {
-    cluster: Cluster,
-    ids: [i64; 2],
-    groups: [GroupId; 2],
-}
-
-impl Bank {
-    fn open(seed: u64) -> Self {
-        let mut cluster = Cluster::new(seed, 3);
-        cluster.shards = 2;
-        (0..3).for_each(|n| cluster.start(n));
-        let columns = ["id", "v"].map(|name| (name, TypeId::INT8, -1));
-        let table =
-            Table { distribution: distribution(2), ..control::table(0, "accounts", &columns) };
-        cluster.create(1, &table);
-        let (sharding, sets) = (table.sharding().unwrap(), [0, 1].map(|n| sets(2).start + n));
-        let id_in = |set| (1..100).find(|id| sharding.set_of_value(&Datum::Int8(*id)) == set);
-        let ids = sets.map(|set| id_in(set).unwrap());
-        let mut bank = Self { cluster, ids, groups: sets.map(group_of) };
-        for (n, id) in ids.iter().enumerate() {
-            bank.move_leader(n, n + 1);
-            let insert = format!("INSERT INTO accounts VALUES ({id}, 100)");
-            assert_eq!(bank.cluster.ask(1, &insert).error, None);
-        }
-        bank
-    }
-
-    /// Runs a test with and without intents: a cluster's seed sets the size of a large transaction.
-    fn each(test: impl Fn(Self)) {
-        (0..4).for_each(|seed| test(Self::open(seed)));
-    }
-
-    fn move_leader(&mut self, shard: usize, to: usize) {
-        let (group, target) = (self.groups[shard], NodeId(to as u32 + 1));
-        self.cluster.calm_until("the shard has its leader", |cluster| {
-            let leaders = [0, 1, 2].map(|n| cluster.leader(n, group));
-            if leaders == [target.0; 3] {
-                return Some(());
-            }
-            for n in (0..3).filter(|n| *n != to && leaders[*n] as usize == n + 1) {
-                let token = cluster.token();
-                cluster.post(n, Command::Leave(token, group, target));
-            }
-            cluster.steps(100);
-            None
-        });
-    }
-
-    fn add(&self, account: usize, amount: i64) -> String {
-        format!("UPDATE accounts SET v = v + {amount} WHERE id = {}", self.ids[account])
-    }
-
-    fn answer(&mut self, client: &mut Client) -> Answer {
-        self.cluster.calm_until("an answer", |cluster| answered(cluster, client))
-    }
-
-    /// Runs a text; returns its SQLSTATE if it fails.
-    fn run(&mut self, client: &mut Client, text: &str) -> Option<String> {
-        client.query(text);
-        self.answer(client).error.map(|(code, _)| code)
-    }
-
-    /// A new session that has run a text.
-    fn session(&mut self, node: usize, text: &str) -> Client {
-        let mut client = connected(&mut self.cluster, node);
-        assert_eq!(self.run(&mut client, text), None, "{text}");
-        client
-    }
-
-    /// A session that has moved 10 from the first account to the second, and not committed.
-    fn transfer(&mut self) -> Client {
-        self.session(GATEWAY, &format!("BEGIN; {}; {}", self.add(0, -10), self.add(1, 10)))
-    }
-
-    /// The same once both parts are prepared. No coordinator acts until `resume`.
-    fn prepared_transfer(&mut self) -> Client {
-        let mut client = self.transfer();
-        self.prepare(&mut client);
-        client
-    }
-
-    /// Sends COMMIT, holds the coordinators back, and waits until two parts are prepared.
-    fn prepare(&mut self, client: &mut Client) {
-        self.cluster.hosts.iter_mut().for_each(|node| node.coordinator_waits_until = u64::MAX);
-        client.query("COMMIT");
-        self.until_all_count("prepared_parts", 2);
-        self.cluster.steps(100);
-    }
-
-    fn resume(&mut self) {
-        self.cluster.hosts.iter_mut().for_each(|node| node.coordinator_waits_until = 0);
-    }
-
-    /// Acts as the coordinator of the gateway's first commit.
-    fn command(&mut self, commands: &[Action]) {
-        self.cluster.post(GATEWAY, commit_command(1, commands));
-        self.cluster.steps(1_000);
-    }
-
-    fn until_all_count(&mut self, name: &str, count: u64) {
-        let has_count = |it: &mut Cluster| (0..3).all(|n| it.counter(n, name) == count);
-        self.cluster.calm_until(name, |cluster| has_count(cluster).then_some(()));
-    }
-
-    /// A spanning read of both accounts, in their order.
-    fn select(&self) -> String {
-        format!("SELECT v FROM accounts ORDER BY id <> {}", self.ids[0])
-    }
-
-    /// Waits until nothing is prepared, and checks the balances on every node.
-    fn ends_with(&mut self, expected: [i64; 2]) {
-        self.until_all_count("prepared_parts", 0);
-        for n in 0..3 {
-            let select = self.select();
-            assert_eq!(balances(&self.cluster.ask(n, &select)), expected, "node {n}");
-        }
-    }
-}
-
-fn balances(answer: &Answer) -> Vec<i64> {
-    assert_eq!(answer.error, None);
-    answer.rows.iter().map(|row| row[0].as_ref().unwrap().parse().unwrap()).collect()
-}
+use crate::statements::resets::{connected, small_steps};
 
 #[test]
 fn one_refused_vote_aborts_the_other_part() {
@@ -272,4 +141,65 @@ fn a_deadlock_across_shards_costs_the_younger_transaction() {
         bank.ends_with([90, 110]);
     });
     assert_eq!(marks::count("a_deadlock_across_groups_is_broken"), 4);
+}
+
+#[test]
+fn a_part_with_too_many_locks_to_list_keeps_them_under_a_new_leader() {
+    let mut bank = Bank::open(0);
+    let others = "INSERT INTO accounts SELECT id, 0 FROM generate_series(100, 119) id";
+    assert_eq!(bank.cluster.ask(1, others).error, None);
+    let mut client = bank.transfer();
+    assert_eq!(bank.run(&mut client, "SELECT id FROM accounts FOR SHARE"), None);
+    bank.prepare(&mut client);
+    bank.move_leader(0, 2);
+    let mut other = connected(&mut bank.cluster, 1);
+    let id = (100..120).find(|id| shard_of(*id) == 0).unwrap();
+    other.query(&format!("UPDATE accounts SET v = 1 WHERE id = {id}"));
+    assert_eq!(small_steps(&mut bank.cluster, &mut other, WAIT_STEPS), None);
+    bank.resume();
+    assert_eq!((bank.answer(&mut client).error, bank.answer(&mut other).error), (None, None));
+}
+
+#[test]
+fn a_waiting_schema_change_lets_a_holder_into_other_shards_and_no_new_writer() {
+    Bank::each(|mut bank| {
+        let mut holder = bank.session(GATEWAY, &format!("BEGIN; {}", bank.add(0, -10)));
+        let [mut changer, mut late] = [1, 2].map(|n| connected(&mut bank.cluster, n));
+        changer.query("ALTER TABLE accounts ADD COLUMN note int8");
+        assert_eq!(small_steps(&mut bank.cluster, &mut changer, WAIT_STEPS), None);
+        late.query(&bank.add(1, 1));
+        assert_eq!(small_steps(&mut bank.cluster, &mut late, WAIT_STEPS), None);
+        assert_eq!(bank.run(&mut holder, &format!("{}; COMMIT", bank.add(1, 10))), None);
+        assert_eq!((bank.answer(&mut changer).error, bank.answer(&mut late).error), (None, None));
+        bank.ends_with([90, 111]);
+    });
+}
+
+#[test]
+fn a_planned_transfer_lets_open_transactions_end_and_holds_new_ones_back() {
+    Bank::each(|mut bank| {
+        let (group, target) = (bank.groups[0], NodeId(3));
+        let leave = |bank: &mut Bank, pause_ms: u64| {
+            let token = bank.cluster.token();
+            bank.cluster.post(1, Command::LeaveWhenIdle(token, group, target, pause_ms * MS));
+            token
+        };
+        let has_begun = |bank: &mut Bank, token| {
+            bank.cluster.calm_until("a result", |it| it.up(1).written.remove(&token))
+                == encode_bool(true)
+        };
+        let (mut open, mut late) = (bank.transfer(), connected(&mut bank.cluster, 2));
+        let token = leave(&mut bank, 1);
+        assert!(!has_begun(&mut bank, token));
+        let token = leave(&mut bank, 5_000);
+        bank.cluster.steps(10);
+        late.query(&format!("BEGIN; {}; {}", bank.add(0, 1), bank.add(1, 1)));
+        assert_eq!(small_steps(&mut bank.cluster, &mut late, 200), None);
+        assert_eq!(bank.run(&mut open, "COMMIT"), None);
+        assert!(has_begun(&mut bank, token));
+        assert_eq!(bank.answer(&mut late).error, None);
+        assert_eq!(bank.cluster.leader(2, group), target.0);
+        assert_eq!(bank.run(&mut late, "COMMIT"), None);
+        bank.ends_with([91, 111]);
+    });
 }

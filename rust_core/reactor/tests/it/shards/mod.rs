@@ -1,11 +1,15 @@
 //! Distributed tables: the workloads of `statements` across shards, under the same random faults.
 //!
 //! ```text
+//! bank          two accounts in two shards, for the next two
 //! commits       one commit across shards, stopped at each of its steps
+//! decisions     commits whose locks are released before they are resolved
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
 
+mod bank;
 mod commits;
+mod decisions;
 pub mod transactions;
 
 use std::ops::Range;
@@ -18,7 +22,12 @@ use crate::statements::scenario;
 
 const SEEDS: u64 = 300;
 /// Rare branches that the seeds must reach, taken together.
-const MARKS: [&str; 13] = [
+const MARKS: [&str; 18] = [
+    "a_decided_row_is_read",
+    "a_scan_waits_for_a_decided_part",
+    "a_table_lock_waits_for_writers",
+    "a_writer_waits_at_a_gate",
+    "a_transfer_waits_for_transactions",
     "a_participants_reply_was_lost",
     "a_prepared_part_is_aborted",
     "a_prepared_part_is_recovered",

@@ -106,6 +106,11 @@ impl Transactions {
                 input.array().unwrap();
                 match input.str().unwrap() {
                     "commit" => self.on_replies(event),
+                    "commits_resolved" => {
+                        let last: [Action; 2] = [("forget", Vec::new()), ("close", Vec::new())];
+                        let commands = minicbor::to_vec(last).unwrap();
+                        self.commands.push(Command::Commit(input.decode().unwrap(), commands));
+                    }
                     "commit_expired" => drop(self.open.remove(&input.u64().unwrap())),
                     "long_lock_wait"
                         if self.collection.as_ref().is_none_or(|it| it.expires <= now) =>
@@ -171,7 +176,7 @@ impl Transactions {
 
 /// The `Command` that gives the core commands for a commit.
 pub fn commit_command(number: u64, commands: &[Action]) -> Command {
-    Command::Commit(number, minicbor::to_vec(commands).unwrap())
+    Command::Commit(vec![number], minicbor::to_vec(commands).unwrap())
 }
 
 fn is_in_cycle(wait: &Wait, waits: &[Wait]) -> bool {

@@ -7,6 +7,7 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Random};
 use phantom_reactor::traffic::Command;
+use phantom_replication::features::{DECISIONS, TABLE_QUEUES};
 use phantom_sim::seeds::{self, sometimes};
 use phantom_sim::trouble::{self, Trouble, strength};
 use phantom_sim::{MS, Simulation};
@@ -52,6 +53,10 @@ impl Run {
     fn new(seed: u64, shards: u32) -> Self {
         let mut cluster = Cluster::new(seed, NODES);
         cluster.shards = shards;
+        if seed % 7 == 6 {
+            // As during an upgrade from a release without them.
+            cluster.features &= !(TABLE_QUEUES | DECISIONS);
+        }
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));
         prepare(&mut cluster);
@@ -102,7 +107,11 @@ impl Run {
             let token = cluster.token();
             // The target is any node, a specific other node, or the node itself.
             let transfer_target = NodeId((token % u64::from(NODES + 1)) as u32);
-            cluster.post(n, Command::Leave(token, group, transfer_target));
+            let leave = match token % 3 {
+                0 => Command::LeaveWhenIdle(token, group, transfer_target, 200 * MS),
+                _ => Command::Leave(token, group, transfer_target),
+            };
+            cluster.post(n, leave);
         }
         if sometimes(&mut cluster.random, self.stop) && cluster.nodes[n].up.is_some() {
             cluster.stop_if_it_can(n);

@@ -73,6 +73,8 @@ impl Replication {
         }
         self.machine.barrier(self.clock.monotonic_ns(), gid, token)?;
         self.barriers.by_round += 1;
+        // The followers may have committed lazy entries that this node has yet to sync and apply.
+        self.hurry(gid);
         Ok(None)
     }
 

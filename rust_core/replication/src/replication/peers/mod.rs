@@ -14,7 +14,7 @@ use super::clock::ClockReport;
 use crate::entry::{MalformedEntry, check_entry};
 use crate::features::SUMS;
 use crate::frame::{BadFrame, Frame, Section};
-use crate::link::{Inbound, Link, QueueFull, STREAM_CONTROL};
+use crate::link::{AT_ONCE, Inbound, Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
 
 /// A message of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +25,17 @@ pub struct Received {
     pub section: Section,
     /// The message.
     pub bytes: Vec<u8>,
+}
+
+/// Counts of a node's output since it started.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    /// Messages of Raft groups.
+    pub raft_messages: u64,
+    /// Parts of requests and replies.
+    pub parts: u64,
+    /// How often bytes were taken for a socket.
+    pub sends: u64,
 }
 
 /// Checks entries before they are logged. A malformed entry in the log would stop this node at
@@ -148,6 +159,7 @@ impl Replication {
             Some(stamp) => link.take_out(&mut out, stream, limit, stamp),
             None => link.take_beside(&mut out, stream, limit),
         }
+        self.traffic.sends += u64::from(!out.is_empty());
         (!out.is_empty()).then_some(out)
     }
 
@@ -171,6 +183,26 @@ impl Replication {
         let own = [Section::Requests, Section::Replies, Section::Control];
         assert!(own.contains(&section), "{section:?} is the machine's");
         self.links.get_mut(&peer).ok_or(QueueFull)?.send(stream, section, bytes)
+    }
+
+    /// Queues a part of a request or reply; refused as by `send`. All parts for a peer arrive in order.
+    pub fn send_part(
+        &mut self,
+        peer: NodeId,
+        section: Section,
+        bytes: Vec<u8>,
+        is_lazy: bool,
+    ) -> Result<(), QueueFull> {
+        let due_at = if is_lazy { self.lazy.due_at(self.clock.monotonic_ns()) } else { AT_ONCE };
+        let link = self.links.get_mut(&peer).ok_or(QueueFull)?;
+        link.send_by(STREAM_BULK, section, bytes, due_at)?;
+        self.traffic.parts += 1;
+        Ok(())
+    }
+
+    /// Counts of this node's output.
+    pub fn traffic(&self) -> Traffic {
+        self.traffic
     }
 
     /// Whether a frame has arrived from the peer within `patience`.

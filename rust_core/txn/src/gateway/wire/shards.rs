@@ -5,7 +5,7 @@
 //!          [1, waits, [table..], [write..], [lock..], NOWAIT table, then, needs locks]  apply
 //!          [2, [[sequence, count]..], [values..]]                                   draw
 //!          [3, [table..], [participant..], receipt]                                 prepare
-//!          [4, txn, 0 status | 1 commit | 2 abort, timestamp]                       resolve
+//!          [4, txn, 0 status | 1 commit | 2 abort | 3 decided, timestamp]           resolve
 //!          [5]                                                                      waits
 //!          [6, txn, request]                                                        break a deadlock
 //!          [7, at, [range..], [range..], [table..]]                                 fence that checks tables
@@ -45,7 +45,7 @@ use crate::cbor::{
 };
 use crate::leader::work::{
     Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
-    RowPage, ShardRead, ShardReply, ShardWork, Then,
+    RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then,
 };
 
 const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
@@ -80,6 +80,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
                 Resolution::Status => (0, 0),
                 Resolution::Commit(at) => (1, at.0),
                 Resolution::Abort => (2, 0),
+                Resolution::Decided(at) => (3, at.0),
             };
             out.array(4)?.u8(4)?.bytes(txn)?.u8(kind)?.u64(at).map(drop)
         }
@@ -119,6 +120,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
                 (0, _) => Resolution::Status,
                 (1, at) => Resolution::Commit(at),
                 (2, _) => Resolution::Abort,
+                (3, at) => Resolution::Decided(at),
                 (kind, _) => return Err(Wrong::message(format!("resolution {kind}"))),
             };
             ShardWork::Resolve(txn, resolution)
@@ -278,6 +280,28 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
         (6, 2) => ShardReply::Split(list(input, |input| input.bytes().map(<[u8]>::to_vec))?),
         (tag, _) => return Err(Wrong::message(format!("shard reply {tag} of {fields} fields"))),
     })
+}
+
+pub fn write_table_locks(locks: &TableLocks, out: &mut Out<'_>) -> Written {
+    let (step, at) = match locks.step {
+        TableStep::Try => (0, 0),
+        TableStep::Close => (1, 0),
+        TableStep::Drain(at) => (2, at.0),
+    };
+    write_list(&locks.keys, out.array(4)?, |key, out| out.bytes(key).map(drop))?;
+    out.u8(locks.mode as u8)?.u8(step)?.u64(at).map(drop)
+}
+
+pub fn read_table_locks(input: &mut Decoder<'_>) -> Read<TableLocks> {
+    let keys = list(input, |input| input.bytes().map(<[u8]>::to_vec))?;
+    let mode = read_mode(input)?;
+    let step = match (input.u8()?, Timestamp(input.u64()?)) {
+        (0, _) => TableStep::Try,
+        (1, _) => TableStep::Close,
+        (2, at) => TableStep::Drain(at),
+        (step, _) => return Err(Wrong::message(format!("step {step} of table locks"))),
+    };
+    Ok(TableLocks { keys, mode, step })
 }
 
 fn write_range((start, end): &KeyRange, out: &mut Out<'_>) -> Written {

@@ -8,7 +8,8 @@ use phantom_types::{Datum, EvalContext};
 
 use super::*;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Call, Expected, Finish, Grant, Held, Level, Query, RowPut, Work,
+    Advisory, AdvisoryAsk, Call, Expected, Finish, Grant, Held, Level, Query, RowPut, TableLocks,
+    TableStep, Work,
 };
 
 fn run() -> ToLeader {
@@ -35,7 +36,7 @@ fn own(row: Option<&[u8]>) -> Own {
 }
 
 /// Advisory lock messages of a session that already holds some.
-fn advisory() -> [ToLeader; 4] {
+fn advisory() -> [ToLeader; 5] {
     let left = vec![(vec![1], None), (vec![2], Some(Mode::Share))];
     let take = AdvisoryAsk::Take { key: vec![1], mode: Mode::Update, waits: true };
     let run = |beside, ask| {
@@ -46,8 +47,10 @@ fn advisory() -> [ToLeader; 4] {
         ToLeader::Run(Fragment { finish: Finish::Keep, pid, held: Some(held), ..fragment })
     };
     let leave = run(Some([4; 16]), AdvisoryAsk::Leave(left.clone()));
+    let (keys, step) = (vec![vec![1], vec![2]], TableStep::Drain(Timestamp(6)));
     [
         run(None, take),
+        run(None, AdvisoryAsk::Tables(TableLocks { keys, mode: Mode::Update, step })),
         leave,
         ToLeader::Leave(GroupId(2), [3; 16], left),
         ToLeader::Undo(GroupId(2), [3; 16], 9),

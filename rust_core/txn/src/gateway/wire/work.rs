@@ -11,6 +11,7 @@ use phantom_replication::entry::BoundTable;
 use phantom_types::{Datum, format};
 
 use super::shards::{read_request, read_values, write_request, write_values};
+use super::shards::{read_table_locks, write_table_locks};
 use super::values::{read_eval, write_eval};
 use crate::cbor::{
     Out, Read, Written, counted, expect_fields, list, maybe, read_mode, write_list, write_maybe,
@@ -46,6 +47,7 @@ pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
                     out.array(1)?;
                     write_left(locks, out)
                 }
+                AdvisoryAsk::Tables(locks) => write_table_locks(locks, out),
             }
         }
         Work::ReadRows(spans) => {
@@ -138,6 +140,7 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
                     waits: input.bool()?,
                 },
                 1 => AdvisoryAsk::Leave(read_left(input)?),
+                4 => AdvisoryAsk::Tables(read_table_locks(input)?),
                 fields => return Err(Wrong::message(format!("{fields} fields of locks"))),
             };
             Work::Advisory(Advisory { beside, ask })

@@ -4,26 +4,29 @@
 //! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status, Forget
 //! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
 //! read      pages for nodes without a replica                changes  pages for backups and change feeds
+//! decided   parts whose locks are released before they are resolved
 //! ```
 
 mod apply;
 mod changes;
+mod decided;
 mod prepared;
 mod read;
 mod vote;
 mod waits;
 
-use phantom_base::{Nanos, Set, Timestamp};
+use phantom_base::{Nanos, Set, Timestamp, mutant};
 use phantom_mvcc::Reads;
 use phantom_replication::entry::TxnId;
 
 pub use self::changes::OpenChanges;
+use self::decided::Resolutions;
 pub use self::prepared::PreparedParts;
 pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
 use super::active::{Job, Stage};
 use super::work::{Fence, Reply, ShardReply, ShardWork};
-use super::{Context, GroupLeader, RequestId};
+use super::{Context, Effect, GroupLeader, RequestId, WRITER};
 
 /// The time between two rounds of housekeeping, while there is any.
 const TIDY_EVERY_NS: Nanos = 250_000_000;
@@ -35,7 +38,10 @@ const RECENT_MS: u64 = 10_000;
 #[derive(Default)]
 pub struct Shards {
     pub prepared: PreparedParts,
-    /// Requests that go on when a prepared part is resolved.
+    pub resolutions: Resolutions,
+    /// The greatest commit timestamp that a gateway has sent in this term.
+    pub newest_decision: Timestamp,
+    /// Requests that go on when a prepared part is decided or resolved.
     pub parked: Vec<RequestId>,
     /// How many requests have locked proxies in order to remove parents (`leader::proxies`).
     pub removals: u64,
@@ -44,12 +50,15 @@ pub struct Shards {
     /// When waiting requests are reported to the deadlock detector.
     alarms: Set<(Nanos, RequestId)>,
     tidy_at: Option<Nanos>,
+    /// `Resolutions::due_at` as of the last step: a deadline must not change between steps.
+    resolve_at: Option<Nanos>,
 }
 
 impl Shards {
     /// When time alone makes a difference again.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        self.alarms.first().map(|(at, _)| *at).into_iter().chain(self.tidy_at).min()
+        let alarm = self.alarms.first().map(|(at, _)| *at);
+        [alarm, self.tidy_at, self.resolve_at].into_iter().flatten().min()
     }
 }
 
@@ -114,6 +123,7 @@ impl GroupLeader {
             Job::Shard(ShardWork::Fence(fence)) => fence,
             Job::Shard(ShardWork::Newest(..)) => {
                 let reply = ShardReply::Newest(context.replica.applied(self.group), at);
+                context.effects.push_back(Effect::Hurry(self.group));
                 return self.end_with(context, request, reply);
             }
             Job::Shard(ShardWork::Read(read)) => {
@@ -131,14 +141,22 @@ impl GroupLeader {
             self.note_reads(request, &Reads::Span(start, end));
         }
         let taken = skips.iter().flat_map(|(start, end)| self.admissions.taken(owner, start, end));
-        let reply = ShardReply::Fenced(context.replica.applied(self.group), taken.collect());
+        let is_listed =
+            |key: &&Vec<u8>| skips.iter().any(|(start, end)| start <= *key && *key < end);
+        let gated = self.gated_tables(request).filter(is_listed).map(|key| (key.clone(), WRITER));
+        let taken = gated.chain(taken).collect();
+        // The gateway waits for its own replica next.
+        context.effects.push_back(Effect::Hurry(self.group));
+        let reply = ShardReply::Fenced(context.replica.applied(self.group), taken);
         self.end_with(context, request, reply);
     }
 
     /// The newest timestamp up to which all commits are applied here and no more can follow, given a
     /// timestamp that this leader has just issued under its lease.
     pub fn frontier(&self, leased: Timestamp) -> Option<Timestamp> {
-        let oldest = self.admissions.oldest_proposed();
+        let decided = self.shards.prepared.oldest_decision();
+        let decided = decided.filter(|_| !mutant!("frontier_passes_a_decided_part"));
+        let oldest = self.admissions.oldest_proposed().into_iter().chain(decided).min();
         self.is_ready.then(|| oldest.map_or(leased, |it| it.previous().min(leased)))
     }
 
@@ -155,6 +173,7 @@ impl GroupLeader {
 
     /// Starts remembering written keys once the cluster has shards, and schedules housekeeping.
     pub(super) fn schedule_housekeeping(&mut self, context: &Context<'_>) {
+        self.shards.resolve_at = self.shards.resolutions.due_at();
         if !self.leads() || self.shards.tidy_at.is_some() {
             return;
         }
@@ -166,9 +185,13 @@ impl GroupLeader {
         }
     }
 
-    /// Reports long waits, deletes outcomes that no entry has taken along, and forgets old keys.
+    /// Reports long waits, logs the resolutions and deletes the outcomes that no entry has taken along,
+    /// and forgets old keys.
     pub(super) fn tidy(&mut self, context: &mut Context<'_>, now: Nanos) {
         self.report_long_waits(context, now);
+        if self.shards.resolutions.take_due(now) {
+            context.effects.push_back(Effect::Resolve(self.group));
+        }
         if self.shards.tidy_at.take_if(|at| *at <= now).is_none() {
             return;
         }

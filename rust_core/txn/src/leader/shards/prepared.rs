@@ -1,11 +1,13 @@
 //! The prepared parts of one group, in its leader's memory.
 //!
-//! A part counts as prepared from the proposal of its record until its resolution is applied. It
-//! holds its locks for that long, and a serializable one also protects its read set.
+//! A part counts as prepared from the proposal of its record until its resolution is applied. Until
+//! it is decided it holds its locks, and a serializable one also protects its read set.
 
-use phantom_base::Map;
+use std::borrow::Cow;
+
 use phantom_base::sync::Arc;
-use phantom_mvcc::Owner;
+use phantom_base::{Map, Timestamp, mark, mutant};
+use phantom_mvcc::{DecidedRows, Owner, View};
 use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
@@ -20,9 +22,19 @@ pub struct Prepared {
     pub reads: Option<ReadSet>,
     /// Whether its record or its resolution is being logged.
     pub is_in_flight: bool,
+    /// The commit timestamp, once the part is decided (`decided`).
+    pub commit: Option<Timestamp>,
+    /// Whether a reader of a replica waits for its resolution.
+    pub is_awaited: bool,
 }
 
 impl Prepared {
+    /// An undecided part. `reads` is `None` if a former leader has logged it.
+    pub fn new(owner: Owner, record: Arc<Record>, reads: Option<ReadSet>) -> Self {
+        let is_in_flight = reads.is_some();
+        Self { owner, record, reads, is_in_flight, commit: None, is_awaited: false }
+    }
+
     pub fn part(&self) -> &Part {
         self.record.part.as_ref().expect("the record of a prepared part has it")
     }
@@ -49,15 +61,73 @@ impl PreparedParts {
         self.0.remove(&txn)
     }
 
-    /// The holders of their locks.
-    pub fn owners(&self) -> impl Iterator<Item = Owner> {
-        self.0.values().map(|prepared| prepared.owner)
+    pub fn mark_all_awaited(&mut self) {
+        self.0.values_mut().for_each(|prepared| prepared.is_awaited = true);
     }
 
-    /// Whether any prepared part writes into a read set. A part with intents may write any key.
+    fn undecided(&self) -> impl Iterator<Item = &Prepared> {
+        self.0.values().filter(|prepared| prepared.commit.is_none())
+    }
+
+    /// The decided parts, with their commit timestamps.
+    fn decided(&self) -> impl Iterator<Item = (Timestamp, &Prepared)> {
+        self.0.values().filter_map(|prepared| Some((prepared.commit?, prepared)))
+    }
+
+    /// The holders of their locks.
+    pub fn owners(&self) -> impl Iterator<Item = Owner> {
+        self.undecided().map(|prepared| prepared.owner)
+    }
+
+    /// The oldest commit whose rows are not stored yet.
+    pub fn oldest_decision(&self) -> Option<Timestamp> {
+        self.decided().map(|(commit, _)| commit).min()
+    }
+
+    /// Whether a decided part writes a key.
+    pub fn has_decided(&self, key: &[u8]) -> bool {
+        self.decided().any(|(_, prepared)| prepared.part().write_of(key).is_some())
+    }
+
+    /// Whether a decided part with a vote up to `upto` writes a key in `start..end`.
+    pub fn has_decided_in(&self, start: &[u8], end: &[u8], upto: Timestamp) -> bool {
+        self.decided().filter(|(_, it)| it.record.stamp <= upto).any(|(_, prepared)| {
+            let rows = &prepared.part().rows;
+            let first = rows.get(rows.partition_point(|(key, _)| key.as_slice() < start));
+            first.is_some_and(|(key, _)| key.as_slice() < end)
+        })
+    }
+
+    /// A view that also has the decided rows under these keys, as far as its timestamp sees them.
+    ///
+    /// No stored version is newer than a decided one: its entry would follow the resolution, and its
+    /// writer holds the key until it has learned of both.
+    pub fn over<'v>(&self, view: &'v View, keys: &[Vec<u8>]) -> Cow<'v, View> {
+        let at = Timestamp(view.stored().sight().at);
+        let mut rows = DecidedRows::new();
+        for (commit, prepared) in self.decided().filter(|(commit, _)| *commit <= at) {
+            for (key, row) in keys.iter().filter_map(|key| prepared.part().write_of(key)) {
+                if rows.get(key).is_none_or(|(other, _)| *other < commit) {
+                    rows.insert(key.clone(), (commit, row.clone()));
+                }
+            }
+        }
+        if rows.is_empty() || mutant!("decided_rows_unseen") {
+            return Cow::Borrowed(view);
+        }
+        mark!("a_decided_row_is_read");
+        Cow::Owned(view.with_decided(rows))
+    }
+
+    /// Whether a part may hold any lock: a former leader has prepared it without listing them.
+    pub fn has_unknown_locks(&self) -> bool {
+        self.undecided().any(|it| it.reads.is_none() && it.part().has_unlisted_locks())
+            && !mutant!("unlisted_locks_lost")
+    }
+
+    /// Whether an undecided part writes into a read set. A part with intents may write any key.
     pub fn writes_into(&self, reads: &ReadSet) -> bool {
-        self.0
-            .values()
+        self.undecided()
             .map(Prepared::part)
             .any(|part| !part.intents.is_empty() || part.rows.iter().any(|(key, _)| reads.has(key)))
     }
@@ -68,7 +138,7 @@ impl PreparedParts {
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         has_intents: bool,
     ) -> bool {
-        let mut serializable = self.0.values().filter(|it| it.part().is_serializable);
+        let mut serializable = self.undecided().filter(|it| it.part().is_serializable);
         serializable.any(|prepared| match &prepared.reads {
             Some(reads) if reads.is_empty() => false,
             Some(reads) => has_intents || keys.clone().any(|key| reads.has(key)),

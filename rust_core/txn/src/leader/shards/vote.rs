@@ -3,20 +3,23 @@
 //! - *Prepare* makes the checks of a one-group commit, never waits, and logs one record with the
 //!   rows and locks. The record's timestamp is the vote.
 //! - *Resolve* writes the rows at the commit timestamp and leaves an outcome, or deletes the record.
+//!   If the client does not wait for that, the locks are released first (`decided`).
 //! - *Status* reports the record. Without one, the leader first drops the transaction, so that a
 //!   late Prepare is refused, and then proves by a log entry that it still leads. A lease would
 //!   make that answer depend on clocks.
 //! - *Forget* deletes the outcome, together with a later entry.
 //!
-//! A new leader restores the prepared parts and their locks before it serves anything.
+//! A new leader restores the prepared parts and their locks before it serves anything. A part with
+//! too many locks for its record lists none, and keeps a new leader from locking or reading anything.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Set, Timestamp, mark, mutant, sqlstate};
+use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
 use phantom_lsm::Batch;
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Asked, Mode, intents};
+use phantom_mvcc::{Asked, Mode, Owner, intents};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
+use phantom_replication::features::TABLE_QUEUES;
 
 use super::prepared::Prepared;
 use crate::commit_records::{Part, Record, write_resolution};
@@ -57,7 +60,7 @@ impl GroupLeader {
         let part = Part {
             is_serializable,
             rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
-            locks: self.admissions.held_by(owner),
+            locks: self.listed_locks(context, owner),
             intents: active.intents.clone(),
         };
         let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
@@ -74,8 +77,21 @@ impl GroupLeader {
         active.stage = Stage::Proposed(Answer::default(), vote);
         self.admissions.proposed(owner, vote, is_wide);
         let reads = Some(self.take_reads(txn));
-        self.shards.prepared.insert(txn, Prepared { owner, record, reads, is_in_flight: true });
+        self.shards.prepared.insert(txn, Prepared::new(owner, record, reads));
         context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// The locks of an owner as its record lists them.
+    fn listed_locks(&self, context: &Context<'_>, owner: Owner) -> Vec<(Vec<u8>, Mode)> {
+        let mut locks = self.admissions.held_by(owner);
+        let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
+        if bytes > context.shared.intents_from_bytes / 2
+            && context.replica.has_feature(TABLE_QUEUES)
+        {
+            locks.retain(|(key, _)| is_schema_key(key));
+            locks.push(Part::UNLISTED_LOCKS);
+        }
+        locks
     }
 
     /// Reports the state of a part, or logs its end.
@@ -93,6 +109,14 @@ impl GroupLeader {
         if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
             return self.return_to_gateway(context, request);
         }
+        let is_early = prepared.as_ref().is_some_and(|it| match how {
+            Resolution::Status => false,
+            Resolution::Decided(_) => !blocks_all_reads(it.part()),
+            Resolution::Commit(_) | Resolution::Abort => it.commit.is_some(),
+        });
+        if is_early {
+            return self.decide(context, request, txn, how);
+        }
         let record = prepared.map(|prepared| Arc::clone(&prepared.record));
         let known = match (&record, how) {
             (Some(record), Resolution::Status) => Some(PartState::Prepared(record.stamp)),
@@ -106,19 +130,16 @@ impl GroupLeader {
             return self.end_with(context, request, ShardReply::Part(state));
         }
         let commit = match (&record, how) {
-            (Some(_), Resolution::Commit(at)) => Some(at),
+            (Some(_), Resolution::Commit(at) | Resolution::Decided(at)) => Some(at),
             _ => None,
         };
         let is_observed = commit.is_none_or(|at| context.replica.observe(at));
         let Some(now) = context.replica.tick().filter(|_| is_observed) else {
             return self.return_to_gateway(context, request);
         };
+        self.shards.newest_decision = self.shards.newest_decision.max(commit.unwrap_or_default());
         let forgotten = self.take_forgettable(context);
-        let mut entry = NewEntry::vote(txn, &[], |ops| {
-            write_resolution((group, txn), record.as_deref(), commit, ops);
-            forgotten.write(group, ops);
-        });
-        entry.is_removal = true;
+        let entry = resolution((group, txn), record.as_deref(), commit, &forgotten);
         match (self.shards.prepared.get_mut(txn), commit) {
             (None, _) => self.end_transaction(txn),
             (Some(prepared), commit) => {
@@ -137,6 +158,19 @@ impl GroupLeader {
         let answer = Answer { count: commit.is_some().into(), ..Answer::default() };
         (active.latched_in, active.stage) = (term, Stage::Proposed(answer, commit.unwrap_or(now)));
         context.effects.push_back(Effect::Propose(group, request, entry));
+    }
+
+    /// The entry that commits a decided part. It may overtake entries that were made earlier, so it
+    /// forgets no intents: their floor must only rise.
+    pub(super) fn lazy_resolution(
+        &mut self,
+        txn: TxnId,
+        record: &Record,
+        commit: Timestamp,
+    ) -> NewEntry {
+        let forgotten = Forgotten { outcomes: self.take_outcomes(), ..Forgotten::default() };
+        let entry = resolution((self.group, txn), Some(record), Some(commit), &forgotten);
+        NewEntry { is_lazy: true, ..entry }
     }
 
     /// Ends a Prepare or Resolve whose entry has ended. Returns false for any other request.
@@ -182,7 +216,7 @@ impl GroupLeader {
         }
     }
 
-    fn drop_prepared(&mut self, txn: TxnId) {
+    pub(super) fn drop_prepared(&mut self, txn: TxnId) {
         if let Some(prepared) = self.shards.prepared.remove(txn) {
             self.release_locks(prepared.owner);
             self.freed.extend(std::mem::take(&mut self.shards.parked));
@@ -214,14 +248,14 @@ impl GroupLeader {
         let mut intents = Set::new();
         for (txn, record) in records {
             let request = context.shared.next_request();
-            let prepared =
-                Prepared { owner: request | OWNERS, record, reads: None, is_in_flight: false };
+            let prepared = Prepared::new(request | OWNERS, record, None);
             let (owner, part) = (prepared.owner, prepared.part());
             let locks =
                 if mutant!("prepared_locks_lost") { Vec::new() } else { part.locks.clone() };
             let locked = self.admissions.lock(request, owner, locks);
             assert_eq!(locked, Asked::Held, "prepared parts do not conflict with each other");
-            self.admissions.proposed(owner, prepared.record.stamp, blocks_all_reads(part));
+            let is_wide = blocks_all_reads(part) || part.has_unlisted_locks();
+            self.admissions.proposed(owner, prepared.record.stamp, is_wide);
             intents.extend(&part.intents);
             self.shards.prepared.insert(txn, prepared);
         }
@@ -249,15 +283,18 @@ impl GroupLeader {
             let (group, forgotten) = (self.group, self.take_forgettable(context));
             let mut entry =
                 NewEntry::vote(TxnId::default(), &[], |ops| forgotten.write(group, ops));
-            entry.is_removal = true;
+            (entry.is_removal, entry.is_lazy) = (true, true);
             context.effects.push_back(Effect::Propose(group, FORGETS, entry));
         }
     }
 
-    fn take_forgettable(&mut self, context: &Context<'_>) -> Forgotten {
+    fn take_outcomes(&mut self) -> Vec<TxnId> {
         let all = &mut self.shards.forgettable;
-        let outcomes = all.split_off(all.len().saturating_sub(FORGETS_MAX));
-        let horizon = &context.shared.horizon;
+        all.split_off(all.len().saturating_sub(FORGETS_MAX))
+    }
+
+    fn take_forgettable(&mut self, context: &Context<'_>) -> Forgotten {
+        let (outcomes, horizon) = (self.take_outcomes(), &context.shared.horizon);
         let intents = horizon.take_settled(self.group);
         Forgotten { outcomes, intents, intents_upto: horizon.forgotten_upto(self.group) }
     }
@@ -268,7 +305,22 @@ impl GroupLeader {
     }
 }
 
+/// The entry that ends a part. It takes records along that can be deleted.
+fn resolution(
+    (group, txn): (GroupId, TxnId),
+    record: Option<&Record>,
+    commit: Option<Timestamp>,
+    forgotten: &Forgotten,
+) -> NewEntry {
+    let entry = NewEntry::vote(txn, &[], |ops| {
+        write_resolution((group, txn), record, commit, ops);
+        forgotten.write(group, ops);
+    });
+    NewEntry { is_removal: true, ..entry }
+}
+
 /// Records of outcomes and intents that can be deleted.
+#[derive(Default)]
 struct Forgotten {
     outcomes: Vec<TxnId>,
     intents: Vec<Timestamp>,
@@ -276,7 +328,7 @@ struct Forgotten {
 }
 
 impl Forgotten {
-    fn write(&self, group: phantom_base::GroupId, ops: &mut Batch) {
+    fn write(&self, group: GroupId, ops: &mut Batch) {
         self.outcomes.iter().for_each(|txn| Record::delete(group, *txn, ops));
         intents::forget_committed(group, &self.intents, self.intents_upto, ops);
     }
@@ -284,9 +336,11 @@ impl Forgotten {
 
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.
 fn blocks_all_reads(part: &Part) -> bool {
-    let is_schema_key =
-        |key: &[u8]| RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set));
     !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
+}
+
+fn is_schema_key(key: &[u8]) -> bool {
+    RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set))
 }
 
 /// The error for a Prepare whose transaction the leader no longer has.

@@ -41,7 +41,7 @@ impl GroupLeader {
             let blockers: Set<u32> = blockers.filter(|it| *it != pid && *it != 0).collect();
             let wants_table = match &active.job {
                 Job::Shard(ShardWork::Apply(apply, _)) => apply.then == Then::HoldTables,
-                job => matches!(job, Job::WriteRows(_)),
+                job => matches!(job, Job::WriteRows(_)) || job.table_locks().is_some(),
             };
             let (group, blockers) = (self.group, blockers.into_iter().collect());
             Some(LockWait { group, request, txn, pid, wants_table, blockers })

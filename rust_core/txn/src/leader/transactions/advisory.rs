@@ -66,6 +66,7 @@ impl GroupLeader {
                 self.lower(owner, &locks);
                 self.advised(context, request, true);
             }
+            AdvisoryAsk::Tables(locks) => self.lock_tables(context, request, &locks),
         }
     }
 
@@ -76,6 +77,7 @@ impl GroupLeader {
         request: RequestId,
         is_done: bool,
     ) {
+        self.end_table_step(request);
         let scope = &self.get(request).scope;
         let (txn, owner) = (scope.txn, scope.owner);
         let held = self.admissions.mark(owner);

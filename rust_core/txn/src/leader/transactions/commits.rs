@@ -68,8 +68,7 @@ impl Commits {
         if let Some(at) = recent.newer.get(&txn).or_else(|| recent.older.get(&txn)) {
             return Ended::Committed(*at);
         }
-        let begun = txn.first_chunk().map_or(0, |stamp| u64::from_be_bytes(*stamp));
-        let is_remembered = Timestamp(begun).ms() > recent.from.ms() + APART_MS;
+        let is_remembered = super::began(txn).ms() > recent.from.ms() + APART_MS;
         let is_certain = is_remembered || recent.from == Timestamp::MIN;
         if is_certain || mutant!("forgotten_commits_denied") { Ended::Not } else { Ended::Unknown }
     }

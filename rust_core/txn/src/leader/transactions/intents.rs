@@ -23,7 +23,6 @@ use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::locks::not_available;
 use crate::leader::active::{Answer, Job, Stage};
-use crate::leader::admit::deadlock;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
 use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, ShardWork, Verdict};
@@ -229,12 +228,8 @@ impl GroupLeader {
         let mut keys: Vec<Vec<u8>> = locked.into_iter().map(|(key, _)| key).collect();
         keys.sort_unstable();
         self.freed.extend(self.admissions.release(owner, mark, &keys));
-        match self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::KeyShare)]) {
-            // The intents have been committed or aborted meanwhile.
-            Asked::Held => self.freed.push_back(request),
-            Asked::Waits => self.begin_to_wait(context, request),
-            Asked::Deadlock => self.fail(context, request, deadlock()),
-        }
+        // The lock is free if the intents have been committed or aborted meanwhile.
+        self.wait_for(context, request, (key_of_intents(at), Mode::KeyShare));
     }
 
     /// Requests a write's latches again after the intents that it waited for were committed or aborted.

@@ -91,7 +91,10 @@ impl GroupLeader {
             let active = self.active.get(&request);
             let still_waits = active.is_some_and(|active| {
                 active.waits_until == Some(until)
-                    && matches!(active.stage, Stage::Latches | Stage::Intents(_) | Stage::Blocked)
+                    && matches!(
+                        active.stage,
+                        Stage::Latches | Stage::Intents(_) | Stage::Blocked | Stage::Gate(_)
+                    )
             });
             if still_waits {
                 let message = "canceling statement due to lock timeout";

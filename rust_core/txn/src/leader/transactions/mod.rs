@@ -11,6 +11,7 @@
 
 pub mod advisory;
 pub mod commits;
+pub mod gates;
 pub mod intents;
 pub mod locks;
 pub mod outcomes;
@@ -37,6 +38,11 @@ pub(super) use recent::Recent;
 /// Set in the id of a transaction's first request to form its lock owner. The two ids must differ because a
 /// statement may read again while it holds locks.
 pub(super) const OWNERS: Owner = 1 << 61;
+
+/// When a transaction began, by its gateway's clock.
+pub fn began(txn: TxnId) -> Timestamp {
+    Timestamp(txn.first_chunk().map_or(0, |stamp| u64::from_be_bytes(*stamp)))
+}
 
 /// An open transaction.
 pub(super) struct Transaction {
@@ -320,6 +326,11 @@ impl GroupLeader {
     /// Whether a gateway has an open transaction here.
     pub fn has_transaction_of(&self, gateway: NodeId) -> bool {
         self.transactions.values().any(|transaction| transaction.gateway == gateway)
+    }
+
+    /// When the oldest transaction that is open here began.
+    pub fn oldest_transaction(&self) -> Option<Timestamp> {
+        self.transactions.keys().next().copied().map(began)
     }
 
     /// Releases all locks of an owner, unless it is a prepared part.

@@ -21,7 +21,7 @@ use phantom_types::{Datum, EvalContext, SequenceValues};
 pub use self::replies::{Kept, Reply, Rows, SystemRows};
 pub use self::shards::{
     Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
-    RowPage, ShardRead, ShardReply, ShardWork, Then, Verdict,
+    RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then, Verdict,
 };
 
 /// Copies of a remote call's parameters: one in the request, one in the executor.
@@ -254,6 +254,8 @@ pub enum AdvisoryAsk {
     /// Releases locks, or downgrades them to the given modes. An empty list checks that the session still
     /// holds its locks.
     Leave(Vec<(Vec<u8>, Option<Mode>)>),
+    /// One step of locking tables in several groups.
+    Tables(TableLocks),
 }
 
 /// A query with its parameters.
@@ -417,4 +419,6 @@ pub enum ToLeader {
     Undo(GroupId, TxnId, FlowId),
     /// The outcome of a commit across groups may be deleted.
     Forget(GroupId, TxnId),
+    /// A reader of a replica waits for the parts that are prepared now.
+    Hurry(GroupId),
 }

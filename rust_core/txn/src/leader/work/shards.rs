@@ -190,6 +190,29 @@ impl Verdict {
     }
 }
 
+/// One group's share of the tables that a transaction locks against writers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableLocks {
+    /// The schema keys of the tables.
+    pub keys: Vec<Vec<u8>>,
+    /// The mode of their locks.
+    pub mode: Mode,
+    /// The step to take.
+    pub step: TableStep,
+}
+
+/// A step of locking tables in several groups (`span::tables`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableStep {
+    /// Takes the locks if all are free. A count of 0 in the reply means that one is not.
+    Try,
+    /// Closes the gates of the tables to all transactions that do not hold them here.
+    Close,
+    /// Opens the gates to transactions that began up to this timestamp, and waits until a table
+    /// that is held has become free. Takes no lock.
+    Drain(Timestamp),
+}
+
 /// See `ShardWork::Prepare`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepare {
@@ -202,7 +225,7 @@ pub struct Prepare {
     pub receipt: Grant,
 }
 
-/// The action to take on a prepared part. If there is no such part, all three only report the
+/// The action to take on a prepared part. If there is no such part, each only reports the
 /// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
@@ -210,6 +233,9 @@ pub enum Resolution {
     Status,
     /// Commit the part at this timestamp.
     Commit(Timestamp),
+    /// Like `Commit`, for a commit whose client does not wait: release the part's locks at once, and
+    /// log the commit later.
+    Decided(Timestamp),
     /// Discard the part.
     Abort,
 }

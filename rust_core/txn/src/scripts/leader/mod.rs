@@ -8,6 +8,8 @@
 //!                                         leader should have what it has written
 //! run FLOW in=TXN ALTER VERSION           a schema change: the table gets a descriptor of this version
 //! run FLOW .. of=VERSION SQL..            a statement that was bound to that
+//! run FLOW in=TXN PREPARE OWNER           its part of a commit across groups, registered by request OWNER in term 1
+//! run FLOW DECIDE TXN STAMP               the announcement of that commit
 //! run FLOW in=TXN KEY NAME                the transaction takes an idempotency key
 //! run FLOW in=TXN [beside=TXN] LOCK KEY [shared] [try]      an advisory lock; the session has another transaction
 //! run FLOW in=TXN LEAVE [KEY [shared]]                      it is let go, or shared from now on
@@ -95,6 +97,14 @@ impl Replica for FakeReplica {
     }
 
     fn has_shards(&self) -> bool {
+        false
+    }
+
+    fn has_feature(&self, _: u64) -> bool {
+        true
+    }
+
+    fn is_transferring(&self, _: GroupId) -> bool {
         false
     }
 
@@ -359,7 +369,10 @@ impl LeaderScene {
             }
             Effect::References(_, request, _) => format!("references {request}"),
             Effect::Catalog(_, request) => format!("catalog {request}"),
-            Effect::Reply(Origin { gateway, flow }, reply) => {
+            Effect::Resolve(_) => "resolve".to_owned(),
+            Effect::Hurry(_) => "hurry".to_owned(),
+            Effect::Reply(Origin { gateway, flow }, reply)
+            | Effect::ReplyLazily(Origin { gateway, flow }, reply) => {
                 if let Reply::Kept(kept) = &reply {
                     self.keep(flow, kept);
                 }

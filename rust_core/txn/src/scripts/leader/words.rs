@@ -11,11 +11,11 @@ use super::{GROUP, OWN, Open};
 use crate::catalog::{number_key, schema_value};
 use crate::gateway::wire;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Call, Expected, Finish, Fragment, Held, Kept, Level, Origin, Query,
-    Reply, RowPut, Rows, Staleness, ToLeader, Work,
+    Advisory, AdvisoryAsk, Call, Expected, Finish, Fragment, Grant, Held, Kept, Level, Origin,
+    Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, Staleness, ToLeader, Work,
 };
 use crate::leader::{NoSpace, Refusal};
-use crate::scripts::{bound, eval, named, table};
+use crate::scripts::{bound, eval, named, number, table};
 
 /// The options that may precede a request's text.
 const OPTIONS: [&str; 11] = [
@@ -41,10 +41,9 @@ pub fn fragment(
 ) -> Fragment {
     let is_option = |word: &&&str| OPTIONS.iter().any(|name| word.starts_with(name));
     let text: Vec<&str> = words[2..].iter().skip_while(is_option).copied().collect();
-    let commits = text == ["COMMIT"];
     let version = named(words, "of").map_or(1, |version| version as u32);
-    let work = if commits {
-        Work::Commit(vec![BoundTable { oid: table().oid, version }])
+    let work = if let Some(work) = ending(&text, version) {
+        work
     } else if let ["ALTER", version] = text.as_slice() {
         Work::WriteRows(altered(version.parse().expect("a version")))
     } else if let ["ASK", term] = text.as_slice() {
@@ -66,6 +65,7 @@ pub fn fragment(
         let call = Call::Local { planned, parameters: Arc::from([]) };
         Work::Query(Box::new(Query::new(call, eval(), is_point)))
     };
+    let commits = work.ends_transaction();
     let catalog = named(words, "catalog").unwrap_or(1);
     let mut fragment =
         Fragment { flow: origin.flow, ..Fragment::autocommit(GROUP, [7; 16], catalog, work) };
@@ -95,6 +95,24 @@ pub fn fragment(
         panic!("work is read as work");
     };
     fragment
+}
+
+/// Parses a step of a commit.
+fn ending(text: &[&str], version: u32) -> Option<Work> {
+    let tables = vec![BoundTable { oid: table().oid, version }];
+    Some(match *text.first()? {
+        "COMMIT" => Work::Commit(tables),
+        "PREPARE" => {
+            let receipt = Grant { term: Term(1), owner: 1 << 61 | number(text, 1) };
+            let prepare = Prepare { tables, participants: vec![GROUP], receipt };
+            Work::Shard(ShardWork::Prepare(Box::new(prepare)))
+        }
+        "DECIDE" => {
+            let decided = Resolution::Decided(Timestamp(number(text, 2)));
+            Work::Shard(ShardWork::Resolve([number(text, 1) as u8; 16], decided))
+        }
+        _ => return None,
+    })
 }
 
 /// Parses an advisory lock request.
