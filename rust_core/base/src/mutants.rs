@@ -46,6 +46,7 @@ pub const NAMES: &[&str] = &[
     "decision_is_no_recent_write",
     "frontier_passes_a_decided_part",
     "read_below_a_decision",
+    "parts_out_of_order",
     "forget_too_early",
     "reads_not_checked_at_prepare",
     "intents_seen_before_their_commit",

@@ -37,8 +37,10 @@
 /// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
 /// 35184372088832 commits across groups are announced to their participants, which release their locks at once
 /// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
+/// 140737488355328 numbered parts of requests and replies, on either stream
 /// ```
 pub const FEATURES: u64 = 1
+    | NUMBERED_PARTS
     | DECISIONS
     | TABLE_QUEUES
     | SEARCH_TYPES
@@ -69,6 +71,8 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Feature bit: numbered parts of requests and replies, on either stream.
+pub const NUMBERED_PARTS: u64 = 1 << 47;
 /// Feature bit: commits across groups are announced to their participants, which release their locks at once.
 pub const DECISIONS: u64 = 1 << 45;
 /// Feature bit: queues for the locks of distributed tables, and prepared parts that do not list their row locks.

@@ -58,12 +58,14 @@ pub enum Section {
     Piece,
     /// The sender's physical time and sync latency (`replication/clock`).
     Clock,
+    /// A request or reply with its number among those of the connection (`link/parts.rs`).
+    Part,
 }
 
 impl Section {
     /// Whether the section belongs to a layer above Raft and the clock.
     pub fn is_beside_raft(self) -> bool {
-        matches!(self, Self::Requests | Self::Replies | Self::Control)
+        matches!(self, Self::Requests | Self::Replies | Self::Control | Self::Part)
     }
 
     /// The section's code on the wire. 3 is reserved for closed timestamps.
@@ -77,12 +79,13 @@ impl Section {
             Self::Control => 7,
             Self::Piece => 8,
             Self::Clock => 9,
+            Self::Part => 10,
         }
     }
 
     fn from_code(code: u8) -> Option<Self> {
         let consensus = [Self::Raft, Self::Support, Self::Barriers, Self::Piece, Self::Clock];
-        let beside = [Self::Requests, Self::Replies, Self::Control];
+        let beside = [Self::Requests, Self::Replies, Self::Control, Self::Part];
         consensus.into_iter().chain(beside).find(|section| section.code() == code)
     }
 
@@ -155,6 +158,9 @@ pub enum BadFrame {
     /// Pieces that do not fit together.
     #[error("a piece out of place")]
     Piece,
+    /// A numbered part is malformed or repeated, or too many have overtaken a missing one.
+    #[error("a part out of place")]
+    Part,
     /// A frame did not complete in time: its length is wrong, or the link is dead.
     #[error("a frame that does not end")]
     Unfinished,

@@ -88,6 +88,7 @@ impl Link {
                         inbound.push(Inbound::Parcel(parcel));
                     }
                 }
+                Section::Part => self.parts.receive(bytes, self.queue_bytes_max, &mut inbound)?,
                 // Already read, before the frame's timestamp was merged.
                 Section::Clock => {}
                 _ => inbound.push(Inbound::Payload(*section, bytes.to_vec())),

@@ -6,10 +6,12 @@
 //! the queues: the newest of each kind is sent first, even while the clock issues no timestamps. A
 //! parcel with an entry over 512 KiB travels in pieces on stream 1 and is delivered once complete.
 //!
-//! `outgoing` queues messages and builds frames; `incoming` decodes frames and reassembles parcels.
+//! `outgoing` queues messages and builds frames; `incoming` decodes frames and reassembles parcels;
+//! `parts` keeps requests and replies in order across both streams.
 
 mod incoming;
 mod outgoing;
+mod parts;
 #[cfg(test)]
 mod tests;
 
@@ -19,10 +21,11 @@ use phantom_raft::Parcel;
 use crate::frame::{Decoder, Route, Section};
 use incoming::Assembly;
 use outgoing::{Beats, OutQueue};
+use parts::PartOrder;
 
 /// Streams of a link.
 pub const STREAMS: usize = 2;
-/// Control and Raft.
+/// Control, Raft, and small requests and replies.
 pub const STREAM_CONTROL: u8 = 0;
 /// Bulk: large entries, batches of queries.
 pub const STREAM_BULK: u8 = 1;
@@ -60,6 +63,7 @@ pub struct Link {
     heard_at: Option<Nanos>,
     assembly: Option<Assembly>,
     next_piece: u64,
+    parts: PartOrder,
     /// Bound of each out-queue in bytes.
     queue_bytes_max: usize,
 }
@@ -77,6 +81,7 @@ impl Link {
             heard_at: None,
             assembly: None,
             next_piece: 0,
+            parts: PartOrder::default(),
             queue_bytes_max,
         }
     }
@@ -98,6 +103,7 @@ impl Link {
         self.began_at = Default::default();
         self.heard_at = None;
         self.assembly = None;
+        self.parts = PartOrder::default();
     }
 
     /// Whether the handshake has completed.

@@ -28,7 +28,7 @@ pub(super) struct Beats {
 #[derive(Debug, Default)]
 pub(super) struct OutQueue {
     pub waiting: VecDeque<(Section, Vec<u8>)>,
-    bytes: usize,
+    pub bytes: usize,
     /// When the most urgent of the waiting messages must leave. All others leave with it.
     due_at: Nanos,
 }

@@ -145,3 +145,50 @@ fn what_travels_beside_raft_leaves_without_a_stamp_and_raft_waits_in_its_order()
     let parcels: Vec<_> = [append(1), append(2)].map(Inbound::Parcel).into();
     assert_eq!(rest, parcels);
 }
+
+#[test]
+fn small_parts_share_the_stream_of_raft_and_overtake_no_large_one() {
+    let (mut sender, mut receiver) = pair();
+    sender.number_parts();
+    let part = |section, bytes| Inbound::Payload(section, vec![7; bytes]);
+    sender.send_part(Section::Requests, vec![7; 10], AT_ONCE).unwrap();
+    sender.send_part(Section::Replies, vec![7; 20 << 10], AT_ONCE).unwrap();
+    let slow = taken(&mut sender, STREAM_BULK, 1 << 20);
+    sender.send_part(Section::Replies, Vec::new(), AT_ONCE).unwrap();
+    sender.send_parcel(&append(1));
+    let first = transfer(&mut sender, &mut receiver, STREAM_CONTROL, 1 << 20);
+    assert_eq!(first, [part(Section::Requests, 10), Inbound::Parcel(append(1))]);
+    receiver.feed(STREAM_BULK, &slow).unwrap();
+    let frame = receiver.next_frame(STREAM_BULK, 0).unwrap().unwrap();
+    let rest = receiver.open_frame(STREAM_BULK, &frame).unwrap();
+    assert_eq!(rest, [part(Section::Replies, 20 << 10), part(Section::Replies, 0)]);
+}
+
+#[test]
+fn parts_for_an_earlier_release_take_the_bulk_stream_without_numbers() {
+    let (mut sender, mut receiver) = pair();
+    sender.send_part(Section::Requests, vec![7], AT_ONCE).unwrap();
+    receiver.feed(STREAM_BULK, &taken(&mut sender, STREAM_BULK, 1 << 20)).unwrap();
+    let frame = receiver.next_frame(STREAM_BULK, 0).unwrap().unwrap();
+    assert!(receiver.contents(STREAM_BULK, &frame, Section::Requests).eq([[7]]));
+}
+
+#[test]
+fn a_part_that_is_malformed_or_repeated_or_too_far_ahead_closes_the_link() {
+    let part =
+        |bytes, number: u64, kind| [&vec![0; bytes][..], &number.to_le_bytes(), &[kind]].concat();
+    let cases = [
+        vec![vec![5]],
+        vec![part(1, 0, 7)],
+        vec![part(1, 0, 5), part(1, 0, 5)],
+        vec![part(1, 2, 5), part(1, 2, 6)],
+        vec![part(60, 1, 5), part(60, 2, 5)],
+    ];
+    for parts in cases {
+        let mut order = PartOrder::default();
+        let mut results: Vec<_> =
+            parts.iter().map(|part| order.receive(part, 100, &mut Vec::new())).collect();
+        assert_eq!(results.pop(), Some(Err(BadFrame::Part)));
+        assert!(results.iter().all(Result::is_ok));
+    }
+}

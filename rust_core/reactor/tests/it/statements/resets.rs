@@ -3,6 +3,7 @@
 //! released.
 
 use phantom_base::GroupId;
+use phantom_replication::features::NUMBERED_PARTS;
 use phantom_sim::{MS, Simulation};
 use phantom_types::TypeId;
 
@@ -32,8 +33,19 @@ pub fn started() -> Cluster {
     started_with(4)
 }
 
+/// A cluster whose requests and replies all take the bulk stream, so that a test can hold them back
+/// without stopping Raft.
+pub fn started_with_parts_apart() -> Cluster {
+    let mut cluster = Cluster::new(4, 3);
+    cluster.features &= !NUMBERED_PARTS;
+    start(cluster)
+}
+
 fn started_with(seed: u64) -> Cluster {
-    let mut cluster = Cluster::new(seed, 3);
+    start(Cluster::new(seed, 3))
+}
+
+fn start(mut cluster: Cluster) -> Cluster {
     (0..3).for_each(|n| cluster.start(n));
     prepare(&mut cluster);
     cluster

@@ -8,7 +8,7 @@ use phantom_sim::Simulation;
 use super::client::{Answer, Client};
 use super::control;
 use super::costly::CASE_1;
-use super::resets::{answered, connected, leader, small_steps, started};
+use super::resets::{answered, connected, leader, small_steps, started, started_with_parts_apart};
 use super::workload::SCAN;
 use crate::cluster::Cluster;
 
@@ -82,7 +82,7 @@ fn a_read_whose_link_broke_once_still_follows_its_group_to_another_leader() {
 
 #[test]
 fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
-    let mut cluster = started();
+    let mut cluster = started_with_parts_apart();
     let value = "v".repeat(VALUE_BYTES);
     for row in 1..=ROWS {
         let answer = cluster.ask(0, &format!("INSERT INTO rows VALUES ({row}, '{value}')"));
@@ -162,7 +162,7 @@ fn a_leader_of_the_past_answers_with_nothing_that_others_have_changed() {
 
 #[test]
 fn a_read_is_sent_again_once_after_a_broken_link_and_no_more() {
-    let mut cluster = started();
+    let mut cluster = started_with_parts_apart();
     let leader = leader(&mut cluster);
     let gateway = (leader + 1) % 3;
     let mut client = connected(&mut cluster, gateway);

@@ -7,7 +7,7 @@
 
 use phantom_base::{GroupId, Nanos, NodeId, Random};
 use phantom_reactor::traffic::Command;
-use phantom_replication::features::{DECISIONS, TABLE_QUEUES};
+use phantom_replication::features::{DECISIONS, NUMBERED_PARTS, TABLE_QUEUES};
 use phantom_sim::seeds::{self, sometimes};
 use phantom_sim::trouble::{self, Trouble, strength};
 use phantom_sim::{MS, Simulation};
@@ -55,7 +55,7 @@ impl Run {
         cluster.shards = shards;
         if seed % 7 == 6 {
             // As during an upgrade from a release without them.
-            cluster.features &= !(TABLE_QUEUES | DECISIONS);
+            cluster.features &= !(TABLE_QUEUES | DECISIONS | NUMBERED_PARTS);
         }
         let mut workload = Workload::new(NODES as usize);
         (0..NODES as usize).for_each(|n| cluster.start(n));

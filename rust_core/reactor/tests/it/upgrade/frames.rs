@@ -210,7 +210,7 @@ pub fn decode(bytes: &[u8]) -> Vec<String> {
                     let reply = wire::decode_reply(&content).unwrap();
                     said.push(format!("{:?} {reply:?}", frame.hlc));
                 }
-                Section::Control | Section::Piece | Section::Clock => {
+                Section::Control | Section::Piece | Section::Clock | Section::Part => {
                     said.push(format!("{:?} {section:?} {content:?}", frame.hlc));
                 }
             }

@@ -12,9 +12,9 @@ pub use list::{Peer, Peers};
 use super::Replication;
 use super::clock::ClockReport;
 use crate::entry::{MalformedEntry, check_entry};
-use crate::features::SUMS;
+use crate::features::{NUMBERED_PARTS, SUMS};
 use crate::frame::{BadFrame, Frame, Section};
-use crate::link::{AT_ONCE, Inbound, Link, QueueFull, STREAM_BULK, STREAM_CONTROL};
+use crate::link::{AT_ONCE, Inbound, Link, QueueFull, STREAM_CONTROL};
 
 /// A message of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,11 @@ impl Replication {
         incarnation: u32,
         features: u64,
     ) -> Result<(), BadFrame> {
-        self.links.get_mut(&peer).ok_or(BadFrame::NoLink(peer))?.connect(incarnation);
+        let link = self.link(peer)?;
+        link.connect(incarnation);
+        if features & NUMBERED_PARTS != 0 {
+            link.number_parts();
+        }
         self.note_features(peer, features);
         self.machine.set_reads_sums(peer, features & SUMS != 0);
         self.machine.connected(peer);
@@ -195,7 +199,7 @@ impl Replication {
     ) -> Result<(), QueueFull> {
         let due_at = if is_lazy { self.lazy.due_at(self.clock.monotonic_ns()) } else { AT_ONCE };
         let link = self.links.get_mut(&peer).ok_or(QueueFull)?;
-        link.send_by(STREAM_BULK, section, bytes, due_at)?;
+        link.send_part(section, bytes, due_at)?;
         self.traffic.parts += 1;
         Ok(())
     }
