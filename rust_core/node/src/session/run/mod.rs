@@ -5,11 +5,12 @@
 //! here     queries that read no stored row     results      delivery of rows and outcomes to sessions
 //! placing  one group or several for a query    shard_views  the live relations of Citus
 //! planning distributed plans                   pins         the shard of a query that has only one
-//! draws    sequence values for shards
+//! draws    sequence values for shards          own_rows     reads of the transaction's own writes
 //! ```
 
 mod draws;
 mod here;
+mod own_rows;
 mod pins;
 mod placing;
 mod planning;
@@ -18,7 +19,7 @@ mod shard_views;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
-use phantom_exec::point::{PointPlan, Touched};
+use phantom_exec::point::PointPlan;
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LISTS};
@@ -40,6 +41,7 @@ use super::state::{Again, Procedure, Running, Stage};
 use super::{SessionId, Sessions, TxnServices, plans};
 pub(super) use draws::SharedDraws;
 pub(super) use here::LocalRun;
+use own_rows::OwnRows;
 
 /// The limit on how often a statement is bound again after schema changes.
 const REBOUND_MAX: u32 = 8;
@@ -188,9 +190,17 @@ impl Sessions {
                 self.follow(services, id, Route { catalog_version: 0, group: None });
             }
             Some(point) if reads_nothing => {
-                self.run_inline(services, id, planned, point, parameters);
+                self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
             }
-            Some(_) => self.start_at_table(services, id, planned, true),
+            Some(point) => {
+                let session = self.live.get(&id).expect("it has just asked");
+                match OwnRows::of(session, planned, parameters) {
+                    Some(rows) => {
+                        self.run_inline(services, id, (planned, point), parameters, &rows);
+                    }
+                    None => self.start_at_table(services, id, planned, true),
+                }
+            }
             None if placing::is_distributed(planned) && !is_analysis => {
                 let group = Some(self.catalog.group());
                 self.follow(services, id, Route { catalog_version: 0, group });
@@ -224,20 +234,23 @@ impl Sessions {
         }
     }
 
-    /// Evaluates a query that reads no table on this thread, or on a worker if that takes long.
+    /// Evaluates a query that reads no stored row on this thread, or elsewhere if that takes long.
     fn run_inline(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        planned: &Arc<Planned>,
-        point: &PointPlan,
+        (planned, point): (&Arc<Planned>, &PointPlan),
         parameters: &[Datum],
+        rows: &OwnRows,
     ) {
         let eval = match self.eval_here(id, planned) {
             Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
             Err(error) => return self.fail_running(services, id, error),
         };
-        let effect = point.run(parameters, &eval).effect(&Touched::default(), &[]);
+        let effect = point.run(parameters, &eval).effect(&rows.touched, &rows.found);
+        if eval.meter.ran_out() && !rows.found.is_empty() {
+            return self.start_at_table(services, id, planned, true);
+        }
         let side_effects = eval.draws.side_effects();
         if !eval.meter.ran_out() {
             self.note_signals(id, &side_effects.signals);

@@ -219,6 +219,11 @@ impl Transaction {
         self.catalog_rows().is_some_and(|rows| rows.get(key).is_some())
     }
 
+    /// Whether a statement that has written was bound to this version of a table.
+    pub fn has_written_in(&self, table: &Table) -> bool {
+        self.tables.iter().any(|(_, it)| (it.oid, it.version) == (table.oid, table.version))
+    }
+
     /// Whether it has written anything.
     pub(super) fn has_written(&self) -> bool {
         self.state.groups.values().any(gateway::Written::has_rows)
