@@ -38,6 +38,8 @@ pub const NAMES: &[&str] = &[
     "lost_intents_trusted",
     "commit_with_a_vote_missing",
     "no_fence",
+    "references_read_at_their_newest",
+    "references_of_an_earlier_request",
     "prepared_locks_lost",
     "unlisted_locks_lost",
     "decided_rows_unseen",

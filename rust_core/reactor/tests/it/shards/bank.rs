@@ -76,6 +76,15 @@ impl Bank {
         format!("UPDATE accounts SET v = v + {amount} WHERE id = {}", self.ids[account])
     }
 
+    pub fn read(&self, account: usize) -> String {
+        format!("SELECT v FROM accounts WHERE id = {}", self.ids[account])
+    }
+
+    pub fn create_rates(&mut self) {
+        let rates = control::table(1, "rates", &["id", "v"].map(|name| (name, TypeId::INT8, -1)));
+        self.cluster.create(1, &Table { distribution: Distribution::Reference, ..rates });
+    }
+
     pub fn answer(&mut self, client: &mut Client) -> Answer {
         self.cluster.calm_until("an answer", |cluster| answered(cluster, client))
     }

@@ -2,15 +2,13 @@
 //! waits so long that whatever is answered sooner has not waited for it.
 
 use phantom_base::{Nanos, marks};
-use phantom_query::catalog::{Distribution, Table};
 use phantom_sim::{MS, Simulation};
-use phantom_types::TypeId;
 use phantom_vfs::Crash;
 
 use super::bank::{Bank, GATEWAY, balances, shard_of};
+use super::references::open_at_rate;
 use crate::cluster::Cluster;
 use crate::statements::client::{Answer, Client};
-use crate::statements::control;
 use crate::statements::resets::{connected, small_steps};
 
 /// A resolution waits five times as long for another entry.
@@ -46,10 +44,6 @@ impl Bank {
     /// How many entries the leader of each shard has applied.
     fn entries(&mut self) -> [u64; 2] {
         [0, 1].map(|n| self.cluster.core(n + 1).replication().applied_index(self.groups[n]).0)
-    }
-
-    fn read(&self, account: usize) -> String {
-        format!("SELECT v FROM accounts WHERE id = {}", self.ids[account])
     }
 }
 
@@ -95,17 +89,11 @@ fn a_scan_waits_for_decided_rows_and_hurries_them() {
 #[test]
 fn a_pinned_statement_hurries_the_decided_rows_of_a_reference_table() {
     let mut bank = bank();
-    let rates = control::table(1, "rates", &["id", "v"].map(|name| (name, TypeId::INT8, -1)));
-    bank.cluster.create(1, &Table { distribution: Distribution::Reference, ..rates });
-    let [id, _] = bank.ids;
+    bank.create_rates();
     let write = format!("BEGIN; INSERT INTO rates VALUES (1, 7); {}", bank.add(1, 1));
     let mut client = bank.session(GATEWAY, &write);
     assert_eq!(bank.promptly(&mut client, "COMMIT").error, None);
-    let insert = format!(
-        "INSERT INTO accounts VALUES ({id}, (SELECT max(v) FROM rates)) \
-         ON CONFLICT (id) DO UPDATE SET v = excluded.v RETURNING v"
-    );
-    assert_eq!(balances(&bank.promptly(&mut client, &insert)), [7]);
+    assert_eq!(balances(&bank.promptly(&mut client, &open_at_rate(0, 0))), [7]);
     assert!(marks::count("a_pinned_query_reads_reference_tables") > 0);
 }
 

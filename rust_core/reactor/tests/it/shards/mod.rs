@@ -1,15 +1,19 @@
 //! Distributed tables: the workloads of `statements` across shards, under the same random faults.
 //!
 //! ```text
-//! bank          two accounts in two shards, for the next two
+//! bank          two accounts in two shards, for the next four
+//! budgets       the messages, syncs and events that a transfer may cost
 //! commits       one commit across shards, stopped at each of its steps
 //! decisions     commits whose locks are released before they are resolved
+//! references    pinned statements that read a reference table
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
 
 mod bank;
+mod budgets;
 mod commits;
 mod decisions;
+mod references;
 pub mod transactions;
 
 use std::ops::Range;
