@@ -4,7 +4,7 @@ Of the index templates whose patterns match a name, the one with the highest pri
 top of its components. Only if there is none, all legacy templates that match apply by their order.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Self
 
@@ -32,6 +32,7 @@ _KEYS = {
 def read_parts(given: object) -> Json:
     """Read `settings`, `mappings` and `aliases`. The mappings are validated when they are used."""
     body = values.members(given, "template", PARTS)
+    readers: tuple[Callable[[Any], object], ...]
     readers = read_settings, lambda it: values.members(it, "mappings"), read_aliases
     pairs = zip(PARTS, readers, strict=True)
     return {key: read(body[key]) for key, read in pairs if body.get(key) is not None}
