@@ -68,10 +68,15 @@ impl Run {
         let stop = rarity * strength(&mut cluster.random, 100, 1_000);
         let slow_workers = rarity * strength(&mut cluster.random, 50, 500);
         let random = &mut cluster.random;
-        let (judges, slow_coordinator) = match shards {
+        let (mut judges, slow_coordinator) = match shards {
             0 => (Judges::new(random), 0),
             _ => (Judges::across_shards(random), rarity * strength(random, 50, 500)),
         };
+        let has_reference = super::judges::relations::has_reference_parents(shards);
+        if has_reference && random.one_in(2) {
+            judges = Judges::named(["Bank", "Relations"]);
+        }
+        judges.relations.allows_duplicates = has_reference;
         Self {
             cluster,
             workload,

@@ -212,7 +212,7 @@ impl Judges {
         self.bank.judge(&all(bank::AUDIT));
         self.registers.judge(&all(registers::ALL));
         self.lists.judge(&all(append::ALL));
-        relations::judge(&all(relations::AUDIT));
+        relations::judge(&all(relations::AUDIT), self.relations.allows_duplicates);
         self.batches.judge(&all(batches::SCAN));
         self.altered.judge(&all(altered::SCAN));
         let rests = all(queue::REST);

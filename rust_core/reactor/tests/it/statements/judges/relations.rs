@@ -25,14 +25,20 @@ const REFUSED: [&str; 2] = ["23503", "23505"];
 pub const AUDIT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT id, v FROM parents; \
                          SELECT id, parent, v FROM children; COMMIT";
 
+/// Whether `parents` is a reference table in a cluster with this many shards. `children` then has no UNIQUE
+/// constraint, whose global index would keep its statements from being pinned to a shard.
+pub fn has_reference_parents(shards: u32) -> bool {
+    shards == 3
+}
+
 /// The tables as they are made.
-pub fn tables(random: &mut SeededRandom) -> [Table; 2] {
+pub fn tables(random: &mut SeededRandom, shards: u32) -> [Table; 2] {
     let column = |name| (name, TypeId::INT8, -1);
     let mut parents = control::table(24, "parents", &["id", "v"].map(column));
     let mut children = control::table(25, "children", &["id", "parent", "v"].map(column));
     let numbers = control::table(26, "", &[]);
     let over = |column| IndexKey { column, descending: false, nulls_first: false };
-    children.indexes.push(Index {
+    children.indexes.extend((!has_reference_parents(shards)).then(|| Index {
         oid: numbers.oid,
         storage_id: numbers.storage_id,
         name: "children_v_key".to_owned(),
@@ -40,7 +46,7 @@ pub fn tables(random: &mut SeededRandom) -> [Table; 2] {
         is_unique: true,
         is_constraint: true,
         ..Index::default()
-    });
+    }));
     let on_delete = [Referential::NoAction, Referential::Cascade][random.below(2) as usize];
     children.foreign_keys.push(ForeignKey {
         oid: control::table(27, "", &[]).oid,
@@ -66,6 +72,8 @@ pub enum Asked {
 #[derive(Default)]
 pub struct Relations {
     last: u64,
+    /// Whether `children` lacks its UNIQUE constraint.
+    pub allows_duplicates: bool,
     /// The counts of acknowledged transactions, transactions refused by a constraint, and reads.
     pub done: [u64; 3],
 }
@@ -110,7 +118,7 @@ impl Relations {
             (_, Some((code, _))) if code == DEADLOCK => return Some(Failure::Nothing),
             (_, Some(error)) => return Some(failure(&asked, error)),
             (Asked::Audit, None) => {
-                audit(answer);
+                audit(answer, self.allows_duplicates);
                 self.done[2] += 1;
             }
         }
@@ -119,15 +127,15 @@ impl Relations {
 }
 
 /// Checks the final audits of all nodes, after all texts have ended.
-pub fn judge(audits: &[Answer]) {
+pub fn judge(audits: &[Answer], allows_duplicates: bool) {
     for answer in audits {
         assert_eq!(answer.error, None);
-        audit(answer);
+        audit(answer, allows_duplicates);
         assert_eq!(answer, &audits[0], "nodes differ");
     }
 }
 
-fn audit(answer: &Answer) {
+fn audit(answer: &Answer, allows_duplicates: bool) {
     let number = |value: &Option<String>| -> u64 {
         value.as_ref().expect("no column is NULL").parse().expect("a number")
     };
@@ -138,6 +146,10 @@ fn audit(answer: &Answer) {
     let mut values = Set::new();
     for child in &children {
         assert!(ids.contains(&child[1]), "child {child:?} has no parent: {answer:?}");
-        assert!(values.insert(child[2]), "value {} is there twice: {answer:?}", child[2]);
+        assert!(
+            values.insert(child[2]) || allows_duplicates,
+            "value {} is there twice: {answer:?}",
+            child[2]
+        );
     }
 }

@@ -34,7 +34,8 @@ pub fn prepare(cluster: &mut Cluster) {
     create(cluster, control::table(22, "transfers", &transfers));
     let lists = [("id", TypeId::INT8, -1), ("v", TypeId::TEXT, -1)];
     create(cluster, control::table(23, "lists", &lists));
-    for table in relations::tables(&mut cluster.random) {
+    let shards = cluster.shards;
+    for table in relations::tables(&mut cluster.random, shards) {
         create(cluster, table);
     }
     create(cluster, control::table(28, "jobs", &[("id", TypeId::INT8, -1)]));
@@ -53,7 +54,8 @@ pub fn prepare(cluster: &mut Cluster) {
 fn create(cluster: &mut Cluster, mut table: Table) {
     if cluster.shards > 0 && !cluster.random.one_in(6) {
         // In some clusters, the shards check their foreign keys against a reference table.
-        let is_reference = table.name == "parents" && cluster.shards == 3;
+        let is_reference =
+            table.name == "parents" && relations::has_reference_parents(cluster.shards);
         table.distribution =
             if is_reference { Distribution::Reference } else { distribution(cluster.shards) };
     }
