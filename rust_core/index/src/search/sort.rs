@@ -50,7 +50,7 @@ pub struct Key {
     by: SortBy,
     field: usize,
     kind: Kind,
-    /// Those of a distance.
+    /// For a sort by distance: the point to measure from, and the unit in metres.
     origin: Point,
     unit_m: f64,
     is_descending: bool,

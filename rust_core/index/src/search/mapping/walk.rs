@@ -10,7 +10,7 @@ use crate::search::text::VectorField;
 /// The limit on the nested objects of a document.
 const OBJECTS_MAX: usize = 10_000;
 
-/// What a document has for the index.
+/// An item that the walk over a document passes to the index.
 pub enum Event<'a> {
     /// A value of a field. It belongs to the open object of the field's level.
     Value(usize, Scalar<'a>),

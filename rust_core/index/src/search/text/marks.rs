@@ -13,7 +13,7 @@ use crate::search::bad_request;
 use crate::search::mapping::Mapping;
 use crate::search::request::{Match, Query};
 
-/// What a leaf of a query matches.
+/// The matching rule of a leaf query.
 enum Leaf {
     Terms(Set<String>),
     Prefix(String),
