@@ -9,11 +9,11 @@
 pub mod bind;
 pub mod copy;
 pub mod needs;
-pub mod parse;
 pub mod schema;
-pub mod settings;
 mod simplify;
 pub mod statement;
 pub mod system;
 
 pub use bind::{prepare, split};
+pub use phantom_parser as parse;
+pub use phantom_settings as settings;

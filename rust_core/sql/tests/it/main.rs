@@ -11,6 +11,7 @@ mod operators;
 mod ranges;
 mod reference;
 mod references;
+mod roles;
 mod subqueries;
 mod writes;
 

@@ -98,7 +98,7 @@ impl PgSession {
         outcome: Outcome,
     ) -> Option<(Activity, Outcome)> {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
-        self.settings.begin_step(None);
+        self.settings.begin_step(&[], false);
         let is_step = matches!(activity, Activity::Stepping);
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
@@ -115,7 +115,7 @@ impl PgSession {
                     return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
                 };
                 let text = next.text.as_str().into();
-                self.settings.begin_step(Some(next));
+                self.settings.begin_step(&next.untouched, next.is_copy);
                 self.steps = Some(steps);
                 let request = Request::Prepare { text, parameter_types: Vec::new() };
                 self.ask(request, Activity::Stepping);
@@ -125,7 +125,8 @@ impl PgSession {
                 statement.plan_error.clone().expect("matched above")
             }
             Outcome::Prepared(statement, _) => {
-                self.settings.begin_step(steps.left.front());
+                let step = steps.left.front().expect("the statement is that of a step");
+                self.settings.begin_step(&step.untouched, step.is_copy);
                 self.steps = Some(steps);
                 let is_last = statement.is_analysis() && self.transaction.block == Block::None;
                 let request = self.run_request(statement, Vec::new(), is_last);

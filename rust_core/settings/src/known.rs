@@ -312,7 +312,7 @@ pub(super) fn find(lower: &str) -> Option<&'static Setting> {
 }
 
 /// Whether this names a setting of PostgreSQL 15 that is unsupported here.
-pub(crate) fn is_foreign(lower: &str) -> bool {
+pub fn is_foreign(lower: &str) -> bool {
     FOREIGN.split_whitespace().any(|name| name.eq_ignore_ascii_case(lower))
 }
 
@@ -382,19 +382,27 @@ const FOREIGN: &str = "
 ";
 
 /// A row of `pg_settings`, without the value.
-pub(crate) struct Facts {
+pub struct Facts {
+    /// `name`
     pub name: &'static str,
+    /// `unit`
     pub unit: Option<&'static str>,
+    /// `vartype`
     pub ty: &'static str,
+    /// `min_val`
     pub min: Option<String>,
+    /// `max_val`
     pub max: Option<String>,
+    /// `enumvals`
     pub words: Option<&'static [&'static str]>,
+    /// `boot_val`
     pub default: &'static str,
+    /// True if no session can change it.
     pub is_fixed: bool,
 }
 
 /// The rows for the settings that SHOW ALL lists.
-pub(crate) fn facts() -> impl Iterator<Item = Facts> {
+pub fn facts() -> impl Iterator<Item = Facts> {
     SETTINGS.iter().filter(|known| !known.hidden).map(|known| {
         let (ty, min, max) = match known.kind {
             Kind::Bool | Kind::Off => ("bool", None, None),

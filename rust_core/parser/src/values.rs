@@ -267,7 +267,7 @@ mod tests {
     use phantom_base::{Random, SeededRandom};
 
     use super::*;
-    use crate::parse::ffi;
+    use crate::ffi;
 
     /// Checks that both paths give the same tree. Returns whether the fast path applied.
     fn compare(text: &str) -> bool {

@@ -5,7 +5,6 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
-use crate::schema::Step;
 
 /// A transaction's SET CONSTRAINTS state.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +27,7 @@ impl Constraints {
     }
 
     /// Whether the running statement copies a table's rows.
-    pub(crate) fn is_copy(&self) -> bool {
+    pub fn is_copy(&self) -> bool {
         self.is_copy
     }
 
@@ -44,7 +43,7 @@ impl Constraints {
     }
 
     /// The foreign keys of these tables whose check time differs from their declared one.
-    pub(crate) fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
+    pub fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
         if self.all.is_none()
             && self.named.is_empty()
             && self.untouched.is_empty()
@@ -73,10 +72,10 @@ impl Settings {
         self.transaction.constraints.untouched = keys;
     }
 
-    /// Sets the constraints that a step skips, before it is bound. `None` ends that.
-    pub fn begin_step(&mut self, step: Option<&Step>) {
-        self.leave_untouched(step.map(|step| step.untouched.clone()).unwrap_or_default());
-        self.transaction.constraints.is_copy = step.is_some_and(|step| step.is_copy);
+    /// Sets the constraints that a step of a schema change skips, before it is bound.
+    pub fn begin_step(&mut self, untouched: &[u32], is_copy: bool) {
+        self.leave_untouched(untouched.to_vec());
+        self.transaction.constraints.is_copy = is_copy;
     }
 
     /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.

@@ -18,7 +18,7 @@ type Job = Box<dyn FnOnce() + Send>;
 ///
 /// # Errors
 /// Errors from `body`; `XX000` if the thread cannot be started.
-pub(crate) fn on_parser_thread<T: Send + 'static>(
+pub fn on_parser_thread<T: Send + 'static>(
     body: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     static JOBS: OnceLock<Sender<Job>> = OnceLock::new();

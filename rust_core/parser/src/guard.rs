@@ -72,7 +72,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
 ///
 /// # Errors
 /// `54001` if they are too deep together.
-pub(crate) fn check_depth_of<'t>(texts: impl Iterator<Item = &'t str>) -> Result<()> {
+pub fn check_depth_of<'t>(texts: impl Iterator<Item = &'t str>) -> Result<()> {
     let mut depth = 0;
     for text in texts {
         depth += check_depth(text)?;

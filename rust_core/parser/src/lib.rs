@@ -23,13 +23,13 @@ mod values;
 
 pub use chunk::{CHUNK_BYTES, chunk_end};
 pub use guard::DEPTH_MAX;
-pub(crate) use guard::check_depth_of;
+pub use guard::check_depth_of;
 pub use literals::Shape;
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 
-pub(crate) use thread::on_parser_thread;
-pub(crate) use values::is_alone;
+pub use thread::on_parser_thread;
+pub use values::is_alone;
 
 /// The stack that `parse` needs at `DEPTH_MAX`, in bytes.
 pub const STACK_BYTES: usize = 64 << 20;
@@ -92,13 +92,10 @@ pub fn position_of(text: &str, byte_offset: i32) -> u32 {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
 
-    pub(crate) fn on_stack<T: Send + 'static>(
-        bytes: usize,
-        body: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
+    fn on_stack<T: Send + 'static>(bytes: usize, body: impl FnOnce() -> T + Send + 'static) -> T {
         let thread = std::thread::Builder::new().stack_size(bytes).spawn(body);
         thread.expect("a thread starts").join().expect("the body does not panic")
     }
