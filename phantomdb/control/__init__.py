@@ -9,6 +9,7 @@ cluster       formation, membership, links, health reports and switchovers
 planning      distributed query plans, and the answers to sessions' requests
 catalog       schema changes, as pure functions over descriptors
 consensus     election scheduling and snapshot transfers
+routines      the compiler of PL/pgSQL
 transactions  commits across shards, and deadlock detection
 ```
 """
