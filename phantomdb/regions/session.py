@@ -138,7 +138,7 @@ class Session:
             login |= {"sslmode": "verify-full", "sslrootcert": str(admin.certs / "ca.crt")}
             if (certificate := admin.certs / "client.crt").exists():
                 login |= {"sslcert": str(certificate), "sslkey": str(admin.certs / "client.key")}
-        return psycopg.connect(
+        connection = psycopg.connect(
             host=",".join(it.host for it in addresses),
             port=",".join(str(it.port) for it in addresses),
             dbname=self._database,
@@ -153,6 +153,15 @@ class Session:
             prepare_threshold=None,
             **login,
         )
+        try:
+            # Triggers have fired where a row was written, and the link carries their effects too.
+            # A release without triggers refuses this value.
+            with suppress(psycopg.errors.FeatureNotSupported):
+                connection.execute("SET session_replication_role = replica")
+        except psycopg.Error:
+            connection.close()
+            raise
+        return connection
 
 
 def _sql_addresses(admin: Admin) -> list[Address]:
