@@ -208,6 +208,8 @@ pub mod sqlstate {
     pub const AMBIGUOUS_FUNCTION: SqlState = SqlState(*b"42725");
     /// `42P10`
     pub const INVALID_COLUMN_REFERENCE: SqlState = SqlState(*b"42P10");
+    /// `42P13`
+    pub const INVALID_FUNCTION_DEFINITION: SqlState = SqlState(*b"42P13");
     /// `42P16`
     pub const INVALID_TABLE_DEFINITION: SqlState = SqlState(*b"42P16");
     /// `42P17`

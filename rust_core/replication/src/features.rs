@@ -38,9 +38,11 @@
 /// 35184372088832 commits across groups are announced to their participants, which release their locks at once
 /// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
 /// 140737488355328 numbered parts of requests and replies, on either stream
+/// 281474976710656 functions, procedures and triggers
 /// ```
 pub const FEATURES: u64 = 1
     | NUMBERED_PARTS
+    | ROUTINES
     | DECISIONS
     | TABLE_QUEUES
     | SEARCH_TYPES
@@ -73,6 +75,8 @@ pub const FEATURES: u64 = 1
 
 /// Feature bit: numbered parts of requests and replies, on either stream.
 pub const NUMBERED_PARTS: u64 = 1 << 47;
+/// Feature bit: functions, procedures and triggers.
+pub const ROUTINES: u64 = 1 << 48;
 /// Feature bit: commits across groups are announced to their participants, which release their locks at once.
 pub const DECISIONS: u64 = 1 << 45;
 /// Feature bit: queues for the locks of distributed tables, and prepared parts that do not list their row locks.

@@ -1,15 +1,15 @@
-//! The privileges that a statement needs on each table and sequence.
+//! The privileges that a statement needs on each table, sequence and routine.
 //!
 //! They are derived before simplification, so parts that are optimised away still need them. A plan
 //! is shared by all roles that send the same text, so it records the requirements and never the
 //! result of a check.
 
-use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query};
 use phantom_query::catalog::{CatalogSnapshot, ColumnDefault, Identity, NEXTVAL, SETVAL, STATE};
 use phantom_types::{CatalogView, Datum, Right, Securable};
 
-/// The privileges that a statement requires on a table or sequence.
+/// The privileges that a statement requires on a table, sequence or routine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Need {
     /// Its OID.
@@ -23,6 +23,13 @@ pub struct Need {
     pub by: Option<u32>,
 }
 
+impl Need {
+    /// EXECUTE on a routine. As in PostgreSQL, the current role needs it even for a call in a view.
+    pub fn execute(routine: u32) -> Self {
+        Self { of: routine, rights: Right::Execute as u16, any: false, by: None }
+    }
+}
+
 /// Facts for privilege checks that the binder knows and the bound tree does not record.
 #[derive(Debug, Default)]
 pub struct Seen {
@@ -32,6 +39,8 @@ pub struct Seen {
     pub owners: Map<u16, u32>,
     /// The requirements on the views themselves.
     pub views: Vec<Need>,
+    /// The OIDs of the routines that the statement calls.
+    pub routines: Set<u32>,
     /// For each derived relation that is a view, its index in `views`.
     pub view_places: Map<u16, usize>,
 }
@@ -55,6 +64,15 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     };
     for Need { of, rights, any, by } in needs {
+        if *rights == Right::Execute as u16 {
+            let is_held = |(held, _)| held & rights != 0;
+            match names.user_routine(*of) {
+                Some(it) if !names.rights(*by, Securable::Routine(*of)).is_some_and(is_held) => {
+                    return denied(it.kind, &it.name);
+                }
+                _ => continue,
+            }
+        }
         // A dropped relation is reported when the statement looks it up.
         let Some((schema, name)) = names.whole_name(*of) else { continue };
         let of_schema = Securable::Schema(names.schema(&schema).unwrap_or_default());
@@ -78,6 +96,7 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     add(query, &mut tables, &mut needs);
     needs.retain(|need| !is_part(catalog, need.of));
     needs.extend(seen.views);
+    needs.extend(seen.routines.into_iter().map(Need::execute));
     let relation = |(at, rights): (u16, u16)| {
         let relation = query.relations.get(usize::from(at)).expect("it stands in the statement");
         let by = seen.owners.get(&at).copied();

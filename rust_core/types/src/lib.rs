@@ -46,9 +46,9 @@ pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
 pub use context::catalog_view::{
-    CatalogView, Definition, ENUM_IN, EncodedRows, Label, Part, ROLES, Relations, Right, Routine,
-    SCHEMAS, Securable, Sizes, TEMPORARY, is_temporary, support_functions, support_routines,
-    with_type_names,
+    CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, Label, Part, ROLES, Relations,
+    Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, UserRoutine, is_temporary,
+    kept_calls, support_functions, support_routines, with_routine_names, with_type_names,
 };
 pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat};
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};

@@ -9,11 +9,13 @@ mod namespace;
 mod object;
 mod pieces;
 mod roles;
+mod routine;
 mod rules;
 mod sequence;
 mod snapshot;
 mod statistics;
 pub mod system;
+mod trigger;
 mod view;
 
 pub use check::REGCLASS_CAST;
@@ -25,9 +27,11 @@ pub use namespace::CATALOG_SET;
 pub use namespace::Namespace;
 pub use object::Object;
 pub use phantom_types::FIRST_USER_OID;
+pub use phantom_types::catalog::Volatility;
 pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
 pub use roles::database::{Database, FIRST_DATABASE, PLACE_MARK, schema_shown};
 pub use roles::{Attribute, Membership, POSTGRES, Role};
+pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints};
 pub use rules::write_formulas;
 pub use rules::{
     Check, Comment, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression, Referential,
@@ -37,4 +41,5 @@ pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::CatalogSnapshot;
 pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};
 pub use system::NO_COLOCATION;
+pub use trigger::{Firing, Timing, Trigger};
 pub use view::{View, ViewTable, ViewType};

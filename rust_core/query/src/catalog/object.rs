@@ -18,6 +18,7 @@ use super::enumeration::Enumeration;
 use super::namespace::{CATALOG_SET, Namespace};
 use super::roles::Role;
 use super::roles::database::Database;
+use super::routine::Routine;
 
 /// The kind tag of a schema. Tables and sequences have the lower tags.
 pub(super) const NAMESPACE: u8 = 3;
@@ -27,6 +28,8 @@ pub(super) const ROLE: u8 = 8;
 pub(super) const ENUMERATION: u8 = 9;
 /// The kind tag of a database.
 pub(super) const DATABASE: u8 = 10;
+/// The kind tag of a function or procedure.
+pub(super) const ROUTINE: u8 = 11;
 
 /// A catalog object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +45,8 @@ pub enum Object {
     Enumeration(Enumeration),
     /// A database.
     Database(Database),
+    /// A function or a procedure.
+    Routine(Routine),
 }
 
 impl From<Table> for Object {
@@ -74,6 +79,12 @@ impl From<Database> for Object {
     }
 }
 
+impl From<Routine> for Object {
+    fn from(routine: Routine) -> Self {
+        Self::Routine(routine)
+    }
+}
+
 impl Object {
     /// Its OID; never reused.
     pub fn oid(&self) -> u32 {
@@ -83,6 +94,7 @@ impl Object {
             Self::Role(role) => role.oid,
             Self::Enumeration(of) => of.oid,
             Self::Database(database) => database.oid,
+            Self::Routine(routine) => routine.oid,
         }
     }
 
@@ -94,6 +106,7 @@ impl Object {
             Self::Role(role) => role.version,
             Self::Enumeration(of) => of.version,
             Self::Database(database) => database.version,
+            Self::Routine(routine) => routine.version,
         }
     }
 
@@ -118,6 +131,7 @@ impl Object {
         match self {
             Self::Table(table) => Some(&table.schema),
             Self::Enumeration(of) => Some(&of.schema),
+            Self::Routine(routine) => Some(&routine.schema),
             Self::Namespace(_) | Self::Role(_) | Self::Database(_) => None,
         }
     }
@@ -134,6 +148,7 @@ impl Object {
             Self::Role(role) => vec![(Role::SCHEMA.to_owned(), role.name.clone())],
             Self::Enumeration(of) => vec![(Enumeration::names_of(&of.schema), of.name.clone())],
             Self::Database(database) => vec![(Database::SCHEMA.to_owned(), database.name.clone())],
+            Self::Routine(it) => vec![(Routine::names_of(&it.schema), it.unique_name())],
         }
     }
 
@@ -145,6 +160,7 @@ impl Object {
             Self::Role(role) => encoded(|out| role.write(out)),
             Self::Enumeration(of) => encoded(|out| of.write(out)),
             Self::Database(database) => encoded(|out| database.write(out)),
+            Self::Routine(routine) => encoded(|out| routine.write(out)),
         }
     }
 
@@ -159,6 +175,7 @@ impl Object {
             Ok(ROLE) => Role::read(&mut input).map(Self::Role),
             Ok(ENUMERATION) => Enumeration::read(&mut input).map(Self::Enumeration),
             Ok(DATABASE) => Database::read(&mut input).map(Self::Database),
+            Ok(ROUTINE) => Routine::read(&mut input).map(Self::Routine),
             _ => return Table::decode(bytes).map(Self::Table),
         };
         read.map_err(|error| {

@@ -9,7 +9,7 @@ use super::descriptor::Table;
 use super::pieces::Pieces;
 use super::system::{self, numbers};
 use super::{Database, Enumeration, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role};
-use crate::catalog::Statistics;
+use crate::catalog::{Routine, Statistics, Trigger};
 
 /// The number of low OID bits that vary within one piece.
 const TABLE_BITS: u32 = 6;
@@ -32,10 +32,11 @@ fn is_systems(schema: &str) -> bool {
     SCHEMAS.iter().any(|(_, known)| *known == schema)
 }
 
-/// The OIDs of a table's indexes and foreign keys.
+/// The OIDs of a table's indexes, foreign keys and triggers.
 fn parts_of(table: &Table) -> impl Iterator<Item = u32> {
     let indexes = table.indexes.iter().map(|index| index.oid);
-    indexes.chain(table.foreign_keys.iter().map(|key| key.oid))
+    let triggers = table.triggers.iter().map(|trigger| trigger.oid);
+    indexes.chain(table.foreign_keys.iter().map(|key| key.oid)).chain(triggers)
 }
 
 /// The OIDs and names of a table's indexes, starting with that of its primary key.
@@ -54,11 +55,14 @@ pub struct CatalogSnapshot {
     roles: Pieces<u32, Arc<Role>>,
     enumerations: Pieces<u32, Arc<Enumeration>>,
     databases: Pieces<u32, Arc<Database>>,
+    routines: Pieces<u32, Arc<Routine>>,
+    /// The overloads of each qualified routine name, in OID order.
+    overloads: Pieces<(String, String), Vec<Arc<Routine>>>,
     /// The database from which it is seen, if that is not the first.
     seen_from: Option<u32>,
     /// The OIDs of all objects by qualified name. The name of an index maps to its table.
     names: Pieces<(String, String), u32>,
-    /// The OID of the table that owns each index and foreign key.
+    /// The OID of the table that owns each index, foreign key and trigger.
     owners: Pieces<u32, u32>,
     /// The statistics of ANALYZE, by table OID.
     statistics: Pieces<u32, Arc<Statistics>>,
@@ -253,7 +257,45 @@ impl CatalogSnapshot {
         let oids = oids.chain(self.roles.values().map(|it| it.oid));
         let oids = oids.chain(self.enumerations.values().map(|it| it.oid));
         let oids = oids.chain(self.databases.values().map(|it| it.oid));
+        let oids = oids.chain(self.routines.values().map(|it| it.oid));
         oids.filter_map(|oid| self.object_by_oid(oid))
+    }
+
+    /// The functions and procedures of that name, in OID order.
+    pub fn routines(
+        &self,
+        schema: &str,
+        name: &str,
+    ) -> impl Iterator<Item = &Arc<Routine>> + use<'_> {
+        let key = self.has_routines().then(|| (schema.to_owned(), name.to_owned()));
+        key.and_then(|key| self.overloads.get(name_piece(&key), &key)).into_iter().flatten()
+    }
+
+    /// The function or procedure of that OID.
+    pub fn routine(&self, oid: u32) -> Option<&Arc<Routine>> {
+        self.routines.get(piece_of(oid), &oid)
+    }
+
+    /// The routine with a `Routine::unique_name` in a reserved schema (`Routine::names_of`).
+    pub fn routine_named(&self, place: &str, name: &str) -> Option<&Arc<Routine>> {
+        let key = (place.to_owned(), name.to_owned());
+        self.routine(*self.names.get(name_piece(&key), &key)?)
+    }
+
+    /// Whether users have defined any function or procedure.
+    pub fn has_routines(&self) -> bool {
+        self.routines.values().next().is_some()
+    }
+
+    /// All functions and procedures of users, in OID order.
+    pub fn all_routines(&self) -> impl Iterator<Item = &Arc<Routine>> {
+        self.routines.values()
+    }
+
+    /// The trigger of that OID, and its table.
+    pub fn trigger_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &Trigger)> {
+        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        Some((table, table.triggers.iter().find(|trigger| trigger.oid == oid)?))
     }
 
     /// The enumerated type of that name.
@@ -309,6 +351,7 @@ impl CatalogSnapshot {
             || self.namespace_by_oid(oid).is_some()
             || self.role_by_oid(oid).is_some()
             || self.database_by_oid(oid).is_some()
+            || self.routine(oid).is_some()
             || TypeId(oid).enumeration().is_some_and(|of| self.enumeration_by_oid(of.0).is_some())
             || self.index_name(oid).is_some()
     }
@@ -321,7 +364,8 @@ impl CatalogSnapshot {
         let of_types = || self.enumeration_by_oid(oid).map(|it| Enumeration::clone(it).into());
         let database = || self.databases.get(piece_of(oid), &oid);
         let database = || database().map(|it| Database::clone(it).into());
-        table.or_else(namespace).or_else(role).or_else(of_types).or_else(database)
+        let routine = || self.routine(oid).map(|it| Routine::clone(it).into());
+        table.or_else(namespace).or_else(role).or_else(of_types).or_else(database).or_else(routine)
     }
 
     /// The statistics of the table of that OID.
@@ -377,9 +421,25 @@ impl CatalogSnapshot {
                 Object::Database(database) => {
                     next.databases.insert(piece_of(oid), oid, Arc::new(database));
                 }
+                Object::Routine(routine) => {
+                    let routine = Arc::new(routine);
+                    next.change_overloads(&routine, |all| all.push(Arc::clone(&routine)));
+                    next.routines.insert(piece_of(oid), oid, routine);
+                }
             }
         }
         next
+    }
+
+    /// Changes the list of the routines that have the name of `routine`.
+    fn change_overloads(&mut self, routine: &Routine, change: impl FnOnce(&mut Vec<Arc<Routine>>)) {
+        let key = (routine.schema.clone(), routine.name.clone());
+        let mut all = self.overloads.remove(name_piece(&key), &key).unwrap_or_default();
+        change(&mut all);
+        all.sort_by_key(|it| it.oid);
+        if !all.is_empty() {
+            self.overloads.insert(name_piece(&key), key, all);
+        }
     }
 
     /// Removes the object of this OID.
@@ -399,6 +459,9 @@ impl CatalogSnapshot {
         self.roles.remove(piece_of(oid), &oid);
         self.enumerations.remove(piece_of(oid), &oid);
         self.databases.remove(piece_of(oid), &oid);
+        if let Some(routine) = self.routines.remove(piece_of(oid), &oid) {
+            self.change_overloads(&routine, |all| all.retain(|it| it.oid != oid));
+        }
     }
 }
 

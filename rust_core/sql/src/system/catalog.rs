@@ -9,7 +9,7 @@ use phantom_query::catalog::system::{self, STATS};
 use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
-    Securable, SequenceBounds, is_temporary, with_type_names,
+    Securable, SequenceBounds, UserRoutine, is_temporary, with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
@@ -29,6 +29,21 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
     fn aggregates(&self) -> Vec<Routine> {
         let all = phantom_agg::AGGREGATES.iter();
         all.map(|row| Routine::new(row.oid, row.name, row.args, row.ret)).collect()
+    }
+
+    fn user_routine(&self, oid: u32) -> Option<UserRoutine> {
+        let routine = self.0.routine(oid)?;
+        Some(UserRoutine {
+            oid,
+            schema: routine.schema.clone(),
+            name: routine.name.clone(),
+            arguments: routine.inputs().map(|it| it.declared.oid()).collect(),
+            kind: routine.kind(),
+        })
+    }
+
+    fn user_routines(&self, schema: &str, name: &str) -> Vec<UserRoutine> {
+        self.0.routines(schema, name).filter_map(|it| self.user_routine(it.oid)).collect()
     }
 
     fn schema(&self, name: &str) -> Option<u32> {
@@ -70,6 +85,9 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
             }
             Securable::Database(oid) => {
                 (self.0.database_by_oid(oid)?.granted_access(), Right::OF_DATABASES)
+            }
+            Securable::Routine(oid) => {
+                (self.0.routine(oid)?.granted_access(), Right::Execute as u16)
             }
             Securable::Relation(oid) => match self.0.table_by_oid(oid) {
                 Some(table) => (self.0.access_of(table), rights_to(table)),

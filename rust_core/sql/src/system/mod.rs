@@ -194,6 +194,7 @@ pub fn definition(
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }
+        Definition::Routine(..) | Definition::Trigger { .. } => None,
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;
             index.qualifier = if names.hides_extension() { "public." } else { "" };

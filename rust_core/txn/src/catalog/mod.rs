@@ -125,6 +125,14 @@ impl Relations for Catalog {
         self.relations().aggregates()
     }
 
+    fn user_routine(&self, oid: u32) -> Option<phantom_types::UserRoutine> {
+        self.relations().user_routine(oid)
+    }
+
+    fn user_routines(&self, schema: &str, name: &str) -> Vec<phantom_types::UserRoutine> {
+        self.relations().user_routines(schema, name)
+    }
+
     fn schema(&self, name: &str) -> Option<u32> {
         self.relations().schema(name)
     }

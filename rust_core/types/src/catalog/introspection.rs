@@ -1,15 +1,21 @@
-//! Kernels that describe the built-in procedures and operators.
+//! Kernels that describe procedures and operators.
 
-use phantom_base::{Error, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
 
 use super::Volatility;
+use crate::functions::lanes::{Int4, Kind};
 use crate::functions::names::oid_of;
 use crate::functions::names::system::known;
-use crate::{CatalogView, Datum, Kernel, Routine, quoted};
+use crate::{CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, quoted};
 
 pub(super) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
-    let routine = cx.format.names.routine(oid_of(&arguments[0])?);
-    Ok(routine.map_or(Datum::Null, |routine| Datum::Bool(routine.schema == "pg_catalog")))
+    let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
+    if let Some(routine) = names.user_routine(oid) {
+        return Ok(Datum::Bool(names.is_visible_routine(&routine)));
+    }
+    Ok(names
+        .routine(oid)
+        .map_or(Datum::Null, |routine| Datum::Bool(routine.schema == "pg_catalog")))
 });
 
 /// A function's parameters, as in its definition.
@@ -31,28 +37,51 @@ fn result(routine: &Routine, names: &CatalogView) -> String {
     format!("{set}{}", names.type_names(&[routine.result]).concat())
 }
 
+/// A part of a routine's definition; NULL if the routine or the part does not exist.
+fn part_of(oid: &Datum, part: RoutinePart, names: &CatalogView) -> Result<Datum> {
+    let oid = oid_of(oid)?;
+    let text = match (names.routine(oid), part) {
+        (None, _) => names.definition(Definition::Routine(oid, part)),
+        (Some(it), RoutinePart::Parameters | RoutinePart::Identity) => Some(parameters(&it, names)),
+        (Some(it), RoutinePart::Result) => Some(result(&it, names)),
+        (Some(_), _) => None,
+    };
+    Ok(text.map_or(Datum::Null, |text| Datum::text(&text)))
+}
+
 /// `pg_get_function_arguments(oid)`
 pub(super) const FUNCTION_ARGUMENTS: Kernel = Kernel::scalar(|arguments, cx| {
-    let names = &cx.format.names;
-    let routine = names.routine(oid_of(&arguments[0])?);
-    Ok(routine.map_or(Datum::Null, |routine| Datum::text(&parameters(&routine, names))))
+    part_of(&arguments[0], RoutinePart::Parameters, &cx.format.names)
+});
+
+/// `pg_get_function_identity_arguments(oid)`
+pub(super) const FUNCTION_IDENTITY: Kernel =
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Identity, &cx.format.names));
+
+/// `pg_get_function_sqlbody(oid)`
+pub(super) const FUNCTION_BODY: Kernel = Kernel::scalar(|arguments, cx| {
+    part_of(&arguments[0], RoutinePart::StandardBody, &cx.format.names)
+});
+
+/// `pg_get_function_arg_default(oid, integer)`
+pub(super) const FUNCTION_DEFAULT: Kernel = Kernel::scalar(|arguments, cx| {
+    part_of(&arguments[0], RoutinePart::Default(Int4::of(&arguments[1])), &cx.format.names)
 });
 
 /// `pg_get_function_result(oid)`
-pub(super) const FUNCTION_RESULT: Kernel = Kernel::scalar(|arguments, cx| {
-    let names = &cx.format.names;
-    let routine = names.routine(oid_of(&arguments[0])?);
-    Ok(routine.map_or(Datum::Null, |routine| Datum::text(&result(&routine, names))))
-});
+pub(super) const FUNCTION_RESULT: Kernel =
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Result, &cx.format.names));
 
-/// `pg_get_functiondef(oid)`. All functions are internal, and their source is their name.
+/// `pg_get_functiondef(oid)`. Built-in functions are internal, and their source is their name.
 pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
     if let Some(aggregate) = names.aggregate(oid) {
         let message = format!("\"{}\" is an aggregate function", aggregate.name);
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
-    let Some(routine) = names.routine(oid) else { return Ok(Datum::Null) };
+    let Some(routine) = names.routine(oid) else {
+        return part_of(&arguments[0], RoutinePart::Whole, names);
+    };
     let of_scalar = super::procedure(oid).map(|row| (row.volatility, row.strict));
     let of_set = super::set_procedure(oid).map(|row| (row.volatility, row.strict));
     let (volatility, is_strict) = of_scalar.or(of_set).unwrap_or((Volatility::Immutable, true));

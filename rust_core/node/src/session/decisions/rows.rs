@@ -117,6 +117,7 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
                 it.access.get_or_insert_with(|| Access::of(owner));
             }
             Object::Enumeration(it) => it.access.owner = owner,
+            Object::Routine(it) => it.access.owner = owner,
             Object::Namespace(_) | Object::Role(_) | Object::Database(_) => {}
         }
     }

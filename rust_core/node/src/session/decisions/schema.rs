@@ -20,7 +20,8 @@ use phantom_query::catalog::{
     Role, Table,
 };
 use phantom_replication::features::{
-    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, SEARCH, SHARDS,
+    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, ROUTINES, SEARCH,
+    SHARDS,
 };
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
@@ -410,6 +411,8 @@ fn needs(objects: &OwnObjects) -> u64 {
         // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(_) => ENUMERATIONS,
         Object::Database(_) => DATABASES,
+        // Likewise, a trigger or a stored call implies that its routine exists.
+        Object::Routine(_) => ROUTINES,
         _ => 0,
     };
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))

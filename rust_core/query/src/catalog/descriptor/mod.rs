@@ -18,7 +18,8 @@ use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, KEPT_SCHEMA, NO_TYPMOD, TypeId, format};
 
 use super::{
-    Access, Check, Collation, Comment, Distribution, ForeignKey, Formula, Index, Sequence, View,
+    Access, Check, Collation, Comment, Distribution, ForeignKey, Formula, Index, Sequence, Trigger,
+    View,
 };
 pub use hints::Hint;
 pub use hnsw::Hnsw;
@@ -40,6 +41,8 @@ const FORMAT_WITH_PREFIXES: u32 = 5;
 const FORMAT_WITH_MAPPING: u32 = 6;
 /// The format of a table with generated columns or hints. Its mapping may be null. Releases without hints skip them.
 const FORMAT_WITH_GENERATED: u32 = 7;
+/// The format of a table with triggers, or with expressions that call routines.
+const FORMAT_WITH_ROUTINES: u32 = 8;
 
 /// The kind tag of a table's descriptor.
 const TABLE: u8 = 0;
@@ -232,7 +235,7 @@ impl ColumnDefault {
 }
 
 /// The OIDs of the enum types that a stored expression references.
-fn types_in(text: &str) -> impl Iterator<Item = u32> {
+pub(super) fn types_in(text: &str) -> impl Iterator<Item = u32> {
     let mut pieces = text.split(KEPT_SCHEMA);
     pieces.next();
     pieces.filter_map(|piece| piece.strip_prefix(".\"")?.split('"').next()?.parse().ok())
@@ -284,6 +287,8 @@ pub struct Table {
     pub search_mapping: Option<Arc<str>>,
     /// The hints on the table, its columns and its indexes.
     pub hints: Vec<Hint>,
+    /// Its triggers, sorted by name.
+    pub triggers: Vec<Trigger>,
 }
 
 impl Table {
@@ -312,21 +317,9 @@ impl Table {
     /// The enum types that it depends on through its columns, its stored expressions or its view.
     pub fn enumerations(&self) -> Set<u32> {
         let columns = self.columns.iter().filter(|column| !column.is_dropped);
-        let defaults = columns.clone().filter_map(|column| match &column.default {
-            Some(ColumnDefault::Expression(text)) => Some(text.as_str()),
-            _ => None,
-        });
-        let generated = columns.clone().filter_map(|column| column.generated.as_ref());
-        let formulas = self.indexes.iter().flat_map(Index::formulas).chain(generated);
-        let formulas = formulas.map(|formula| &*formula.text);
-        let texts = defaults.chain(self.checks.iter().map(|check| &*check.condition));
-        let of_columns = columns.clone().filter_map(|column| column.ty.enumeration());
+        let of_columns = columns.filter_map(|column| column.ty.enumeration()).map(|ty| ty.0);
         let of_view = self.view.iter().flat_map(|view| &view.types).map(|ty| ty.oid);
-        of_columns
-            .map(|ty| ty.0)
-            .chain(texts.chain(formulas).flat_map(types_in))
-            .chain(of_view)
-            .collect()
+        of_columns.chain(self.stored_expressions().flat_map(types_in)).chain(of_view).collect()
     }
 
     /// Its CBOR form.
@@ -346,7 +339,8 @@ impl Table {
             (_, Some(_)) => VIEW,
             _ => TABLE,
         };
-        let says_hints = !self.hints.is_empty();
+        let says_triggers = !self.routines().is_empty();
+        let says_hints = says_triggers || !self.hints.is_empty();
         let says_mapping = self.search_mapping.is_some() || self.has_generated() || says_hints;
         let says_prefixes = says_mapping || !self.prefixes.is_empty();
         let says_distribution = says_prefixes || self.distribution != Distribution::Local;
@@ -356,9 +350,11 @@ impl Table {
         let says_all = has_rules || says_comments;
         let more =
             [says_comments, says_view, says_access, says_distribution, says_prefixes, says_mapping];
-        let appended: u64 = more.into_iter().chain([says_hints]).map(u64::from).sum();
+        let appended: u64 =
+            more.into_iter().chain([says_hints, says_triggers]).map(u64::from).sum();
         let fields = if says_all { 16 + appended } else { 11 + u64::from(self.sequence.is_some()) };
         let format = match () {
+            () if says_triggers => FORMAT_WITH_ROUTINES,
             () if self.has_generated() || says_hints => FORMAT_WITH_GENERATED,
             () if says_mapping => FORMAT_WITH_MAPPING,
             () if says_prefixes => FORMAT_WITH_PREFIXES,
@@ -406,17 +402,22 @@ impl Table {
         } else if says_distribution {
             out.null()?;
         }
-        if says_prefixes { self.write_options(says_mapping, out) } else { Ok(()) }
+        if says_prefixes { self.write_options(format, out) } else { Ok(()) }
     }
 
     fn write_options(
         &self,
-        says_mapping: bool,
+        format: u32,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
         self.prefixes.write(out)?;
-        if says_mapping {
+        if format >= FORMAT_WITH_MAPPING {
             out.encode(self.search_mapping.as_deref())?;
+        }
+        if format == FORMAT_WITH_ROUTINES {
+            Hint::write_all(&self.hints, out)?;
+            out.array(self.triggers.len() as u64)?;
+            return self.triggers.iter().try_for_each(|trigger| trigger.write(out));
         }
         if self.hints.is_empty() { Ok(()) } else { Hint::write_all(&self.hints, out) }
     }
@@ -516,9 +517,9 @@ impl Table {
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_GENERATED {
+        if format > FORMAT_WITH_ROUTINES {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_WITH_GENERATED}, it"
+                "table descriptor of format {format}; this release reads {FORMAT_WITH_ROUTINES}, it"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -570,13 +571,30 @@ impl Table {
         }
         table.read_more(input, fields, is_view)?;
         let known = if says_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
-        let mut known = known + table.read_placement(input, format)?;
-        if format >= FORMAT_WITH_GENERATED && fields > known {
-            table.hints = Hint::read_all(input)?;
+        let known = known + table.read_placement(input, format)?;
+        table.read_last(input, format, fields.saturating_sub(known))?;
+        Ok(Ok(table))
+    }
+
+    /// Reads the remaining `fields`: the hints and the triggers, if the format has them.
+    fn read_last(
+        &mut self,
+        input: &mut Decoder<'_>,
+        format: u32,
+        fields: u64,
+    ) -> Result<(), DecodeError> {
+        let mut known = 0;
+        if format >= FORMAT_WITH_GENERATED && fields > 0 {
+            self.hints = Hint::read_all(input)?;
             known += 1;
         }
-        skip(input, fields, known)?;
-        Ok(Ok(table))
+        if format >= FORMAT_WITH_ROUTINES {
+            let triggers = (0..counted(input)?).map(|_| Trigger::read(input, self));
+            self.triggers = triggers.collect::<Result<_, _>>()?;
+            self.triggers.sort_by(|one, other| one.name.cmp(&other.name));
+            known += 1;
+        }
+        skip(input, fields, known)
     }
 
     /// Reads the distribution and the options, if the format has them; returns the number of fields.

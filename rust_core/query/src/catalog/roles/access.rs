@@ -183,7 +183,10 @@ impl CatalogSnapshot {
         let databases = self
             .databases()
             .filter_map(|it| Some((it.oid, format!("{} database {}", how(&it.access)?, it.name))));
-        let objects = schemas.chain(tables).chain(types).chain(databases);
+        let routines = self.all_routines().filter_map(|it| {
+            Some((it.oid, format!("{} function {}", how(&it.access)?, it.signature(self))))
+        });
+        let objects = schemas.chain(tables).chain(types).chain(databases).chain(routines);
         let mut all: Vec<(u32, String)> = objects.collect();
         all.sort_unstable();
         all.into_iter().map(|(_, shown)| shown).collect()

@@ -13,6 +13,10 @@ const CONSTRAINT: u32 = 1 << 29;
 pub const CLASSES: u32 = 1259;
 /// `pg_type`
 pub const TYPES: u32 = 1247;
+/// `pg_proc`
+pub const ROUTINES: u32 = 1255;
+/// `pg_trigger`
+pub const TRIGGERS: u32 = 2620;
 /// `pg_authid`
 pub const AUTHIDS: u32 = 1260;
 /// `pg_namespace`

@@ -16,6 +16,8 @@ pub enum Cell<'a> {
     Number(i64),
     /// A `float4`.
     Real(f32),
+    /// A `bytea`.
+    Bytes(&'a [u8]),
     /// A string or a `"char"`.
     Text(&'a str),
     /// An array of integers or OIDs.
@@ -46,6 +48,7 @@ impl Cell<'_> {
                 Datum::Char(text.bytes().next().unwrap_or_default())
             }
             Self::Text(text) => Datum::text(text),
+            Self::Bytes(bytes) => Datum::Bytes(bytes.into()),
             Self::Real(number) => Datum::Float4(number),
             Self::Number(number) => match ty {
                 TypeId::OID => Datum::Oid(u32::try_from(number).expect(FITS)),

@@ -9,6 +9,7 @@ mod labels;
 mod read;
 mod right;
 mod routines;
+mod user_routines;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
 pub use right::Right;
 pub use routines::{Routine, support_routines};
+pub use user_routines::{KEPT_ROUTINES, RoutinePart, UserRoutine, kept_calls, with_routine_names};
 
 /// The schemas that every database has.
 pub const SCHEMAS: [(u32, &str); 4] =
@@ -79,6 +81,15 @@ pub enum Definition {
     View(u32),
     /// The rule that defines a view, by the rule's OID.
     Rule(u32),
+    /// A part of the definition of a user's routine.
+    Routine(u32, RoutinePart),
+    /// A trigger.
+    Trigger {
+        /// Its OID.
+        oid: u32,
+        /// Whether to omit redundant parentheses and schemas.
+        brief: bool,
+    },
     /// A column of an index.
     IndexColumn {
         /// The index's OID.
@@ -99,6 +110,8 @@ pub enum Securable {
     Schema(u32),
     /// A database.
     Database(u32),
+    /// A function or a procedure.
+    Routine(u32),
 }
 
 /// The catalog look-ups that expressions need.
@@ -181,6 +194,12 @@ pub trait Relations: Send + Sync {
     /// # Errors
     /// For a value that the distribution column cannot have.
     fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>>;
+
+    /// The user's function or procedure with this OID.
+    fn user_routine(&self, oid: u32) -> Option<UserRoutine>;
+
+    /// The users' functions and procedures of a name.
+    fn user_routines(&self, schema: &str, name: &str) -> Vec<UserRoutine>;
 
     /// The aggregates, which are defined above this crate.
     fn aggregates(&self) -> Vec<Routine>;
@@ -308,8 +327,12 @@ impl CatalogView {
         self.database_named(name) == Some(self.database.unwrap_or(FIRST_DATABASE))
     }
 
-    /// The name of a type, which may be one of PostgreSQL's that are absent here.
-    pub(crate) fn any_type_name(&self, oid: u32) -> Option<String> {
+    /// The name of a type, which may be one of PostgreSQL's that are absent here. A row type has the OID
+    /// of its relation.
+    pub fn any_type_name(&self, oid: u32) -> Option<String> {
+        if oid >= crate::FIRST_USER_OID && matches!(self.kind(oid), "table" | "view") {
+            return self.relation_name(oid);
+        }
         TypeId::from_oid(oid).and_then(|ty| self.type_name(ty, -1)).or_else(|| {
             let absent = numbered(ABSENT_TYPES).find(|(_, known)| *known == oid);
             absent.map(|(name, _)| name.replace('~', " "))
@@ -425,6 +448,7 @@ impl CatalogView {
         const END: &str = "'::regclass";
         let name = |ty| self.type_name(ty, -1);
         let text = extensions::qualify_calls(text, self.procedures, |marker| self.hides(marker));
+        let text = with_routine_names(&text, &|oid| self.user_routine_name(oid));
         let text = &match &self.relations {
             Some(relations) => with_type_names(&text, &**relations, &name),
             None => text,
@@ -555,7 +579,9 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
         _ if oid == 0 => Some("-".to_owned()),
         TypeId::REGCLASS => catalog_view.relation_name(oid),
         TypeId::REGTYPE => catalog_view.any_type_name(oid),
-        TypeId::REGPROC => function_name(oid, catalog_view.procedures),
+        TypeId::REGPROC => catalog_view
+            .user_function_name(oid)
+            .or_else(|| function_name(oid, catalog_view.procedures)),
         TypeId::REGPROCEDURE => catalog_view.routine_name(oid),
         TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),
         _ => catalog_view.role_name(oid).map(|name| quoted(&name)),

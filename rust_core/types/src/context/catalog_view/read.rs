@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::labels::{read_label, read_type};
-use super::{CatalogView, ProcedureNames, support};
+use super::{CatalogView, support};
 use crate::TypeId;
 
 /// Resolves a name to an OID of the alias type `ty`.
@@ -39,7 +39,7 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
         TypeId::REGCLASS => catalog_view
             .relation(schema, name)
             .ok_or_else(|| missing(sqlstate::UNDEFINED_TABLE, "relation", &shown)),
-        TypeId::REGPROC => function(name, &shown, catalog_view.procedures),
+        TypeId::REGPROC => function((schema, name), &shown, catalog_view),
         TypeId::REGNAMESPACE => catalog_view
             .schema(name)
             .ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &shown)),
@@ -101,11 +101,19 @@ fn missing(code: phantom_base::SqlState, what: &str, name: &str) -> Error {
     Error::new(code, format!("{what} \"{name}\" does not exist"))
 }
 
-fn function(name: &str, shown: &str, procedures: &dyn ProcedureNames) -> Result<u32> {
-    if let Some(oid) = support(name) {
-        return Ok(oid);
+fn function(
+    (schema, name): (Option<&str>, &str),
+    shown: &str,
+    catalog_view: &CatalogView,
+) -> Result<u32> {
+    let mut oids: Vec<u32> =
+        catalog_view.user_routines(schema, name).iter().map(|it| it.oid).collect();
+    if oids.is_empty() || schema.is_none() {
+        oids.extend(
+            support(name).map_or_else(|| catalog_view.procedures.oids(name), |it| vec![it]),
+        );
     }
-    match *procedures.oids(name) {
+    match *oids {
         [] => Err(missing(sqlstate::UNDEFINED_FUNCTION, "function", shown)),
         [oid] => Ok(oid),
         _ => {

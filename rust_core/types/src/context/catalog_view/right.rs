@@ -17,6 +17,8 @@ pub enum Right {
     References = 32,
     /// TRIGGER
     Trigger = 64,
+    /// EXECUTE
+    Execute = 128,
     /// USAGE
     Usage = 256,
     /// CREATE
@@ -28,7 +30,7 @@ pub enum Right {
 }
 
 /// All privileges, in the order in which ACLs show them.
-const ALL: [(Right, char, &str); 11] = [
+const ALL: [(Right, char, &str); 12] = [
     (Right::Insert, 'a', "INSERT"),
     (Right::Select, 'r', "SELECT"),
     (Right::Update, 'w', "UPDATE"),
@@ -36,6 +38,7 @@ const ALL: [(Right, char, &str); 11] = [
     (Right::Truncate, 'D', "TRUNCATE"),
     (Right::References, 'x', "REFERENCES"),
     (Right::Trigger, 't', "TRIGGER"),
+    (Right::Execute, 'X', "EXECUTE"),
     (Right::Usage, 'U', "USAGE"),
     (Right::Create, 'C', "CREATE"),
     (Right::Temporary, 'T', "TEMPORARY"),

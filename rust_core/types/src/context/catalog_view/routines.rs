@@ -80,6 +80,10 @@ impl CatalogView {
 
     /// A function's name with its argument types.
     pub(super) fn routine_name(&self, oid: u32) -> Option<String> {
+        if let Some(routine) = self.user_routine(oid) {
+            let types = self.type_names(&routine.arguments).join(",");
+            return Some(format!("{}({types})", self.user_routine_name(oid)?));
+        }
         let Routine { schema, name, arguments, .. } = self.routine(oid)?;
         let schema = if schema == "pg_catalog" { String::new() } else { format!("{schema}.") };
         Some(format!("{schema}{}({})", quoted(name), self.type_names(&arguments).join(",")))
@@ -100,13 +104,16 @@ impl CatalogView {
             if ty.is_empty() {
                 return Err(invalid("expected a type name"));
             }
-            arguments.push(read(TypeId::REGTYPE, ty, self)?);
+            let of_rows = |error| read(TypeId::REGCLASS, ty, self).map_err(|_| error);
+            arguments.push(read(TypeId::REGTYPE, ty, self).or_else(of_rows)?);
         }
         let (schema, name) = qualified(name, self)?;
+        let of_users = self.user_routines(schema.as_deref(), &name);
+        let of_user = of_users.iter().find(|it| it.arguments == arguments).map(|it| it.oid);
         let schema = schema.as_deref().unwrap_or("pg_catalog");
         let fits = |it: &Routine| it.schema == schema && it.arguments == arguments;
         let found = self.find_routine(&|_, known| known == name, &fits);
-        found.map(|it| it.oid).ok_or_else(|| {
+        found.map(|it| it.oid).or(of_user).ok_or_else(|| {
             Error::new(sqlstate::UNDEFINED_FUNCTION, format!("function \"{text}\" does not exist"))
         })
     }

@@ -75,6 +75,11 @@ pub(crate) const CONSTRAINT_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| 
     let (oid, brief) = (oid_of(&arguments[0])?, arguments.get(1).is_some_and(Bool::of));
     Ok(defined(cx, Definition::Constraint { oid, brief }))
 });
+/// `pg_get_triggerdef(oid[, pretty])`
+pub(crate) const TRIGGER_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+    let (oid, brief) = (oid_of(&arguments[0])?, arguments.get(1).is_some_and(Bool::of));
+    Ok(defined(cx, Definition::Trigger { oid, brief }))
+});
 /// `pg_get_viewdef`, by OID or name. The line-wrapping argument is ignored.
 pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
@@ -401,6 +406,18 @@ pub(crate) const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     };
     let held = cx.format.names.rights(role, Securable::Schema(oid));
     has_one(&[Right::Create, Right::Usage], wanted, held)
+});
+/// `has_function_privilege`. Every role may execute the built-in functions.
+pub(crate) const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+    let (role, function, wanted) = asked(arguments, cx)?;
+    let names = &cx.format.names;
+    let oid = match function {
+        Datum::Text(name) => read(TypeId::REGPROCEDURE, name, names)?,
+        oid => oid_of(oid)?,
+    };
+    let built_in = || names.routine(oid).map(|_| (Right::Execute as u16, 0));
+    let held = names.rights(role, Securable::Routine(oid)).or_else(built_in);
+    has_one(&[Right::Execute], wanted, held)
 });
 /// `pg_has_role([role,] role, text)`: whether one role is a member of another, or has its
 /// privileges.
