@@ -24,6 +24,7 @@ __all__ = [
     "kv_id",
     "read_point",
     "shard_of_text",
+    "syntax_error",
 ]
 
 #: The version of the wheel.
@@ -40,6 +41,9 @@ def read_point(json: bytes) -> tuple[float, float] | None:
 
 def is_password(verifier: str, password: str) -> bool:
     """Return whether a password matches a SCRAM verifier."""
+
+def syntax_error(text: str) -> tuple[str, str, int] | None:
+    """Return the SQLSTATE, message and position of the parser's error in `text`, if any."""
 
 def kv_id(key: bytes) -> bytes:
     """Return eight bytes of a key's hash, followed by the key."""

@@ -32,6 +32,10 @@ class PhantomError(Exception):
         self.message = message
         self.hint = hint
         self.detail = detail
+        #: The position in the statement, in characters from 1, or 0.
+        self.position = 0
+        #: The text of PostgreSQL's CONTEXT field.
+        self.context = ""
 
     def __init_subclass__(cls, *, sqlstate: str | None = None) -> None:
         super().__init_subclass__()

@@ -424,6 +424,8 @@ class Node:
         self._core.resume(session, event, cbor2.dumps([2, _fields(error)]))
 
 
-def _fields(what: PhantomError | Remark) -> list[str]:
+def _fields(what: PhantomError | Remark) -> list[str | int]:
     """Return the fields of an error or notice."""
+    if isinstance(what, PhantomError) and (what.position or what.context):
+        return [what.sqlstate, what.message, what.hint, what.detail, what.position, what.context]
     return [what.sqlstate, what.message, what.hint, *([what.detail] if what.detail else [])]

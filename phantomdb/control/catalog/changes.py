@@ -45,11 +45,17 @@ from phantomdb.control.catalog.foreign_keys import (
     NewForeignKey,
     drop_dependent_defaults,
     drop_dependents,
+    shown,
 )
 from phantomdb.control.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
 from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles import changes as roles
 from phantomdb.control.catalog.roles import databases, grants
+from phantomdb.control.catalog.routines import changes as routines
+from phantomdb.control.catalog.routines.bodies import SyntaxCheck
+from phantomdb.control.catalog.routines.dependents import Subject, WithMovedRoutines, WithRoutines
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.routines.triggers import ChangeTrigger
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
 from phantomdb.control.catalog.views import CreateView, dependent_views
 
@@ -278,14 +284,62 @@ Change = (
     | distribution.Distribute
     | extension.CreateExtension
     | extension.DropExtension
+    | routines.RoutineChange
+    | ChangeTrigger
+    | WithRoutines
+    | WithMovedRoutines
 )
 
 
-def decode(encoded: bytes) -> Change | WithSchema:
-    """Decode a change, with the descriptors of the objects that it names."""
-    *fields, schema = cbor2.loads(encoded)
-    change = _decode(fields)
+def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change | WithSchema:
+    """Decode a change, with the descriptors of the objects that it names.
+
+    `check_syntax` checks the SQL in the body of a new routine.
+    """
+    (kind, *fields), found, connected, keys, schema, *more = cbor2.loads(encoded)
+    reached = tuple(Routine.decode(*it) for listed in more for it in listed)
+    others = map(decode_any, connected) if reached else ()
+    related = tuple(it for it in others if isinstance(it, Table))
+    change: Change
+    if kind == "routine":
+        change = routines.decode(fields, reached, related, check_syntax)
+    else:
+        change = _decode([[kind, *fields], found, connected, keys])
+    if reached:
+        change = _with_routines(change, related, reached)
     return change if schema is None else WithSchema(change, schema)
+
+
+def _with_routines(
+    change: Change, related: tuple[Table, ...], reached: tuple[Routine, ...]
+) -> Change:
+    """Extend a change to the routines that it may reach."""
+    schemas: tuple[str, ...] = ()
+    types: Sequence[Descriptor | None] = ()
+    match change:
+        case namespaces.RenameSchema(names=(old, new)):
+            return WithMovedRoutines(change, old, new, reached)
+        case ClearSchema():
+            return WithRoutines(change, change, None, related, reached, (change.schema,))
+        case AlterTable():
+            # It drops a view only with CASCADE.
+            return WithRoutines(change, change, Subject(MANY, cascades=True), related, reached)
+        case Drop():
+            names = [f"{change.kind} {name}" for name in change.names]
+        case routines.DropRoutines():
+            names = [f"function {it.signature}" for it in change.existing]
+        case enumerations.DropTypes():
+            names, types = [f"type {name}" for name in change.names], change.existing
+        case namespaces.DropSchema():
+            names, types = [f"schema {name}" for name in change.names], change.types
+            schemas = change.names
+        case _:
+            return change
+    dropped = [it for it in types if isinstance(it, Enumeration)]
+    named = [(it.oid + at, shown(it) + "[]" * at) for it in dropped for at in (1, 0)]
+    subject = Subject(names[0] if len(names) == 1 else MANY, change.cascades)
+    forced = replace(change, cascades=True)
+    return WithRoutines(change, forced, subject, related, reached, schemas, tuple(named))
 
 
 def _decode(encoded: list[Any]) -> Change:
@@ -315,7 +369,7 @@ def _decode(encoded: list[Any]) -> Change:
 
 def _decode_of_relations(
     change: list[Any],
-    found: tuple[Table | Namespace | Enumeration | None, ...],
+    found: tuple[Table | Namespace | Enumeration | Routine | None, ...],
     related: tuple[Table, ...],
     keys: tuple[NewForeignKey, ...],
 ) -> Change:
@@ -359,6 +413,8 @@ def _decode_of_relations(
             return grants.decode(
                 fields, tuple(it for it in found if not isinstance(it, Enumeration))
             )
+        case "trigger":
+            return ChangeTrigger(fields[0], fields[1], existing[0])
         case "distribute":
             return distribution.decode(fields, existing)
         case "clear_schema":

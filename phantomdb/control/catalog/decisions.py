@@ -69,10 +69,17 @@ def skipped(message: str) -> Remark:
     return Remark(SUCCESS, f"{message}, skipping")
 
 
+@dataclass(frozen=True, slots=True)
+class Cascaded(Remark):
+    """The notice that lists the objects dropped by CASCADE."""
+
+    dropped: tuple[str, ...] = ()
+
+
 def cascaded(dropped: Sequence[str]) -> list[Remark]:
     """Return the notice that lists the objects dropped by CASCADE."""
     named = [f"drop cascades to {description}" for description in dropped]
     if len(named) <= 1:
-        return [Remark(SUCCESS, message) for message in named]
+        return [Cascaded(SUCCESS, message, dropped=tuple(dropped)) for message in named]
     message = f"drop cascades to {len(named)} other objects"
-    return [Remark(SUCCESS, message, detail="\n".join(named))]
+    return [Cascaded(SUCCESS, message, detail="\n".join(named), dropped=tuple(dropped))]

@@ -14,6 +14,7 @@ import cbor2
 from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import Database, Role
+from phantomdb.control.catalog.routines.descriptor import ROUTINE, Routine, Trigger, named_in
 
 #: The formats of a plain table, of one with indexes or constraints, and of one with expression or
 #: partial indexes.
@@ -26,6 +27,8 @@ FORMAT_WITH_PREFIXES = 5
 FORMAT_WITH_MAPPING = 6
 #: The format of a table with generated columns. Its mapping may be null.
 FORMAT_WITH_GENERATED = 7
+#: The format of a table with triggers, or with expressions that call routines.
+FORMAT_WITH_ROUTINES = 8
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
 _FIELDS_WITH_RULES = 16
 #: The kinds of objects in descriptors.
@@ -448,6 +451,18 @@ class Table:
     #: The option `phantom.search_mapping`.
     search_mapping: str | None = None
     hints: tuple[Hint, ...] = ()
+    triggers: tuple[Trigger, ...] = ()
+
+    @property
+    def routines(self) -> frozenset[int]:
+        """The OIDs of the routines that its triggers, stored expressions or view call."""
+        formulas = [it for index in self.indexes for it in index.formulas]
+        texts = [
+            it.text for it in (*formulas, *(c.generated for c in self.columns), self.view) if it
+        ]
+        texts += [it.default for it in self.columns if isinstance(it.default, str)]
+        texts += [it.condition for it in self.checks] + [it.condition for it in self.triggers]
+        return frozenset(it.function for it in self.triggers).union(*map(named_in, texts))
 
     @property
     def sharding(self) -> Sharding | None:
@@ -491,7 +506,9 @@ class Table:
         rules.append(self.referenced_by)
         has_rules = any(rules)
         # Hints follow the fields of the format with generated columns.
-        has_generated = bool(self.hints) or any(column.generated for column in self.columns)
+        has_routines = bool(self.routines)
+        has_hints = has_routines or bool(self.hints)
+        has_generated = has_hints or any(column.generated for column in self.columns)
         has_mapping = self.search_mapping is not None or has_generated
         has_prefixes = self.prefixes != (None, None) or has_mapping
         writes_distribution = self.distribution is not None or has_prefixes
@@ -509,7 +526,7 @@ class Table:
             format_number = FORMAT_WITH_GENERATED if has_generated else FORMAT_WITH_MAPPING
         return cbor2.dumps(
             [
-                format_number,
+                FORMAT_WITH_ROUTINES if has_routines else format_number,
                 self.oid,
                 self.version,
                 self.storage_id,
@@ -531,7 +548,8 @@ class Table:
                 ),
                 *([self.prefixes] if has_prefixes else []),
                 *([self.search_mapping] if has_mapping else []),
-                *([[list(hint) for hint in self.hints]] if self.hints else []),
+                *([[list(hint) for hint in self.hints]] if has_hints else []),
+                *([[it.fields() for it in self.triggers]] if has_routines else []),
             ]
         )
 
@@ -539,7 +557,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_GENERATED, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_WITH_ROUTINES, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -570,6 +588,9 @@ class Table:
             tuple(values[20]) if values[0] >= FORMAT_WITH_PREFIXES else (None, None),
             values[21] if values[0] >= FORMAT_WITH_MAPPING else None,
             tuple(Hint(*hint) for hint in values[_HINTS]) if has_hints else (),
+            tuple(map(Trigger.read, values[_HINTS + 1]))
+            if values[0] >= FORMAT_WITH_ROUTINES
+            else (),
         )
 
 
@@ -649,12 +670,14 @@ class Enumeration:
 
 
 #: Any catalog descriptor.
-Descriptor = Table | Namespace | Role | Enumeration | Database
+Descriptor = Table | Namespace | Role | Enumeration | Database | Routine
 
 
-def decode_any(encoded: bytes) -> Table | Namespace | Enumeration:
-    """Decode the descriptor of a relation, schema or type."""
+def decode_any(encoded: bytes) -> Table | Namespace | Enumeration | Routine:
+    """Decode the descriptor of a relation, schema, type or routine."""
     kind = cbor2.loads(encoded)[5]
+    if kind == ROUTINE:
+        return Routine.decode(encoded)
     if kind == ENUMERATION:
         return Enumeration.decode(encoded)
     return Namespace.decode(encoded) if kind == NAMESPACE else Table.decode(encoded)

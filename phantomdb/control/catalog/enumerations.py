@@ -27,6 +27,7 @@ from phantomdb.control.catalog.foreign_keys import (
     shown,
     without_keys,
 )
+from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: Positions are below this.
@@ -241,61 +242,72 @@ def drop_type_dependents(
                 ty = (type_oid, description)
                 yield from _drop_columns(draft, others, table, ty, cascades=cascades)
             if type_oid == of.oid:
-                yield from _drop_expressions(draft, table, of, description)
+                yield from drop_expressions(draft, table, of.stored_name, description)
                 views = [(table, description)] if table in naming else []
-                yield from _drop_views(draft, tables, views)
+                yield from drop_views(draft, tables, views)
 
 
 def _drop_columns(
     draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
     type_oid, description = of
-    for at in reversed(range(len(before.columns))):
-        table, column = draft.get(before.oid), before.columns[at]
+    for at, column in reversed(list(enumerate(before.columns))):
         names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
-        if table is None or column.is_dropped or not (column.type_oid == type_oid or names_it):
-            continue
-        what = f"column {column.name} of table {shown(table)}"
-        yield what, description
-        if at + 1 in table.primary_key and not cascades:
-            continue  # The drop fails anyway, with the dependency error.
-        now = without_column(table, at)
-        draft.put(now)
-        for child, key in list(draft.references(now)):
-            if not has_unique_key(now, key.parent_columns):
-                yield f"constraint {key.name} on table {shown(child)}", what
-                draft.put(without_keys(draft.get(child.oid) or child, [key]))
-        views = [(view, what) for view in views_using_column(tables, before, at + 1)]
-        yield from _drop_views(draft, tables, views)
+        if not column.is_dropped and (column.type_oid == type_oid or names_it):
+            yield from drop_column(draft, tables, before, (at, description), cascades=cascades)
 
 
-def _drop_expressions(
-    draft: Draft, before: Table, of: Enumeration, description: str
+def drop_column(
+    draft: Draft, tables: Sequence[Table], before: Table, of: tuple[int, str], *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
-    """Drop defaults, constraints and indexes whose expressions name the type."""
+    """Drop a column and its dependents. `of` has its index, and the object that it depends on."""
+    (at, description), table = of, draft.get(before.oid)
+    if table is None or table.columns[at].is_dropped:
+        return
+    what = f"column {table.columns[at].name} of table {shown(table)}"
+    yield what, description
+    if at + 1 in table.primary_key and not cascades:
+        return  # The drop fails anyway, with the dependency error.
+    yield from ((triggers.described(it, table), what) for it in triggers.using_column(table, at))
+    now = without_column(table, at)
+    draft.put(now)
+    for child, key in list(draft.references(now)):
+        if not has_unique_key(now, key.parent_columns):
+            yield f"constraint {key.name} on table {shown(child)}", what
+            draft.put(without_keys(draft.get(child.oid) or child, [key]))
+    views = [(view, what) for view in views_using_column(tables, before, at + 1)]
+    yield from drop_views(draft, tables, views)
+
+
+def drop_expressions(
+    draft: Draft, before: Table, stored_name: str, description: str
+) -> Iterator[tuple[str, str]]:
+    """Drop the defaults, constraints, indexes and triggers that name a type or a routine."""
     table = draft.get(before.oid)
     if table is None:
         return
     columns = list(table.columns)
     for at, column in enumerate(columns):
-        if isinstance(column.default, str) and of.stored_name in column.default:
+        if isinstance(column.default, str) and stored_name in column.default:
             yield f"default value for column {column.name} of table {shown(table)}", description
             columns[at] = replace(column, default=None)
-    checks = [check for check in table.checks if of.stored_name in check.condition]
+    checks = [check for check in table.checks if stored_name in check.condition]
     for check in checks:
         yield f"constraint {check.name} on table {shown(table)}", description
-    indexes = [
-        index for index in table.indexes if any(of.stored_name in it.text for it in index.formulas)
-    ]
+    indexes = [it for it in table.indexes if any(stored_name in of.text for of in it.formulas)]
     for index in indexes:
         yield f"index {shown(replace(table, name=index.name))}", description
-    if checks or indexes or tuple(columns) != table.columns:
-        left = tuple(check for check in table.checks if check not in checks)
-        others = tuple(index for index in table.indexes if index not in indexes)
-        draft.put(replace(table, columns=tuple(columns), checks=left, indexes=others))
+    conditional = [it for it in table.triggers if stored_name in it.condition]
+    yield from ((triggers.described(it, table), description) for it in conditional)
+    left = tuple(check for check in table.checks if check not in checks)
+    others = tuple(index for index in table.indexes if index not in indexes)
+    now = replace(table, columns=tuple(columns), checks=left, indexes=others)
+    now = triggers.without_triggers(now, conditional)
+    if now != table:
+        draft.put(now)
 
 
-def _drop_views(
+def drop_views(
     draft: Draft, tables: Sequence[Table], views: Sequence[tuple[Table, str]]
 ) -> Iterator[tuple[str, str]]:
     """Drop views, and the views that depend on them."""

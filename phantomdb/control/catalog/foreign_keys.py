@@ -23,6 +23,7 @@ from phantomdb.control.catalog.descriptors import (
     NOT_VALID,
     SERIAL,
     Descriptor,
+    Enumeration,
     ForeignKey,
     Table,
 )
@@ -139,8 +140,8 @@ class NewForeignKey:
         return replace(table, foreign_keys=(*table.foreign_keys, key))
 
 
-def shown(table: Table) -> str:
-    """Return a table's name for messages, qualified unless its schema is public or temporary."""
+def shown(table: Table | Enumeration) -> str:
+    """Return an object's name for messages, qualified unless its schema is public or temporary."""
     is_usual = table.schema == "public" or table.schema.startswith(TEMPORARY)
     return table.name if is_usual else f"{table.schema}.{table.name}"
 

@@ -37,6 +37,7 @@ fn _core(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("POSTGRES_VERSION", POSTGRES_VERSION)?;
     module.add_function(wrap_pyfunction!(is_password, module)?)?;
     module.add_function(wrap_pyfunction!(check_setting, module)?)?;
+    module.add_function(wrap_pyfunction!(syntax_error, module)?)?;
     module.add_function(wrap_pyfunction!(inject_panic, module)?)?;
     module.add_function(wrap_pyfunction!(resp::kv_id, module)?)?;
     module.add_function(wrap_pyfunction!(shard_of_text, module)?)?;
@@ -69,6 +70,13 @@ fn check_setting(name: &str, value: &str) -> PyResult<String> {
     let mut settings = Settings::new("");
     let raw = settings.set_at_startup(name, value).and_then(|()| settings.raw(name));
     raw.map_err(|error| raise(&error))
+}
+
+#[pyfunction]
+fn syntax_error(py: Python<'_>, text: String) -> Option<(String, String, u32)> {
+    use phantom_sql::parse::{on_parser_thread, parse};
+    let error = py.detach(|| on_parser_thread(move || parse(&text).map(drop))).err()?;
+    Some((error.sqlstate.as_str().to_owned(), error.message.clone(), error.position))
 }
 
 #[pyfunction]

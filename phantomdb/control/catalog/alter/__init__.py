@@ -60,6 +60,7 @@ from phantomdb.control.catalog.indexes import (
     without_index,
 )
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
+from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: PostgreSQL's limit on the columns of a table, including dropped ones.
@@ -316,7 +317,7 @@ def _drop_dependents(
     *,
     cascades: bool,
 ) -> list[Remark]:
-    """Drop the views, foreign keys and generated columns that need a column or constraint.
+    """Drop the views, foreign keys, generated columns and triggers that need a column or key.
 
     `grouping` are the views that rely on the primary key.
     """
@@ -332,6 +333,8 @@ def _drop_dependents(
         columns = [
             (f"column {before.columns[it].name} of table {table.name}", on) for it in generated
         ]
+        used = {it.oid: it for of in (at, *generated) for it in triggers.using_column(before, of)}
+        columns += [(triggers.described(it, table), on) for it in used.values()]
         views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
     lost = [it for it in draft.references(table) if not has_unique_key(table, it[1].parent_columns)]
     if before.primary_key and not table.primary_key:
@@ -447,6 +450,7 @@ def without_column(table: Table, at: int) -> Table:
     dropped = replace(
         column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
     )
+    table = triggers.without_triggers(table, triggers.using_column(table, at))
     # Indexes, constraints and comments that involve the column are dropped with it.
     indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
@@ -464,6 +468,11 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
         raise NotSupported(
             "cannot alter type of a column used by a generated column",
             detail=f'Column "{name}" is used by generated column "{reader}".',
+        )
+    for trigger in triggers.using_column(table, at):
+        raise NotSupported(
+            "cannot alter type of a column used in a trigger definition",
+            detail=f'{triggers.described(trigger, table)} depends on column "{name}"',
         )
     new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
     return with_column(hints.without_type_hints(table, at + 1), at, new), None
@@ -565,6 +574,7 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "add_key": rules.add_key,
     "use_index": rules.use_index,
     "set_hint": hints.set_hint,
+    "set_firing": triggers.set_firing,
     "comment": _comment,
     "add_check": _add_check,
     "drop_constraint": _drop_constraint,

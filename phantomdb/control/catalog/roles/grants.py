@@ -1,4 +1,4 @@
-"""GRANT and REVOKE of privileges on tables, sequences, schemas and databases.
+"""GRANT and REVOKE of privileges on tables, sequences, schemas, databases and routines.
 
 A role that acts for the owner grants as the owner. Other roles need the grant option. The core
 supplies the caller's effective roles and the current privileges.
@@ -20,13 +20,15 @@ from phantomdb.control.catalog.roles.access import PUBLIC, Access, DependentGran
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
 from phantomdb.control.catalog.roles.databases import UndefinedDatabase
 from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.routines.descriptor import Routine
 
-_SELECT, _UPDATE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 256, 512, 1024, 2048
+_SELECT, _UPDATE, _EXECUTE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 128, 256, 512, 1024, 2048
 #: The mask of all privileges on each kind of object.
 ALL_RIGHTS = {
     "table": 127,
     "view": 127,
     "sequence": _SELECT | _UPDATE | _USAGE,
+    "function": _EXECUTE,
     "schema": _USAGE | _CREATE,
     "database": _CREATE | _TEMPORARY | _CONNECT,
 }
@@ -52,7 +54,7 @@ class GrantRights:
     caller: int
     acts_for: tuple[int, ...]
     accesses: tuple[Access, ...]
-    existing: tuple[Table | Namespace | Database | None, ...]
+    existing: tuple[Table | Namespace | Database | Routine | None, ...]
 
     @property
     def oids_needed(self) -> int:
@@ -71,7 +73,9 @@ class GrantRights:
         remarks: list[Remark] = []
         for at, (name, access) in enumerate(zip(self.names, self.accesses, strict=True)):
             found = self.existing[at]
-            if isinstance(found, Database):
+            if isinstance(found, Routine):
+                kind = "function"
+            elif isinstance(found, Database):
                 kind = "database"
             elif self.kind == "database":
                 raise UndefinedDatabase(f'database "{name}" does not exist')
@@ -82,7 +86,7 @@ class GrantRights:
                 # The statement may name a schema twice.
                 found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
             assert found is not None, "a missing object has raised an error above"
-            now = self._changed(name, kind, access, remarks)
+            now = self._changed(found.name, kind, access, remarks)
             changed = replace(found, access=now, version=found.version + 1)
             objects[changed.oid] = changed
         return Decision(objects, tuple(remarks))
@@ -152,7 +156,7 @@ class GrantRights:
 
 
 def decode(
-    fields: Sequence[Any], existing: Sequence[Table | Namespace | Database | None]
+    fields: Sequence[Any], existing: Sequence[Table | Namespace | Database | Routine | None]
 ) -> GrantRights:
     """Decode the fields that `rust_core/sql/src/schema/grant.rs` writes."""
     kind, names, rights, grantees, *flags, caller, acts_for, accesses = fields

@@ -21,6 +21,7 @@ from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.core import Node
 from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import CallWanted, PlanWanted, PrefixesChanged, SchemaWanted
+from phantomdb.core.syntax import check_syntax
 
 logger = logging.getLogger("phantomdb.session.decisions")
 
@@ -82,7 +83,7 @@ class Decisions:
 
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
-            change = changes.decode(encoded)
+            change = changes.decode(encoded, check_syntax)
             if isinstance(change, Distribute) and isinstance(change.target, ShardRequest):
                 first_set, copies = await self._place(change.target)
                 target = replace(change.target, copies=copies)

@@ -1,7 +1,8 @@
-"""Delays the reply to a change of a table with key prefixes until the other nodes have applied it.
+"""Delays the reply to a change of key prefixes or routines until the other nodes have applied it.
 
-SQL needs no such wait, because shards refuse a statement that was bound to an old descriptor. A
+Tables need no such wait, because shards refuse a statement that was bound to an old descriptor. A
 Redis key names no table, so a node with an old catalog would store a row's key as an ordinary one.
+A call of a routine may read no table either.
 """
 
 from collections.abc import Callable, Collection
@@ -57,6 +58,6 @@ class PrefixBarrier:
 def _warning(peer: int) -> Remark:
     return Remark(
         "01000",
-        f"node {peer} has not confirmed the change of a table with key prefixes",
-        detail="The change is committed. That node uses the earlier prefixes until it catches up.",
+        f"node {peer} has not confirmed the change of key prefixes, a routine or a trigger",
+        detail="The change is committed. That node uses the earlier ones until it catches up.",
     )

@@ -48,7 +48,7 @@ use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Planned, Prepared, ResultColumn};
 use crate::{needs, parse};
 pub(crate) use ddl::view::{grouping_keys, view_definition};
-use ddl::{alter, extension, view};
+use ddl::{extension, view};
 use expr::{collation, fold};
 use query::cluster_calls;
 use query::nested::Level;
@@ -395,7 +395,7 @@ impl<'a> Binder<'a> {
             Node::LockStmt(lock) => Body::Lock(self.lock_tables(lock)?),
             Node::CopyStmt(copy) => self.copy_statement(copy)?,
             Node::SecLabelStmt(label) => self.security_label(label)?,
-            Node::AlterTableStmt(alter) if alter::is_of_triggers(alter) => {
+            Node::AlterTableStmt(alter) if self.switches_only_keys(alter) => {
                 self.switch_triggers(alter)?
             }
             other => match self.schema_statement(other)? {
@@ -410,6 +410,12 @@ impl<'a> Binder<'a> {
     fn schema_statement(&mut self, node: &Node) -> Result<Option<Body>> {
         if let Some(of_database) = self.database_statement(node)? {
             return Ok(Some(of_database));
+        }
+        if let Some(of_routines) = self.routine_statement(node)? {
+            return Ok(Some(of_routines));
+        }
+        if let Some(of_trigger) = self.trigger_statement(node)? {
+            return Ok(Some(of_trigger));
         }
         let change = match node {
             Node::SelectStmt(select) => self.select_into(select),

@@ -330,8 +330,6 @@ fn what_is_absent_is_named() {
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
         ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),
         ("create materialized view v as select 1", "CREATE MATERIALIZED VIEW"),
-        ("create procedure p() language sql as ''", "CREATE PROCEDURE"),
-        ("revoke execute on function f from u", "REVOKE ON FUNCTION"),
         ("comment on database postgres is ''", "a change of the database postgres"),
         ("create domain d as int4", "CREATE DOMAIN"),
         ("create type t as (a int4, b text)", "CREATE TYPE .. AS (..)"),

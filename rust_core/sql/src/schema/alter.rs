@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use phantom_query::catalog::{
-    Check, Collation, Column, Comment, Deferral, Identity, Index, IndexKey, Sequence, Table,
+    Check, Collation, Column, Comment, Deferral, Firing, Identity, Index, IndexKey, Sequence, Table,
 };
 use phantom_types::TypeId;
 
@@ -32,6 +32,16 @@ impl AlterTable {
     pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
         let (actions, steps) = (vec![action], Vec::new());
         Self { specified: Kind::Table, names, bound, actions, steps, if_exists: false }
+    }
+
+    /// The OID of the table, and whether its foreign keys are enabled, if TRIGGER ALL switches them.
+    pub fn switched_keys(&self) -> Option<(u32, bool)> {
+        self.actions.iter().rev().find_map(|action| match action {
+            Action::SetFiring { firing, switches_keys: true, .. } => {
+                Some((self.bound.as_ref()?.oid, *firing != Firing::Disabled))
+            }
+            _ => None,
+        })
     }
 
     pub(super) fn tag(&self) -> &'static str {
@@ -164,6 +174,15 @@ pub enum Action {
     Invalidate(u32, u32),
     /// Sets a hint: its object, its name, and its value, or `None` to remove it.
     SetHint(Hinted, String, Option<String>),
+    /// ENABLE or DISABLE TRIGGER.
+    SetFiring {
+        /// The trigger; `None` is all of the table's.
+        name: Option<String>,
+        /// Its new state.
+        firing: Firing,
+        /// Whether the session also switches the table's foreign keys, as ALL does.
+        switches_keys: bool,
+    },
 }
 
 /// The object of a hint.

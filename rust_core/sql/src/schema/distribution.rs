@@ -12,7 +12,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, Distribution, NO_COLOCATION, SHARD_COUNT_MAX, Sharding, Table,
+    CatalogSnapshot, Column, Distribution, NO_COLOCATION, Parameter, SHARD_COUNT_MAX, Sharding,
+    Table,
 };
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
@@ -35,6 +36,8 @@ pub enum DistributionFunction {
     AddLocal,
     /// `truncate_local_data_after_distributing_table`. Distributing leaves no local rows, so it only checks.
     TruncateLocal,
+    /// `create_distributed_function`. Every node already has all routines, so it only checks.
+    Function,
 }
 
 impl DistributionFunction {
@@ -47,6 +50,7 @@ impl DistributionFunction {
             Self::Alter,
             Self::AddLocal,
             Self::TruncateLocal,
+            Self::Function,
         ];
         all.into_iter().find(|function| function.tag().strip_suffix("()") == Some(name))
     }
@@ -60,6 +64,7 @@ impl DistributionFunction {
             Self::Alter => "alter_distributed_table()",
             Self::AddLocal => "citus_add_local_table_to_metadata()",
             Self::TruncateLocal => "truncate_local_data_after_distributing_table()",
+            Self::Function => "create_distributed_function()",
         }
     }
 
@@ -74,6 +79,12 @@ impl DistributionFunction {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
+            Self::Function => &[
+                ("function_name", TypeId::REGPROCEDURE),
+                ("distribution_arg_name", TypeId::TEXT),
+                COLOCATE,
+                ("force_delegation", TypeId::BOOL),
+            ],
             Self::TruncateLocal => &[("function_name", TypeId::REGCLASS)],
             Self::Undistribute | Self::AddLocal => {
                 &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)]
@@ -165,20 +176,26 @@ impl DistributionChange {
         let values = self.arguments.iter().map(|argument| scope.value(argument, &NoColumns));
         let values = values.collect::<Result<_>>()?;
         let call = Call { function: self.function, values, context };
-        let table = call.table(call.required(self.function.parameters()[0].0)?)?;
+        let first = call.required(self.function.parameters()[0].0)?;
         let (tables, target) = match self.function {
-            DistributionFunction::Distribute => call.distribute(table)?,
+            DistributionFunction::Distribute => call.distribute(call.table(first)?)?,
             DistributionFunction::Reference => {
+                let table = call.table(first)?;
                 refuse_distributed(&table)?;
                 (vec![(table, 0)], Target::Reference)
             }
-            DistributionFunction::Undistribute => call.undistribute(table)?,
-            DistributionFunction::Alter => call.alter(table)?,
+            DistributionFunction::Undistribute => call.undistribute(call.table(first)?)?,
+            DistributionFunction::Alter => call.alter(call.table(first)?)?,
             DistributionFunction::AddLocal => {
-                refuse_distributed(&table)?;
+                refuse_distributed(&*call.table(first)?)?;
+                (Vec::new(), Target::Local)
+            }
+            DistributionFunction::Function => {
+                call.check_function(first)?;
                 (Vec::new(), Target::Local)
             }
             DistributionFunction::TruncateLocal => {
+                let table = call.table(first)?;
                 if table.distribution == Distribution::Local {
                     sharding_of(&table, "truncate the local data of")?;
                 }
@@ -299,6 +316,35 @@ impl Call<'_> {
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         Ok(Arc::clone(table))
+    }
+
+    /// Checks the routine, its distribution argument and the table that it is colocated with.
+    fn check_function(&self, function: &Datum) -> Result<()> {
+        let routine = match function {
+            Datum::Registered(_, oid) => self.context.catalog.routine(*oid),
+            _ => None,
+        };
+        let routine = routine
+            .ok_or_else(|| invalid("only user-defined routines can be distributed".to_owned()))?;
+        if let Some(argument) = self.given("distribution_arg_name").and_then(Datum::as_str) {
+            let is_meant = |(at, it): (usize, &Parameter)| {
+                it.name.as_deref() == Some(argument) || argument == format!("${}", at + 1)
+            };
+            if !routine.inputs().enumerate().any(is_meant) {
+                let message = format!("function {} has no argument \"{argument}\"", routine.name);
+                return Err(invalid(message).with_hint("Give a name, or a position such as $1."));
+            }
+        }
+        let is_keyword = |it: &&Datum| {
+            it.as_str().is_some_and(|it| ["default", "none"].contains(&&*it.to_lowercase()))
+        };
+        if let Some(table) = self.given("colocate_with").filter(|it| !is_keyword(it)) {
+            let table = self.table(table)?;
+            if !table.is_reference() {
+                sharding_of(&table, "colocate with")?;
+            }
+        }
+        Ok(())
     }
 
     fn distribute(&self, table: Arc<Table>) -> Result<Changed> {

@@ -149,8 +149,8 @@ fn write_texts(texts: &[String], out: &mut Out<'_>) -> Written {
 }
 
 impl SchemaChange {
-    /// The objects that the change locks before it looks for dependents: affected schemas, and
-    /// dropped types.
+    /// The objects that the change locks before it looks for dependents: affected schemas,
+    /// dropped types and changed routines.
     pub fn taken(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
         let schemas = schemas.map(|it| (**it).clone().into());
@@ -158,14 +158,17 @@ impl SchemaChange {
             Self::Enumeration(change) => change.dropped(catalog).collect(),
             _ => Vec::new(),
         };
-        schemas.chain(types.into_iter().map(|it| it.clone().into())).collect()
+        let routines = self.named_routines(catalog).into_iter().filter(|_| self.takes_first());
+        let routines = routines.map(|it| (**it).clone().into());
+        schemas.chain(types.into_iter().map(|it| it.clone().into())).chain(routines).collect()
     }
 
     /// Whether `taken` can return any object.
     pub fn takes_first(&self) -> bool {
         let drops_types = matches!(self, Self::Enumeration(change)
             if matches!(change.action, EnumerationAction::Drop { .. }));
-        drops_types || !self.moved_schemas().is_empty()
+        let has_routines = matches!(self, Self::Routine(change) if !change.targets.is_empty());
+        drops_types || has_routines || !self.moved_schemas().is_empty()
     }
 
     /// The types in the schemas that it moves or drops.

@@ -1,6 +1,6 @@
-//! GRANT and REVOKE of privileges on tables, sequences, schemas and databases.
+//! GRANT and REVOKE of privileges on tables, sequences, schemas, databases and routines.
 
-use phantom_query::catalog::{Access, CatalogSnapshot, PUBLIC_ROLE};
+use phantom_query::catalog::{Access, CatalogSnapshot, PUBLIC_ROLE, Routine};
 use phantom_types::Right;
 
 use super::write::Out;
@@ -17,6 +17,8 @@ pub enum Granted {
     Schemas,
     /// Databases.
     Databases,
+    /// Routines: procedures if true, functions if false, and otherwise both.
+    Routines(Option<bool>),
 }
 
 impl Granted {
@@ -26,6 +28,7 @@ impl Granted {
             Self::Sequences => "sequence",
             Self::Schemas => "schema",
             Self::Databases => "database",
+            Self::Routines(_) => "function",
         }
     }
 
@@ -36,6 +39,7 @@ impl Granted {
             Self::Sequences => Right::OF_SEQUENCES,
             Self::Schemas => Right::OF_SCHEMAS,
             Self::Databases => Right::OF_DATABASES,
+            Self::Routines(_) => Right::Execute as u16,
         }
     }
 }
@@ -64,8 +68,14 @@ pub struct GrantChange {
 }
 
 impl GrantChange {
-    /// All tables, or sequences, of some schemas.
+    /// All tables, sequences or routines of some schemas.
     pub fn all_of(catalog: &CatalogSnapshot, to: Granted, schemas: &[String]) -> Vec<TableName> {
+        if let Granted::Routines(is_procedure) = to {
+            let routines = catalog.all_routines().filter(|it| {
+                is_procedure.is_none_or(|is| is == it.is_procedure) && schemas.contains(&it.schema)
+            });
+            return routines.map(|it| (Routine::names_of(&it.schema), it.unique_name())).collect();
+        }
         let is_sequence = to == Granted::Sequences;
         let tables = catalog.tables().filter(|table| {
             table.sequence.is_some() == is_sequence && schemas.contains(&table.schema)
@@ -77,7 +87,9 @@ impl GrantChange {
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         let has_all = || Self::all_of(catalog, self.to, &self.all_in) == self.names;
         let named = self.grantees.iter().filter(|name| !name.is_empty());
+        let is_there = |(place, name): &TableName| catalog.routine_named(place, name).is_some();
         (self.all_in.is_empty() || has_all())
+            && (!matches!(self.to, Granted::Routines(_)) || self.names.iter().all(is_there))
             && named.into_iter().all(|name| catalog.role(name).is_some())
     }
 
@@ -117,6 +129,10 @@ impl GrantChange {
             Granted::Databases => {
                 catalog.database_named(name).map(|it| it.granted_access()).unwrap_or_default()
             }
+            Granted::Routines(_) => catalog
+                .routine_named(schema, name)
+                .map(|it| it.granted_access())
+                .unwrap_or_default(),
             Granted::Tables | Granted::Sequences => {
                 catalog.table(schema, name).map(|table| table.access.clone()).unwrap_or_default()
             }

@@ -14,6 +14,8 @@ pub(crate) mod labels;
 mod namespace;
 mod rights;
 mod role;
+mod routine;
+mod trigger;
 mod write;
 
 use std::sync::Arc;
@@ -36,6 +38,8 @@ pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
+pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers};
+pub use trigger::{TriggerAction, TriggerChange};
 pub(crate) use write::Written;
 
 /// A schema and an object name. Schemas themselves are named under the empty schema.
@@ -82,6 +86,10 @@ pub enum SchemaChange {
     Database(Box<DatabaseChange>),
     /// `create_distributed_table` or one of its siblings.
     Distribution(Box<DistributionChange>),
+    /// CREATE, ALTER or DROP FUNCTION or PROCEDURE.
+    Routine(Box<RoutineChange>),
+    /// CREATE, ALTER or DROP TRIGGER.
+    Trigger(Box<TriggerChange>),
 }
 
 /// CREATE VIEW.
@@ -385,6 +393,8 @@ impl SchemaChange {
             Self::Enumeration(change) => change.tag(),
             Self::Database(change) => change.tag(),
             Self::Distribution(change) => change.function.tag(),
+            Self::Routine(change) => change.tag,
+            Self::Trigger(change) => change.tag(),
         }
     }
 
@@ -435,8 +445,11 @@ impl SchemaChange {
         if let Self::CreateView(create) = self {
             return catalog.table(&create.name.0, &create.name.1) == create.bound.as_ref();
         }
-        if let Self::Grant(change) = self {
-            return change.is_current(catalog);
+        match self {
+            Self::Grant(change) => return change.is_current(catalog),
+            Self::Routine(change) => return change.is_current(catalog),
+            Self::Trigger(change) => return change.is_current(catalog),
+            _ => {}
         }
         let (Self::AlterTable(AlterTable { names, bound, .. })
         | Self::AlterSequence(AlterSequence { names, bound, .. })) = self
@@ -450,13 +463,14 @@ impl SchemaChange {
     /// The temporary schema that the change creates an object in, if that schema does not exist
     /// yet.
     pub fn new_schema(&self, catalog: &CatalogSnapshot) -> Option<&str> {
-        let (schema, _) = match self {
-            Self::CreateTable(create) => &create.name,
-            Self::CreateSequence(create) => &create.name,
-            Self::CreateView(create) => &create.name,
+        let schema = match self {
+            Self::CreateTable(create) => &create.name.0,
+            Self::CreateSequence(create) => &create.name.0,
+            Self::CreateView(create) => &create.name.0,
+            Self::Routine(change) => change.new_schema()?,
             _ => return None,
         };
-        Some(schema.as_str()).filter(|it| is_temporary(it) && !catalog.has_schema(it))
+        Some(schema).filter(|it| is_temporary(it) && !catalog.has_schema(it))
     }
 
     /// The names that the change refers to. The control plane receives their descriptors in this
@@ -479,8 +493,9 @@ impl SchemaChange {
             Self::Drop(drop) => drop.names.clone(),
             Self::CreateView(create) => vec![create.name.clone()],
             Self::Namespace(change) => change.names(),
-            // Roles and databases are looked up in their own namespaces.
-            Self::Role(_) | Self::Database(_) => Vec::new(),
+            Self::Trigger(change) => vec![change.table.clone()],
+            // These are looked up in their own namespaces.
+            Self::Role(_) | Self::Database(_) | Self::Routine(_) => Vec::new(),
             Self::Grant(change) if change.to == Granted::Databases => Vec::new(),
             Self::Grant(change) => change.names.clone(),
             Self::Enumeration(change) => change.names(),

@@ -8,7 +8,8 @@ use phantom_types::{Right, is_temporary};
 
 use super::{
     Action, AlterTable, DatabaseAction, DatabaseChange, Drop, EnumerationAction, EnumerationChange,
-    Kind, NamespaceChange, SchemaChange, TableName,
+    Kind, NamespaceChange, RoutineAction, RoutineChange, SchemaChange, TableName, TriggerAction,
+    TriggerChange,
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -80,6 +81,8 @@ impl SchemaChange {
             }
             Self::Enumeration(change) => asked.may_change_types(change),
             Self::Database(change) => asked.may_change_database(change),
+            Self::Routine(change) => asked.may_change_routines(change),
+            Self::Trigger(change) => asked.may_change_trigger(change),
         }
     }
 }
@@ -158,6 +161,42 @@ impl Asked<'_> {
             }
         }
         Ok(())
+    }
+
+    fn may_change_routines(&self, change: &RoutineChange) -> Result<()> {
+        change.new_schema().map_or(Ok(()), |schema| self.may_create(schema))?;
+        for routine in &change.targets {
+            let of_schema = self.catalog.access_of_schema(&routine.schema).owner;
+            let is_exempt = match &change.action {
+                RoutineAction::Create { replaces, .. } => !replaces,
+                RoutineAction::Drop { .. } => self.catalog.acts_for(self.role, of_schema),
+                _ => false,
+            };
+            if !is_exempt && !self.catalog.acts_for(self.role, routine.access.owner) {
+                return Err(no_owner(routine.kind(), &routine.name));
+            }
+            if let RoutineAction::SetOwner(owner) = &change.action {
+                self.may_give(&(routine.schema.clone(), routine.name.clone()), owner)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn may_change_trigger(&self, change: &TriggerChange) -> Result<()> {
+        let TriggerAction::Create { trigger, .. } = &change.action else {
+            let owns = self.owns(Some(&change.table), Kind::Table);
+            let is_renamed = matches!(change.action, TriggerAction::Rename(_));
+            let kind = if is_renamed { "table" } else { "relation" };
+            return owns.map_err(|_| no_owner(kind, &change.table.1));
+        };
+        self.may(&change.table, Right::Trigger)?;
+        let execute = Right::Execute as u16;
+        match self.catalog.routine(trigger.function) {
+            Some(it) if self.catalog.rights_of(self.role, &it.granted_access(), execute) == 0 => {
+                Err(denied("function", &it.name))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn may_drop(&self, name: &TableName, kind: Kind) -> Result<()> {

@@ -30,6 +30,8 @@ impl SchemaChange {
             Self::Grant(change) => change.write(catalog, out),
             Self::Enumeration(change) => change.write(catalog, out),
             Self::Database(change) => change.write(catalog, out),
+            Self::Routine(change) => change.write(catalog, out),
+            Self::Trigger(change) => change.write(out),
             Self::CreateTable(create) => create.write(catalog, out),
             Self::CreateSequence(create) => create.write(out),
             Self::AlterSequence(alter) => {
@@ -349,7 +351,7 @@ impl Action {
         Ok(())
     }
 
-    /// Writes an action on an existing constraint, or on a hint.
+    /// Writes an action on an existing constraint, a trigger or a hint.
     fn write_constraint(&self, out: &mut Out<'_>) -> Written {
         match self {
             Self::DropConstraint { name, if_exists, cascades } => {
@@ -357,6 +359,9 @@ impl Action {
             }
             Self::UseIndex { index, name, is_primary } => {
                 out.encode(("use_index", index, name, is_primary))?;
+            }
+            Self::SetFiring { name, firing, .. } => {
+                out.encode(("set_firing", name, firing.letter()))?;
             }
             Self::Invalidate(table, key) => drop(out.encode(("invalidate", table, key))?),
             Self::SetHint(on, name, value) => {

@@ -9,7 +9,8 @@ use phantom_query::catalog::system::{self, STATS};
 use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
-    Securable, SequenceBounds, UserRoutine, is_temporary, with_type_names,
+    Securable, SequenceBounds, UserRoutine, is_temporary, quoted, with_routine_names,
+    with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
@@ -20,9 +21,17 @@ pub fn catalog_view(catalog: Arc<CatalogSnapshot>) -> CatalogView {
     CatalogView::of(Arc::new(SystemCatalog(catalog)))
 }
 
-/// Returns a stored expression with the names of its types and labels in place of their numbers.
+/// Returns a stored expression with the names of its routines, types and labels in place of their numbers.
 pub(super) fn with_names(catalog: &CatalogSnapshot, text: &str) -> String {
-    with_type_names(text, &SystemCatalog(catalog), &|ty| Some(catalog.type_name(ty)))
+    let text = with_routine_names(text, &|oid| routine_name(catalog, oid));
+    with_type_names(&text, &SystemCatalog(catalog), &|ty| Some(catalog.type_name(ty)))
+}
+
+/// A routine's name, qualified unless it is in `public`.
+pub(crate) fn routine_name(catalog: &CatalogSnapshot, oid: u32) -> Option<String> {
+    let routine = catalog.routine(oid)?;
+    let (schema, name) = (quoted(&routine.schema), quoted(&routine.name));
+    Some(if schema == "public" { name } else { format!("{schema}.{name}") })
 }
 
 impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatalog<C> {

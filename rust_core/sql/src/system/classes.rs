@@ -207,7 +207,7 @@ impl ShownIndex<'_> {
 }
 
 fn has_triggers(table: &Table) -> bool {
-    !(table.foreign_keys.is_empty() && table.referenced_by.is_empty())
+    !(table.triggers.is_empty() && table.foreign_keys.is_empty() && table.referenced_by.is_empty())
 }
 
 /// The unique index on the columns that a foreign key references.

@@ -1,9 +1,9 @@
-//! System catalogs of schemas, databases, roles, access methods and languages.
+//! System catalogs of schemas, databases, roles and access methods.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::{
-    AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, SCHEMAS as NAMESPACES, TYPES,
+    AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, ROUTINES, SCHEMAS as NAMESPACES, TYPES,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Membership, Role};
@@ -28,7 +28,10 @@ pub fn pg_description(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
         .filter_map(|(oid, name)| Some(((NAMESPACES, oid), 0, comment_of_schema(catalog, name)?)));
     let types =
         catalog.enumerations().filter_map(|of| Some(((TYPES, of.oid), 0, of.comment.as_deref()?)));
-    for ((class, oid), column, text) in comments.chain(schemas).chain(types) {
+    let routines = catalog
+        .all_routines()
+        .filter_map(|it| Some(((ROUTINES, it.oid), 0, it.comment.as_deref()?)));
+    for ((class, oid), column, text) in comments.chain(schemas).chain(types).chain(routines) {
         rows.add(&[
             ("objoid", oid.into()),
             ("classoid", class.into()),
@@ -220,11 +223,6 @@ pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("amtype", kind.into()),
         ])
     })
-}
-
-/// Functions are all built in.
-pub fn pg_language(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    rows.add(&[("oid", 12.into()), ("lanname", "internal".into())])
 }
 
 pub fn pg_tablespace(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

@@ -24,7 +24,7 @@ fn letter(volatility: Volatility) -> Cell<'static> {
     })
 }
 
-pub fn pg_proc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     // Our own procedures implement syntax for which PostgreSQL has no functions, so they are
     // omitted.
     for row in PROCEDURES.iter().filter(|row| row.oid < FIRST_OF_OURS) {
@@ -62,7 +62,8 @@ pub fn pg_proc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("prosrc", "aggregate_dummy".into()),
         ])?;
     }
-    SET_PROCEDURES.iter().try_for_each(|row| returning_rows(row, rows))
+    SET_PROCEDURES.iter().try_for_each(|row| returning_rows(row, rows))?;
+    catalog.all_routines().try_for_each(|it| super::routines::add_routine(catalog, it, rows))
 }
 
 fn returning_rows(row: &SetProcedure, rows: &mut Rows) -> Result<()> {

@@ -7,6 +7,7 @@
 //! statistics  pg_stats                           information  information_schema
 //! extensions  installed and available ones       live         sessions, locks, replicas, shards
 //! hints       storage parameters                 usage        pg_stat_user_tables and the like
+//! routines    functions and procedures of users  triggers     triggers
 //! ```
 //!
 //! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
@@ -25,10 +26,12 @@ mod hints;
 mod information;
 
 mod live;
+mod routines;
 mod sequences;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod triggers;
 mod types;
 mod usage;
 
@@ -79,7 +82,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_index", classes::pg_index),
     ("pg_indexes", classes::pg_indexes),
     ("pg_init_privs", cluster::pg_init_privs),
-    ("pg_language", cluster::pg_language),
+    ("pg_language", routines::pg_language),
     ("pg_namespace", cluster::pg_namespace),
     ("pg_opclass", types::pg_opclass),
     ("pg_operator", functions::pg_operator),
@@ -96,6 +99,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_stats", pg_stats),
     ("pg_tables", classes::pg_tables),
     ("pg_tablespace", cluster::pg_tablespace),
+    ("pg_trigger", triggers::pg_trigger),
     ("pg_type", types::pg_type),
     ("pg_user", cluster::pg_user),
     ("pg_views", classes::pg_views),
@@ -105,13 +109,17 @@ const MAKERS: &[(&str, Maker)] = &[
     ("constraint_column_usage", information::constraint_column_usage),
     ("information_schema_catalog_name", information::information_schema_catalog_name),
     ("key_column_usage", information::key_column_usage),
+    ("parameters", routines::parameters),
     ("referential_constraints", information::referential_constraints),
     ("role_table_grants", information::table_privileges),
+    ("routines", routines::routines),
     ("schemata", information::schemata),
     ("sequences", sequences::sequences_of_schema),
     ("table_constraints", information::table_constraints),
     ("table_privileges", information::table_privileges),
     ("tables", information::tables),
+    ("triggered_update_columns", triggers::triggered_update_columns),
+    ("triggers", triggers::triggers),
     ("views", information::views),
 ];
 
@@ -154,6 +162,9 @@ pub fn comment(
     if let Some(of) = catalog.enumeration_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
         return of.comment.clone().filter(|_| column == 0);
     }
+    if let Some(routine) = catalog.routine(oid).filter(|_| is_meant(numbers::ROUTINES)) {
+        return routine.comment.clone().filter(|_| column == 0);
+    }
     let mut schemas = catalog.schemas().filter(|_| column == 0 && is_meant(numbers::SCHEMAS));
     if let Some((_, schema)) = schemas.find(|(known, _)| *known == oid) {
         return cluster::comment_of_schema(catalog, schema).map(str::to_owned);
@@ -194,7 +205,11 @@ pub fn definition(
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }
-        Definition::Routine(..) | Definition::Trigger { .. } => None,
+        Definition::Routine(oid, part) => routines::definition(catalog.routine(oid)?, part, names),
+        Definition::Trigger { oid, brief } => {
+            let (table, trigger) = catalog.trigger_by_oid(oid)?;
+            triggers::definition((table, trigger), brief, names)
+        }
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;
             index.qualifier = if names.hides_extension() { "public." } else { "" };

@@ -156,6 +156,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ])?;
         }
     }
+    super::routines::add_dependencies(catalog, rows)?;
     super::extensions::add_members(catalog, rows)
 }
 

@@ -12,6 +12,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
+use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
 use phantom_sql::system::Usage;
@@ -185,6 +186,12 @@ impl PgSession {
     ) -> Request {
         let goes_on = self.note_steps(&statement);
         let is_cleared = self.note_clearing(&statement);
+        if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
+            && let Some((table, are_enabled)) = alter.switched_keys()
+        {
+            // The binder has checked the role, and a failure of the statement restores the settings.
+            drop(self.change_settings(|settings| settings.switch_triggers(table, are_enabled)));
+        }
         let is_write = statement.is_write();
         // A write's idempotency key commits together with the write.
         let has_key = is_write && self.settings.idempotency_key().is_some();

@@ -135,7 +135,7 @@ pub fn schema_put(object: &Object) -> RowPut {
     put(relation, number_key(object.oid()), Some(value.clone()), Expected::Row(Some(value)))
 }
 
-/// Locks for the schemas that gain an object, and for the types that tables start to use, with their schemas.
+/// Locks for the schemas that gain an object, and for the types and routines that objects start to use, with their schemas.
 /// They keep those from being dropped until the transaction ends.
 ///
 /// # Errors
@@ -157,15 +157,14 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
         if old.as_ref().and_then(Object::schema) != object.schema() {
             held.extend(object.schema().and_then(of_schema));
         }
-        let types = |object: &Object| object.table().map(Table::enumerations).unwrap_or_default();
-        let before = old.as_ref().map(types).unwrap_or_default();
-        for new in types(object).difference(&before) {
-            let Some(found) = catalog.enumeration_by_oid(*new) else {
-                let message = "a type that the statement names does not exist any more";
+        let before = old.as_ref().map(dependencies).unwrap_or_default();
+        for new in dependencies(object).difference(&before) {
+            let Some(found) = catalog.object_by_oid(*new) else {
+                let message = "a type or function that the statement names does not exist any more";
                 return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
             };
             held.insert(*new);
-            held.extend(of_schema(&found.schema));
+            held.extend(found.schema().and_then(of_schema));
         }
     }
     let is_written = |oid: &u32| objects.iter().any(|(written, _)| written == oid);
@@ -174,6 +173,15 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
         Some(RowPut { relation, key, value: None, expected: Expected::Held(value?) })
     });
     Ok(held.collect())
+}
+
+/// The OIDs of the types, row types and routines that an object uses.
+fn dependencies(object: &Object) -> Set<u32> {
+    match object {
+        Object::Table(table) => table.enumerations().into_iter().chain(table.routines()).collect(),
+        Object::Routine(routine) => routine.dependencies(),
+        _ => Set::new(),
+    }
 }
 
 /// The value stored under an object's schema key.

@@ -8,8 +8,8 @@
 //! - The descriptors are written under locks, on the condition that the objects are unchanged. Otherwise the
 //!   statement starts again.
 //! - The client learns of the commit only after this node has applied the new catalog. Other nodes catch up
-//!   when they meet a name that they do not know. For a table with key prefixes, the control plane first waits
-//!   for them too.
+//!   when they meet a name that they do not know. For a routine, a trigger or a table with key prefixes, the
+//!   control plane first waits for them too.
 
 use minicbor::Encoder;
 use phantom_base::sync::Arc;
@@ -17,7 +17,7 @@ use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{
     CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
-    Role, Table,
+    Role, Routine, Table,
 };
 use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, ROUTINES, SEARCH,
@@ -204,7 +204,7 @@ impl Sessions {
             return self.fail_running(services, id, refused.to_client_error());
         }
         change.notices = notices;
-        session.has_changed_prefixes |= has_prefixes(&change.catalog, &objects);
+        session.has_changed_prefixes |= needs_barrier(&change.catalog, &objects);
         change.rules = new_rules(&change.catalog, &objects);
         session.new_indexes.extend(super::builds::new_indexes(&change.catalog, &objects));
         change.shard_puts = shard_puts(&change.catalog, &objects);
@@ -418,12 +418,15 @@ fn needs(objects: &OwnObjects) -> u64 {
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
 }
 
-/// Whether one of the objects is or was a table with key prefixes.
-fn has_prefixes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
+/// Whether one of the objects is or was a routine, or a table with key prefixes or triggers.
+fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
     objects.iter().any(|(oid, object)| {
         let (old, new) = (catalog.table_by_oid(*oid), object.as_ref().and_then(Object::table));
-        old.is_some_and(|it| !it.prefixes.is_empty())
-            || new.is_some_and(|it| !it.prefixes.is_empty())
+        let has_any = |it: &Table| !it.prefixes.is_empty() || !it.triggers.is_empty();
+        old.is_some_and(|it| has_any(it))
+            || new.is_some_and(has_any)
+            || catalog.routine(*oid).is_some()
+            || matches!(object, Some(Object::Routine(_)))
     })
 }
 
@@ -446,11 +449,11 @@ fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u
 }
 
 /// Encodes a schema change for the control plane: [change, [descriptor | null..], [descriptor..], [foreign
-/// key..], schema | null].
+/// key..], schema | null, [[routine, its signature]..]].
 ///
 /// The first list has, for each name, the table that has the name or whose index has it. The second has the
 /// tables that foreign keys connect to those, and the types that move. Then follow the new foreign keys, and
-/// the temporary schema that the change creates.
+/// the temporary schema that the change creates, and the routines that it may reach.
 ///
 /// # Errors
 /// For foreign keys whose target does not exist.
@@ -466,7 +469,7 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     let names = change.names();
-    out.array(5).expect(WRITES);
+    out.array(6).expect(WRITES);
     change.write(catalog, &mut out).expect(WRITES);
     out.array(names.len() as u64).expect(WRITES);
     for (schema, name) in &names {
@@ -475,7 +478,9 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
         let of_types = || catalog.enumeration_named(schema, name);
         let of_types = || of_types().map(|it| Object::from(Enumeration::clone(it)).encode());
         let there = namespace.or_else(|| catalog.holder(schema, name).map(|it| it.encode()));
-        let there = there.or_else(of_types);
+        let routine = || catalog.routine_named(schema, name);
+        let routine = || routine().map(|it| Object::from(Routine::clone(it)).encode());
+        let there = there.or_else(of_types).or_else(routine);
         match there {
             Some(descriptor) => out.bytes(&descriptor).expect(WRITES),
             None => out.null().expect(WRITES),
@@ -487,6 +492,7 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
     let mut connected: Map<u32, &Table> =
         connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
     connected.extend(contents.iter().map(|table| (table.oid, *table)));
+    let routines = reached_routines(change, catalog, &mut connected);
     let types = change.types_inside(catalog);
     out.array((connected.len() + types.len()) as u64).expect(WRITES);
     for table in connected.values() {
@@ -503,7 +509,36 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
         Some(schema) => out.str(schema).expect(WRITES),
         None => out.null().expect(WRITES),
     };
+    out.array(routines.len() as u64).expect(WRITES);
+    for routine in routines {
+        let encoded = Object::from(Routine::clone(routine)).encode();
+        out.array(2).expect(WRITES).bytes(&encoded).expect(WRITES);
+        out.str(&routine.signature(catalog)).expect(WRITES);
+    }
     Ok(bytes)
+}
+
+/// The routines that a change names, and those that depend on its objects. Adds their callers to `tables`.
+fn reached_routines<'c>(
+    change: &SchemaChange,
+    catalog: &'c CatalogSnapshot,
+    tables: &mut Map<u32, &'c Table>,
+) -> Vec<&'c Arc<Routine>> {
+    if !catalog.has_routines() || !change.reaches_routines() {
+        return Vec::new();
+    }
+    let mut reached: Set<u32> = change.taken(catalog).iter().map(Object::oid).collect();
+    reached.extend(change.named_routines(catalog).iter().map(|it| it.oid));
+    reached.extend(change.types_inside(catalog).iter().map(|it| it.oid));
+    loop {
+        reached.extend(tables.keys());
+        let callers = phantom_sql::schema::callers(catalog, &mut reached);
+        if callers.is_empty() {
+            return reached.into_iter().filter_map(|oid| catalog.routine(oid)).collect();
+        }
+        let more = connected(catalog, callers.iter().map(|it| it.oid), &[]);
+        tables.extend(more.into_iter().map(|it| (it.oid, &**it)));
+    }
 }
 
 /// Like `encode`, for a change of roles: it names no tables, and carries the roles concerned.

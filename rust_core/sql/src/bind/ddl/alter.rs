@@ -31,7 +31,7 @@ pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
 }
 
 /// Whether a statement only enables or disables all triggers of a table, or those of users.
-pub(in crate::bind) fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool {
+fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool {
     use AlterTableType::{AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser};
     let switches = [AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser];
     alter.cmds.iter().all(|command| match inner(Some(command)) {
@@ -41,7 +41,13 @@ pub(in crate::bind) fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool 
 }
 
 impl Binder<'_> {
-    /// ENABLE and DISABLE TRIGGER. Only foreign keys have triggers, so USER changes nothing.
+    /// Whether a statement only switches triggers, and its table has none but those of foreign keys.
+    pub(in crate::bind) fn switches_only_keys(&self, alter: &protobuf::AlterTableStmt) -> bool {
+        let table = || self.look_up(alter.relation.as_ref()?).ok();
+        is_of_triggers(alter) && table().is_none_or(|table| table.triggers.is_empty())
+    }
+
+    /// ENABLE and DISABLE TRIGGER of such a table, which changes only the session.
     pub(in crate::bind) fn switch_triggers(
         &mut self,
         alter: &protobuf::AlterTableStmt,
@@ -166,6 +172,9 @@ impl Binder<'_> {
         checks: &mut Vec<protobuf::Constraint>,
     ) -> Result<Vec<Action>> {
         use AlterTableType as At;
+        if let Some(firing) = super::trigger::firing_of(command.subtype()) {
+            return Ok(vec![self.set_firing(command, firing, table)?]);
+        }
         match (command.subtype(), inner(command.def.as_deref())) {
             (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
                 self.add_column(definition, command.missing_ok, table, checks)

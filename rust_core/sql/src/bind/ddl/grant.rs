@@ -3,9 +3,10 @@
 
 use pg_query::protobuf::{self, DropBehavior, GrantTargetType, ObjectType, RoleSpecType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::Database;
+use phantom_query::catalog::{Database, Routine};
 use phantom_types::Right;
 
+use super::routine::{Consulted, RoutineKind};
 use crate::bind::{Binder, Node, inner, string_of, words};
 use crate::schema::{GrantChange, Granted, SchemaChange, TableName};
 use crate::statement::Body;
@@ -18,7 +19,12 @@ impl Binder<'_> {
             ObjectType::ObjectSequence => Granted::Sequences,
             ObjectType::ObjectSchema => Granted::Schemas,
             ObjectType::ObjectDatabase => Granted::Databases,
-            other => return Err(Error::unsupported(format!("{verb} ON {}", words::object(other)))),
+            other => match RoutineKind::of(other) {
+                Some(kind) => Granted::Routines(kind.is_procedure()),
+                None => {
+                    return Err(Error::unsupported(format!("{verb} ON {}", words::object(other))));
+                }
+            },
         };
         if grant.grantor.is_some() {
             return Err(Error::unsupported("GRANTED BY"));
@@ -30,7 +36,13 @@ impl Binder<'_> {
             names = GrantChange::all_of(self.context.catalog, to, &all_in);
         } else {
             for object in &grant.objects {
-                names.push(self.granted_name(object, to)?);
+                names.push(match (inner(Some(object)), RoutineKind::of(grant.objtype())) {
+                    (Some(Node::ObjectWithArgs(name)), Some(kind)) => {
+                        let routine = self.existing_routine(name, kind, &mut Consulted::new())?;
+                        (Routine::names_of(&routine.schema), routine.unique_name())
+                    }
+                    _ => self.granted_name(object, to)?,
+                });
             }
         }
         let rights = granted_rights(&grant.privileges, to)?;
@@ -103,6 +115,9 @@ fn granted_rights(named: &[protobuf::Node], to: Granted) -> Result<u16> {
             Granted::Sequences => (Right::OF_SEQUENCES, "sequence"),
             Granted::Schemas => (Right::OF_SCHEMAS, "schema"),
             Granted::Databases => (Right::OF_DATABASES, "database"),
+            Granted::Routines(Some(false)) => (to.all(), "function"),
+            Granted::Routines(Some(true)) => (to.all(), "procedure"),
+            Granted::Routines(None) => (to.all(), "routine"),
         };
         if all & found as u16 == 0 {
             let message = format!("invalid privilege type {} for {kind}", name.to_uppercase());

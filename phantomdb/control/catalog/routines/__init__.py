@@ -1,0 +1,1 @@
+"""Functions, procedures and triggers: their descriptors, changes and dependents."""

@@ -1,0 +1,172 @@
+"""Extends a schema change to the routines that it reaches, and to their callers.
+
+A routine depends on its schema and on the types in its signature. Triggers, stored expressions and
+views depend on the routines that they call. As in PostgreSQL, a body depends on nothing.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from phantomdb.base.errors import Remark
+from phantomdb.control.catalog.decisions import Cascaded, Decision, DependentObjectsExist, cascaded
+from phantomdb.control.catalog.descriptors import Descriptor, Table
+from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
+from phantomdb.control.catalog.foreign_keys import CASCADE_HINT, MANY, Draft, shown
+from phantomdb.control.catalog.routines.descriptor import Routine, named_in
+from phantomdb.control.catalog.routines.triggers import described, without_triggers
+from phantomdb.control.catalog.temporary import Decidable
+
+
+class _Cascade:
+    """Drops the dependents of dropped objects. Its methods yield each with its cause."""
+
+    def __init__(
+        self, routines: Sequence[Routine], tables: Sequence[Table], *, cascades: bool
+    ) -> None:
+        self.draft = Draft(tables)
+        self.left = {it.oid: it for it in routines}
+        self._tables = sorted(tables, key=lambda table: table.oid)
+        self._cascades = cascades
+
+    def of_schema(self, name: str) -> Iterator[tuple[str, str]]:
+        for routine in list(self.left.values()):
+            if routine.schema == name:
+                yield from self._drop(routine, f"schema {name}")
+
+    def of_object(self, oid: int, description: str) -> Iterator[tuple[str, str]]:
+        for routine in list(self.left.values()):
+            if oid in routine.dependencies:
+                yield from self._drop(routine, description)
+
+    def _drop(self, routine: Routine, cause: str) -> Iterator[tuple[str, str]]:
+        if self.left.pop(routine.oid, None) is not None:
+            yield f"function {routine.signature}", cause
+            yield from self.of_routine(routine)
+
+    def of_routine(self, routine: Routine) -> Iterator[tuple[str, str]]:
+        description = f"function {routine.signature}"
+        views = [it for it in self._tables if it.view and self.draft.get(it.oid)]
+        for table in self._tables:
+            if routine.oid in table.routines:
+                yield from self._callers_in(table, routine.oid, description)
+        for view in views:
+            if self.draft.get(view.oid) is None:
+                yield from self.of_object(view.oid, f"type {shown(view)}")
+        yield from self.of_object(routine.oid, description)
+
+    def _callers_in(self, before: Table, oid: int, description: str) -> Iterator[tuple[str, str]]:
+        draft = self.draft
+        if before.view is not None:
+            yield from drop_views(draft, self._tables, [(before, description)])
+            return
+        for at, column in enumerate(before.columns):
+            if column.generated and oid in named_in(column.generated.text):
+                of = (at, description)
+                yield from drop_column(draft, self._tables, before, of, cascades=self._cascades)
+        yield from drop_expressions(draft, before, f'pg_proc."{oid}"', description)
+        table = draft.get(before.oid)
+        if table is not None and (gone := [it for it in table.triggers if it.function == oid]):
+            for trigger in sorted(gone, key=lambda it: it.oid):
+                yield described(trigger, table), description
+            draft.put(without_triggers(table, gone))
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The objects that a DROP names, in the words of its error, and whether it has CASCADE."""
+
+    description: str
+    cascades: bool
+
+
+@dataclass(frozen=True, slots=True)
+class WithRoutines:
+    """Wraps a change that may drop routines, or objects that routines depend on.
+
+    `forced` is the same change with CASCADE. `subject` is `None` if dependents go without a notice.
+    `related` and `routines` have all that the drop can reach.
+    """
+
+    change: Decidable
+    forced: Decidable
+    subject: Subject | None
+    related: tuple[Table, ...]
+    routines: tuple[Routine, ...]
+    #: The schemas that it drops or empties.
+    schemas: tuple[str, ...] = ()
+    #: The OIDs and names of the types that it drops.
+    types: tuple[tuple[int, str], ...] = ()
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs that the wrapped change needs."""
+        return self.change.oids_needed
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `DependentObjectsExist`, or as the change does."""
+        subject, refusal = self.subject, None
+        try:
+            decision = self.change.decide(numbers)
+        except DependentObjectsExist as error:
+            decision, refusal = self.forced.decide(numbers), error
+        objects, lost = self._extended(decision.objects)
+        if subject is not None and not subject.cascades and (lost or refusal):
+            them = "them" if subject.description == MANY else "it"
+            lines = [refusal.detail] if refusal else []
+            lines += [f"{gone} depends on {cause}" for gone, cause in lost]
+            message = f"cannot drop {subject.description} because other objects depend on {them}"
+            raise DependentObjectsExist(message, detail="\n".join(lines), hint=CASCADE_HINT)
+        names = [gone for gone, _ in lost] if subject else []
+        return Decision(objects, _with_cascaded(decision.remarks, names))
+
+    def _extended(
+        self, objects: dict[int, Descriptor | None]
+    ) -> tuple[dict[int, Descriptor | None], list[tuple[str, str]]]:
+        """Return `objects` with the dependents dropped, and each dependent with its cause."""
+        gone = {oid for oid, it in objects.items() if it is None}
+        now = (objects.get(it.oid, it) for it in self.related)
+        cascade = _Cascade(
+            [it for it in self.routines if it.oid not in gone],
+            [it for it in now if isinstance(it, Table)],
+            cascades=self.subject is None or self.subject.cascades,
+        )
+        types = [*self.types, *((it.oid, shown(it)) for it in self.related if it.oid in gone)]
+        lost = [it for name in self.schemas for it in cascade.of_schema(name)]
+        lost += [it for oid, name in types for it in cascade.of_object(oid, f"type {name}")]
+        lost += [it for of in self.routines if of.oid in gone for it in cascade.of_routine(of)]
+        objects = objects | {it.oid: None for it in self.routines if it.oid not in cascade.left}
+        versions = {it.oid: it.version + 1 for it in self.related}
+        for oid, table in cascade.draft.decision().objects.items():
+            objects[oid] = table and replace(table, version=versions[oid])
+        return objects, lost
+
+
+def _with_cascaded(remarks: Sequence[Remark], names: Sequence[str]) -> tuple[Remark, ...]:
+    """Add objects to the notice that lists those dropped by CASCADE."""
+    if not names:
+        return tuple(remarks)
+    earlier = [name for it in remarks if isinstance(it, Cascaded) for name in it.dropped]
+    others = (it for it in remarks if not isinstance(it, Cascaded))
+    return (*others, *cascaded([*earlier, *names]))
+
+
+@dataclass(frozen=True, slots=True)
+class WithMovedRoutines:
+    """Wraps ALTER SCHEMA .. RENAME, and moves the routines of the schema `old` to `new`."""
+
+    change: Decidable
+    old: str
+    new: str
+    routines: tuple[Routine, ...]
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs that the wrapped change needs."""
+        return self.change.oids_needed
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises as the wrapped change does."""
+        decision = self.change.decide(numbers)
+        inside = (it for it in self.routines if it.schema == self.old)
+        moved = {it.oid: replace(it, version=it.version + 1, schema=self.new) for it in inside}
+        return replace(decision, objects={**decision.objects, **moved})

@@ -1,0 +1,173 @@
+"""The descriptors of routines and triggers.
+
+`routine.rs` and `trigger.rs` in `rust_core/query/src/catalog` read the same bytes.
+"""
+
+import re
+from collections.abc import Sequence
+from dataclasses import astuple, dataclass, field
+from typing import Any, NamedTuple
+
+import cbor2
+
+from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
+
+#: The kind of a routine's descriptor.
+ROUTINE = 11
+#: The OIDs of pseudo-types.
+RECORD, VOID, TRIGGER = 2249, 2278, 2279
+
+#: Matches a quoted string, a routine or type that is named by its OID, or a quoted name.
+_NAMED = re.compile(r"""'[^']*'|(pg_proc|pg_type)\."(\d+)"|"[^"]*\"""")
+
+
+def named_in(text: str, catalog: str = "pg_proc") -> frozenset[int]:
+    """Return the OIDs of the routines, or the types, that a stored expression names."""
+    if catalog not in text:
+        return frozenset()
+    return frozenset(int(oid) for of, oid in _NAMED.findall(text) if of == catalog)
+
+
+class Declared(NamedTuple):
+    """The type of a parameter or result. A row type has the OID of its relation."""
+
+    oid: int
+    is_row: bool = False
+
+
+class Parameter(NamedTuple):
+    """A parameter. Its mode is a letter of `pg_proc.proargmodes`."""
+
+    name: str | None
+    mode: str
+    declared: Declared
+    default: str | None = None
+
+    @property
+    def is_input(self) -> bool:
+        """Whether a call supplies a value."""
+        return self.mode in "ibv"
+
+    @property
+    def is_output(self) -> bool:
+        """Whether it is a part of the result."""
+        return self.mode in "obt"
+
+
+class Hints(NamedTuple):
+    """The attributes that are stored and shown, but change nothing."""
+
+    is_leakproof: bool = False
+    parallel: str | None = None
+    cost: str | None = None
+    rows: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Routine:
+    """A function or a procedure."""
+
+    oid: int
+    version: int
+    schema: str
+    name: str
+    is_procedure: bool = False
+    language: str = "sql"
+    parameters: tuple[Parameter, ...] = ()
+    result: Declared = field(default=Declared(VOID))
+    returns_set: bool = False
+    #: A letter of `pg_proc.provolatile`.
+    volatility: str = "v"
+    is_strict: bool = False
+    is_security_definer: bool = False
+    settings: tuple[tuple[str, str], ...] = ()
+    source: str = ""
+    #: The compiled body in PL/pgSQL.
+    program: str | None = None
+    access: Access = field(default_factory=lambda: Access(FIRST_ROLE))
+    comment: str | None = None
+    hints: Hints = field(default=Hints())
+    #: A body that was written as RETURN or BEGIN ATOMIC, in that form.
+    standard_body: str | None = None
+    #: The name with the input types, for messages. The core supplies it, and it is not stored.
+    signature: str = field(default="", compare=False)
+
+    @property
+    def kind(self) -> str:
+        """The SQL word for this kind of routine."""
+        return "procedure" if self.is_procedure else "function"
+
+    @property
+    def inputs(self) -> list[Parameter]:
+        """The parameters that a call supplies."""
+        return [it for it in self.parameters if it.is_input]
+
+    @property
+    def outputs(self) -> list[Parameter]:
+        """The parameters that form the result."""
+        return [it for it in self.parameters if it.is_output]
+
+    @property
+    def dependencies(self) -> frozenset[int]:
+        """The OIDs of the types in its signature, and of the objects that its defaults name."""
+        types = (it.declared.oid for it in self.parameters)
+        defaults = [it.default for it in self.parameters if it.default]
+        named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
+        return frozenset((*types, self.result.oid)).union(*named)
+
+    def encode(self) -> bytes:
+        """Return the descriptor as CBOR."""
+        head = [1, self.oid, self.version, 0, FIRST_SET, ROUTINE, self.schema, self.name]
+        signature = [self.is_procedure, self.language, self.parameters, self.result]
+        attributes = [self.returns_set, self.volatility, self.is_strict, self.is_security_definer]
+        body = [self.settings, self.source, self.program]
+        last = [self.access.write(), self.comment, self.hints, self.standard_body]
+        return cbor2.dumps([*head, *signature, *attributes, *body, *last])
+
+    @classmethod
+    def decode(cls, encoded: bytes, signature: str = "") -> "Routine":
+        """Decode a descriptor, ignoring fields that a newer release has appended."""
+        _, oid, version, _, _, _, *own = cbor2.loads(encoded)[:23]
+        fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*own, signature], strict=True))
+        fields["parameters"] = tuple(
+            Parameter(name, mode, Declared(*declared), default)
+            for name, mode, declared, default, *_ in fields["parameters"]
+        )
+        fields["result"], fields["hints"] = Declared(*fields["result"]), Hints(*fields["hints"])
+        fields["settings"] = tuple(map(tuple, fields["settings"]))
+        fields["access"] = Access.read(fields["access"])
+        return cls(oid, version, **fields)
+
+
+@dataclass(frozen=True, slots=True)
+class Trigger:
+    """A trigger. `type_bits` and `firing` are as `tgtype` and `tgenabled` in `pg_trigger`."""
+
+    oid: int
+    name: str
+    function: int
+    type_bits: int
+    #: The numbers of the columns of UPDATE OF.
+    columns: tuple[int, ...] = ()
+    arguments: tuple[str, ...] = ()
+    old_table: str | None = None
+    new_table: str | None = None
+    firing: str = "O"
+    #: WHEN, with all parentheses and without redundant ones.
+    when: tuple[str, str] | None = None
+
+    @property
+    def condition(self) -> str:
+        """The stored text of WHEN, or an empty one."""
+        return self.when[0] if self.when else ""
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Trigger":
+        """Decode the stored form."""
+        values: list[Any] = [tuple(it) if isinstance(it, list) else it for it in fields[:10]]
+        return cls(*values)
+
+    def fields(self) -> tuple[Any, ...]:
+        """Return the stored form."""
+        return astuple(self)

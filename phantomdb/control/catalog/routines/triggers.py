@@ -1,0 +1,100 @@
+"""CREATE, ALTER, DROP and COMMENT ON TRIGGER, and the triggers that depend on a column."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from phantomdb.control.catalog.decisions import Decision, DuplicateObject, UndefinedObject, skipped
+from phantomdb.control.catalog.descriptors import Comment, Table, columns_in
+from phantomdb.control.catalog.foreign_keys import shown
+from phantomdb.control.catalog.routines.descriptor import Trigger
+
+#: The OID of `pg_trigger`.
+_PG_TRIGGER = 2620
+
+
+def described(trigger: Trigger, table: Table) -> str:
+    """Return a trigger's name for messages."""
+    return f"trigger {trigger.name} on table {shown(table)}"
+
+
+def using_column(table: Table, at: int) -> list[Trigger]:
+    """Return the triggers whose UPDATE OF or WHEN names the column at index `at`."""
+    found = (it for it in table.triggers if at + 1 in (*it.columns, *columns_in(it.condition)))
+    return sorted(found, key=lambda it: it.oid)
+
+
+def without_triggers(table: Table, gone: Collection[Trigger]) -> Table:
+    """Return `table` without some triggers and their comments."""
+    oids = {trigger.oid for trigger in gone}
+    triggers = tuple(it for it in table.triggers if it.oid not in oids)
+    comments = tuple(it for it in table.comments if it.oid not in oids)
+    return replace(table, triggers=triggers, comments=comments)
+
+
+def _find(table: Table, name: str) -> Trigger | None:
+    return next((it for it in table.triggers if it.name == name), None)
+
+
+def _existing(table: Table, name: str) -> Trigger:
+    trigger = _find(table, name)
+    if trigger is None:
+        raise UndefinedObject(f'trigger "{name}" for table "{table.name}" does not exist')
+    return trigger
+
+
+def _with_trigger(table: Table, trigger: Trigger) -> Table:
+    """Return `table` with a new or changed trigger. Raises `DuplicateObject`."""
+    others = [it for it in table.triggers if it.oid != trigger.oid]
+    if any(it.name == trigger.name for it in others):
+        message = f'trigger "{trigger.name}" for relation "{table.name}" already exists'
+        raise DuplicateObject(message)
+    return replace(table, triggers=tuple(sorted([*others, trigger], key=lambda it: it.name)))
+
+
+def set_firing(table: Table, name: str | None, firing: str) -> tuple[Table, None]:
+    """Enable or disable the named trigger, or else all. Raises `UndefinedObject`."""
+    switched = table.triggers if name is None else [_existing(table, name)]
+    triggers = (replace(it, firing=firing) if it in switched else it for it in table.triggers)
+    return replace(table, triggers=tuple(triggers)), None
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeTrigger:
+    """A change of one trigger. `action` is as `rust_core/sql/src/schema/trigger.rs` writes it.
+
+    `table` is `None` only for DROP TRIGGER IF EXISTS.
+    """
+
+    name: str
+    action: Sequence[Any]
+    table: Table | None
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs needed: one for a new trigger."""
+        return int(self.action[0] == "create")
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the table's new descriptor. Raises `UndefinedObject`, `DuplicateObject`."""
+        table, (kind, notice, *_) = self.table, self.action
+        if table is None or (kind == "drop" and notice and _find(table, self.name) is None):
+            return Decision(remarks=(skipped(notice),))
+        changed = replace(self._changed(table, numbers), version=table.version + 1)
+        return Decision({table.oid: changed})
+
+    def _changed(self, table: Table, numbers: Sequence[int]) -> Table:
+        match self.action:
+            case "create", fields, replaces:
+                old = _find(table, self.name) if replaces else None
+                oid = numbers[0] if old is None else old.oid
+                return _with_trigger(table, replace(Trigger.read(fields), oid=oid))
+            case "rename", new:
+                return _with_trigger(table, replace(_existing(table, self.name), name=new))
+            case "comment", text:
+                oid = _existing(table, self.name).oid
+                others = (it for it in table.comments if it.oid != oid)
+                added = [Comment(_PG_TRIGGER, oid, 0, text)] if text else []
+                return replace(table, comments=(*others, *added))
+            case _:
+                return without_triggers(table, [_existing(table, self.name)])

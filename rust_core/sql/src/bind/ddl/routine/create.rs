@@ -1,0 +1,208 @@
+//! CREATE FUNCTION and CREATE PROCEDURE: the language and the body.
+
+use pg_query::DeparseOptions;
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, CreateFunctionStmt};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Access, Declared, Language, Routine, RoutineHints, Volatility};
+
+use super::options::{elements, value_of};
+use super::{Consulted, change, invalid};
+use crate::bind::ddl::default::text_of;
+use crate::bind::names::qualified;
+use crate::bind::{Binder, inner, strings_of};
+use crate::parse;
+use crate::schema::{RoutineAction, RoutineChange, TableName};
+use crate::statement::Body;
+
+/// The longest body. Every node keeps all bodies in memory.
+const BODY_BYTES_MAX: usize = 512 << 10;
+
+fn language_of(create: &CreateFunctionStmt) -> Result<Language> {
+    let named = elements(&create.options).find(|it| it.defname == "language").map(value_of);
+    let name = match (&named, &create.sql_body) {
+        (Some(name), _) => name.as_str(),
+        (None, Some(_)) => return Ok(Language::Sql),
+        (None, None) => return Err(invalid("no language specified")),
+    };
+    Language::named(name).ok_or_else(|| {
+        let error = if matches!(name, "c" | "internal") || name.starts_with("pl") {
+            Error::unsupported(format!("language \"{name}\""))
+        } else {
+            Error::new(sqlstate::UNDEFINED_OBJECT, format!("language \"{name}\" does not exist"))
+        };
+        error.with_hint("Routines can be written in sql and plpgsql.")
+    })
+}
+
+/// The statements in the nested lists of BEGIN ATOMIC.
+fn statements_of(node: &Node) -> Vec<&Node> {
+    match node {
+        Node::List(list) => {
+            list.items.iter().filter_map(|it| inner(Some(it))).flat_map(statements_of).collect()
+        }
+        statement => vec![statement],
+    }
+}
+
+/// A body that is written as RETURN or BEGIN ATOMIC: as plain statements, and in its own form.
+fn standard_body(body: &Node) -> Result<(String, String)> {
+    let (mut plain, mut own) = (Vec::new(), Vec::new());
+    for statement in statements_of(body) {
+        let (text, shown) = match statement {
+            Node::ReturnStmt(it) => {
+                let value = text_of(inner(it.returnval.as_deref()).expect("RETURN has a value"))?;
+                (format!("SELECT {value}"), format!("RETURN {value}"))
+            }
+            Node::SelectStmt(_)
+            | Node::InsertStmt(_)
+            | Node::UpdateStmt(_)
+            | Node::DeleteStmt(_) => {
+                let text = statement.deparse(DeparseOptions::default());
+                let text = text.map_err(|error| Error::internal(format!("a body: {error}")))?;
+                (text.clone(), text)
+            }
+            other => {
+                let what = crate::bind::words::statement(other);
+                let message = format!("{what} is not yet supported in unquoted SQL function body");
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+        };
+        plain.push(text);
+        own.push(shown);
+    }
+    if matches!(body, Node::ReturnStmt(_)) {
+        return Ok((plain.concat(), own.concat()));
+    }
+    let lines: Vec<String> = own.into_iter().map(|text| format!(" {text};\n")).collect();
+    Ok((plain.join(";\n"), format!("BEGIN ATOMIC\n{}END", lines.concat())))
+}
+
+/// The source of a body, and its own form if it is not a string.
+fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, Option<String>)> {
+    let quoted = elements(&create.options).find(|it| it.defname == "as");
+    match (quoted.and_then(|it| inner(it.arg.as_deref())), inner(create.sql_body.as_deref())) {
+        (Some(_), Some(_)) => Err(invalid("duplicate function body specified")),
+        (Some(Node::List(list)), None) => match *strings_of(&list.items) {
+            [source] => Ok((source.to_owned(), None)),
+            _ => Err(invalid(format!(
+                "only one AS item needed for language \"{}\"",
+                language.name()
+            ))),
+        },
+        (_, Some(_)) if language != Language::Sql => {
+            Err(invalid("inline SQL function body only valid for language SQL"))
+        }
+        (_, Some(body)) => standard_body(body).map(|(source, own)| (source, Some(own))),
+        (_, None) => Err(invalid("no function body specified")),
+    }
+}
+
+/// Checks that a routine's language can handle its pseudo-types.
+fn check_pseudo_types(routine: &Routine) -> Result<()> {
+    let is_sql = routine.language == Language::Sql;
+    if is_sql && routine.result == Declared::Trigger {
+        return Err(invalid("SQL functions cannot return type trigger"));
+    }
+    for parameter in routine.parameters.iter().filter(|it| !is_sql || it.mode.is_input()) {
+        let name = match parameter.declared {
+            Declared::Polymorphic(_) if routine.standard_body.is_some() => {
+                return Err(invalid(
+                    "SQL function with unquoted function body cannot have polymorphic arguments",
+                ));
+            }
+            Declared::Trigger => "trigger",
+            Declared::Void => "void",
+            Declared::Record if is_sql => "record",
+            _ => continue,
+        };
+        return Err(if is_sql {
+            invalid(format!("SQL functions cannot have arguments of type {name}"))
+        } else {
+            let message = format!("PL/pgSQL functions cannot accept type {name}");
+            Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+        });
+    }
+    Ok(())
+}
+
+impl Binder<'_> {
+    /// The schema and name of a routine that is created or moved.
+    pub(super) fn new_routine_name(&self, words: &[&str]) -> Result<TableName> {
+        let (schema, name) = qualified(words, self.database())?;
+        let range = protobuf::RangeVar {
+            schemaname: schema.unwrap_or_default().to_owned(),
+            relname: name.to_owned(),
+            location: -1,
+            ..protobuf::RangeVar::default()
+        };
+        Ok((self.creation_schema(&range)?, range.relname))
+    }
+
+    pub(super) fn create_routine(&mut self, create: &CreateFunctionStmt) -> Result<Body> {
+        let (schema, name) = self.new_routine_name(&strings_of(&create.funcname))?;
+        let options = self.routine_options(&create.options, create.is_procedure)?;
+        let (language, mut notices) = (language_of(create)?, Vec::new());
+        let parameters = self.routine_parameters(create, &mut notices)?;
+        let result = self.routine_result(create, &parameters, &mut notices)?;
+        let (source, standard_body) = body_of(create, language)?;
+        let routine = Box::new(Routine {
+            oid: 0,
+            version: 1,
+            schema,
+            name,
+            is_procedure: create.is_procedure,
+            language,
+            parameters,
+            result,
+            returns_set: create.return_type.as_ref().is_some_and(|it| it.setof),
+            volatility: Volatility::Volatile,
+            is_strict: false,
+            is_security_definer: false,
+            settings: Vec::new(),
+            source,
+            program: None,
+            access: Access::default(),
+            comment: None,
+            hints: RoutineHints::default(),
+            standard_body,
+        });
+        check_pseudo_types(&routine)?;
+        let checks_body = self.context.settings.show("check_function_bodies")? == "on";
+        let position = self.check_body(&routine, checks_body)?;
+        let overloads = self.context.catalog.routines(&routine.schema, &routine.name);
+        let overloads: Vec<_> = overloads.cloned().collect();
+        let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
+        let targets = same.cloned().collect();
+        let consulted: Consulted =
+            vec![((routine.schema.clone(), routine.name.clone()), overloads)];
+        let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
+        let replaces = create.replace;
+        let action = RoutineAction::Create { routine, options, replaces, checks_body, position };
+        Ok(change(RoutineChange { tag, targets, consulted, notices, action }))
+    }
+
+    /// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes
+    /// have changed its text.
+    fn check_body(&self, routine: &Routine, checks_syntax: bool) -> Result<u32> {
+        let source = &routine.source;
+        if source.len() > BODY_BYTES_MAX {
+            let message = format!("the body of a routine can have at most {BODY_BYTES_MAX} bytes");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        let is_quoted = |(at, _): &(usize, &str)| {
+            self.text.get(..*at).is_some_and(|before| before.ends_with(['$', '\'']))
+        };
+        let start = self.text.match_indices(source.as_str()).find(is_quoted);
+        let start = start.and_then(|(at, _)| i32::try_from(at).ok());
+        let position = parse::position_of(self.text, start.unwrap_or(-1));
+        if checks_syntax && routine.language == Language::Sql {
+            parse::parse(source).map_err(|error| {
+                let is_known = position != 0 && error.position != 0;
+                let outer = if is_known { position + error.position - 1 } else { 0 };
+                error.with_position(outer)
+            })?;
+        }
+        Ok(position)
+    }
+}

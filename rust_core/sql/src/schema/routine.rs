@@ -1,0 +1,167 @@
+//! CREATE, ALTER, DROP and COMMENT of functions and procedures, and the objects that a change
+//! reaches through routines.
+
+use phantom_base::Set;
+use phantom_base::sync::Arc;
+use phantom_query::catalog::{CatalogSnapshot, Routine, Table};
+
+use super::write::Out;
+use super::{Action, NamespaceChange, SchemaChange, TableName, Written};
+
+/// A change of routines.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoutineChange {
+    /// The command tag.
+    pub tag: &'static str,
+    /// The existing routines that it changes.
+    pub targets: Vec<Arc<Routine>>,
+    /// The qualified names that were looked up, each with its overloads at that time.
+    pub consulted: Vec<(TableName, Vec<Arc<Routine>>)>,
+    /// The notices of binding.
+    pub notices: Vec<String>,
+    /// The action.
+    pub action: RoutineAction,
+}
+
+/// An action on routines.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RoutineAction {
+    /// CREATE. The target is any routine with the same name and input types.
+    Create {
+        /// The routine, without its OID, its options and its compiled body.
+        routine: Box<Routine>,
+        /// Its options.
+        options: Vec<RoutineOption>,
+        /// OR REPLACE.
+        replaces: bool,
+        /// The setting `check_function_bodies`.
+        checks_body: bool,
+        /// The position of the body in the statement, for errors; 0 if it is not written verbatim.
+        position: u32,
+    },
+    /// ALTER with options.
+    Alter(Vec<RoutineOption>),
+    /// RENAME TO or SET SCHEMA: the new schema and name.
+    Move(TableName),
+    /// OWNER TO.
+    SetOwner(String),
+    /// COMMENT ON; `None` removes the comment.
+    Comment(Option<String>),
+    /// DROP.
+    Drop {
+        /// CASCADE.
+        cascades: bool,
+    },
+}
+
+/// An option of CREATE or ALTER.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RoutineOption {
+    /// An attribute, under the grammar's name for it, and its value as text.
+    Attribute(String, String),
+    /// SET, or RESET if there is no value.
+    Set(String, Option<String>),
+    /// RESET ALL.
+    ResetAll,
+}
+
+fn write_options(options: &[RoutineOption], out: &mut Out<'_>) -> Written {
+    out.array(options.len() as u64)?;
+    for option in options {
+        match option {
+            RoutineOption::Attribute(name, value) => out.encode((name, value))?,
+            RoutineOption::Set(name, value) => out.encode(("set", name, value))?,
+            RoutineOption::ResetAll => out.encode(("reset_all",))?,
+        };
+    }
+    Ok(())
+}
+
+impl RoutineChange {
+    /// Whether its names still mean the same routines.
+    pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        let mut consulted = self.consulted.iter();
+        consulted.all(|((schema, name), then)| catalog.routines(schema, name).eq(then))
+    }
+
+    /// The schema that gains a routine.
+    pub(super) fn new_schema(&self) -> Option<&str> {
+        match &self.action {
+            RoutineAction::Create { routine, .. } => Some(&routine.schema),
+            RoutineAction::Move((schema, _)) => Some(schema),
+            _ => None,
+        }
+    }
+
+    /// Writes [`routine`, [target OID..], [notice..], action, its fields..].
+    pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
+        let targets: Vec<u32> = self.targets.iter().map(|it| it.oid).collect();
+        out.array(4)?.str("routine")?.encode(targets)?.encode(&self.notices)?;
+        match &self.action {
+            RoutineAction::Create { routine, options, replaces, checks_body, position } => {
+                let encoded = phantom_query::catalog::Object::from((**routine).clone()).encode();
+                out.array(6)?.str("create")?.bytes(&encoded)?;
+                write_options(options, out)?;
+                out.bool(*replaces)?.bool(*checks_body)?.u32(*position)?;
+            }
+            RoutineAction::Alter(options) => write_options(options, out.array(2)?.str("alter")?)?,
+            RoutineAction::Move((schema, name)) => {
+                let target = self.targets.first().expect("ALTER names one");
+                let moved = Routine { name: name.clone(), ..Routine::clone(target) };
+                let holder =
+                    catalog.routine_named(&Routine::names_of(schema), &moved.unique_name());
+                let types: Vec<String> =
+                    moved.inputs().map(|it| it.declared.name(catalog)).collect();
+                out.encode(("move", schema, name, holder.map(|it| it.oid), types))?;
+            }
+            RoutineAction::SetOwner(owner) => {
+                out.encode(("own", catalog.role(owner).map_or(0, |role| role.oid)))?;
+            }
+            RoutineAction::Comment(text) => drop(out.encode(("comment", text))?),
+            RoutineAction::Drop { cascades } => drop(out.encode(("drop", cascades))?),
+        }
+        Ok(())
+    }
+}
+
+impl SchemaChange {
+    /// The routines that the change names, or that are in the schemas which it moves or empties.
+    pub fn named_routines<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Arc<Routine>> {
+        let schemas = match self {
+            Self::Routine(change) => {
+                return change.targets.iter().filter_map(|it| catalog.routine(it.oid)).collect();
+            }
+            Self::Namespace(NamespaceChange::Clear(name)) => std::slice::from_ref(name),
+            _ => self.moved_schemas(),
+        };
+        if schemas.is_empty() {
+            return Vec::new();
+        }
+        catalog.all_routines().filter(|it| schemas.contains(&it.schema)).collect()
+    }
+
+    /// Whether the change may drop or redefine something that a routine or its callers depend on.
+    pub fn reaches_routines(&self) -> bool {
+        match self {
+            Self::Routine(_) | Self::Drop(_) | Self::Namespace(NamespaceChange::Clear(_)) => true,
+            Self::AlterTable(alter) => alter.actions.iter().any(Action::is_drop),
+            _ => self.takes_first(),
+        }
+    }
+}
+
+/// Adds the routines that depend on `reached` to it, and returns the tables that call any of its
+/// routines and are not in it yet.
+pub fn callers<'c>(catalog: &'c CatalogSnapshot, reached: &mut Set<u32>) -> Vec<&'c Arc<Table>> {
+    loop {
+        let others = catalog.all_routines().filter(|it| !reached.contains(&it.oid));
+        let dependent = others.filter(|it| !it.dependencies().is_disjoint(reached));
+        let dependent: Vec<u32> = dependent.map(|it| it.oid).collect();
+        if dependent.is_empty() {
+            break;
+        }
+        reached.extend(dependent);
+    }
+    let others = catalog.tables().filter(|it| !reached.contains(&it.oid));
+    others.filter(|it| !it.routines().is_disjoint(reached)).collect()
+}

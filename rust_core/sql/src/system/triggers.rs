@@ -1,0 +1,149 @@
+//! Triggers in `pg_trigger` and `information_schema`, and their definitions.
+
+use std::fmt::Write as _;
+
+use phantom_base::Result;
+use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_query::catalog::{CatalogSnapshot, Table, Timing, Trigger};
+use phantom_types::{CatalogView, TEMPORARY, is_temporary, quoted};
+
+use super::catalog::{routine_name, with_names};
+use super::routines::literal;
+
+fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Trigger)> {
+    catalog.tables().flat_map(|table| table.triggers.iter().map(move |it| (&**table, it)))
+}
+
+pub fn pg_trigger(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for (table, trigger) in all(catalog) {
+        let arguments = trigger.arguments.iter().flat_map(|it| it.bytes().chain([0]));
+        let columns = trigger.columns.iter().filter_map(|at| i64::try_from(at + 1).ok());
+        rows.add(&[
+            ("oid", trigger.oid.into()),
+            ("tgrelid", table.oid.into()),
+            ("tgname", (&trigger.name).into()),
+            ("tgfoid", trigger.function.into()),
+            ("tgtype", u16::from(trigger.type_bits()).into()),
+            ("tgenabled", trigger.firing.letter().into()),
+            ("tgnargs", trigger.arguments.len().into()),
+            ("tgattr", Cell::Numbers(columns.collect())),
+            ("tgargs", Cell::Bytes(&arguments.collect::<Vec<u8>>())),
+            ("tgqual", trigger.condition(table).as_ref().into()),
+            ("tgoldtable", trigger.old_table.as_ref().into()),
+            ("tgnewtable", trigger.new_table.as_ref().into()),
+        ])?;
+    }
+    Ok(())
+}
+
+/// The keywords of a trigger's events.
+fn events(trigger: &Trigger) -> impl Iterator<Item = &'static str> + use<> {
+    let all = [
+        (trigger.on_insert, "INSERT"),
+        (trigger.on_delete, "DELETE"),
+        (trigger.on_update, "UPDATE"),
+        (trigger.on_truncate, "TRUNCATE"),
+    ];
+    all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word)
+}
+
+/// The keywords of a trigger's timing and level.
+fn kind(trigger: &Trigger) -> (&'static str, &'static str) {
+    let timing = if trigger.timing == Timing::Before { "BEFORE" } else { "AFTER" };
+    (timing, if trigger.is_for_each_row { "ROW" } else { "STATEMENT" })
+}
+
+fn updated_columns<'t>(table: &'t Table, trigger: &Trigger) -> Vec<&'t str> {
+    trigger.columns.iter().filter_map(|at| Some(&*table.columns.get(*at)?.name)).collect()
+}
+
+fn action(trigger: &Trigger, function: &str) -> String {
+    let arguments: Vec<String> = trigger.arguments.iter().map(|it| literal(it)).collect();
+    format!("EXECUTE FUNCTION {function}({})", arguments.join(", "))
+}
+
+/// The CREATE statement of a trigger. `brief` omits redundant parentheses, and a visible table's schema.
+pub(super) fn definition(
+    (table, trigger): (&Table, &Trigger),
+    brief: bool,
+    names: &CatalogView,
+) -> Option<String> {
+    let columns: Vec<String> = updated_columns(table, trigger).into_iter().map(quoted).collect();
+    let events = events(trigger).map(|event| match event {
+        "UPDATE" if !columns.is_empty() => format!("UPDATE OF {}", columns.join(", ")),
+        _ => event.to_owned(),
+    });
+    let (events, (timing, level)) = (events.collect::<Vec<_>>().join(" OR "), kind(trigger));
+    let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
+    let on = if brief {
+        names.relation_name(table.oid)?
+    } else {
+        format!("{}.{}", quoted(schema), quoted(&table.name))
+    };
+    let mut text = format!("CREATE TRIGGER {} {timing} {events} ON {on} ", quoted(&trigger.name));
+    if trigger.old_table.is_some() || trigger.new_table.is_some() {
+        text += "REFERENCING ";
+    }
+    for (word, name) in [("OLD", &trigger.old_table), ("NEW", &trigger.new_table)] {
+        text.extend(name.as_ref().map(|name| format!("{word} TABLE AS {} ", quoted(name))));
+    }
+    let _ = write!(text, "FOR EACH {level} ");
+    if let Some(when) = &trigger.when {
+        let _ = write!(text, "WHEN ({}) ", names.named(&when.text(table, brief)));
+    }
+    Some(text + &action(trigger, &names.user_routine_name(trigger.function)?))
+}
+
+fn identity<'a>(
+    catalog: &'a CatalogSnapshot,
+    table: &'a Table,
+    trigger: &'a Trigger,
+) -> Vec<(&'static str, Cell<'a>)> {
+    let database = &catalog.database().name;
+    vec![
+        ("trigger_catalog", database.into()),
+        ("trigger_schema", (&table.schema).into()),
+        ("trigger_name", (&trigger.name).into()),
+        ("event_object_catalog", database.into()),
+        ("event_object_schema", (&table.schema).into()),
+        ("event_object_table", (&table.name).into()),
+    ]
+}
+
+/// `information_schema.triggers`: a row for each event but TRUNCATE.
+pub fn triggers(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for (table, trigger) in all(catalog) {
+        let condition = trigger.condition(table).map(|text| with_names(catalog, &text));
+        let action = action(trigger, &routine_name(catalog, trigger.function).unwrap_or_default());
+        let (timing, level) = kind(trigger);
+        for event in events(trigger).filter(|event| *event != "TRUNCATE") {
+            let until = table.triggers.iter().filter(|it| it.name <= trigger.name);
+            let alike = until.filter(|it| kind(it) == (timing, level));
+            let order = alike.filter(|it| events(it).any(|own| own == event)).count();
+            let mut values = identity(catalog, table, trigger);
+            values.extend([
+                ("event_manipulation", event.into()),
+                ("action_order", order.into()),
+                ("action_condition", condition.as_ref().into()),
+                ("action_statement", (&action).into()),
+                ("action_orientation", level.into()),
+                ("action_timing", timing.into()),
+                ("action_reference_old_table", trigger.old_table.as_ref().into()),
+                ("action_reference_new_table", trigger.new_table.as_ref().into()),
+            ]);
+            rows.add(&values)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn triggered_update_columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for (table, trigger) in all(catalog) {
+        for column in updated_columns(table, trigger) {
+            let mut values = identity(catalog, table, trigger);
+            values.push(("event_object_column", column.into()));
+            rows.add(&values)?;
+        }
+    }
+    Ok(())
+}
