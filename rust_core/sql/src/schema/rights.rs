@@ -173,7 +173,9 @@ impl Asked<'_> {
                 _ => false,
             };
             if !is_exempt && !self.catalog.acts_for(self.role, routine.access.owner) {
-                return Err(no_owner(routine.kind(), &routine.name));
+                let qualified = format!("{}.{}", routine.schema, routine.name);
+                let name = change.qualified.iter().find(|it| **it == qualified);
+                return Err(no_owner(routine.kind(), name.unwrap_or(&routine.name)));
             }
             if let RoutineAction::SetOwner(owner) = &change.action {
                 self.may_give(&(routine.schema.clone(), routine.name.clone()), owner)?;

@@ -17,6 +17,8 @@ pub struct RoutineChange {
     pub targets: Vec<Arc<Routine>>,
     /// The qualified names that were looked up, each with its overloads at that time.
     pub consulted: Vec<(TableName, Vec<Arc<Routine>>)>,
+    /// The names that the statement writes with a schema, which errors repeat.
+    pub qualified: Vec<String>,
     /// The notices of binding.
     pub notices: Vec<String>,
     /// The action.

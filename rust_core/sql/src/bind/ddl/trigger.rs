@@ -181,8 +181,9 @@ impl Binder<'_> {
     }
 
     fn triggered(&self, range: Option<&protobuf::RangeVar>) -> Result<Arc<Table>> {
-        let table = self.look_up(range.expect("the grammar gives a table"));
-        table.map_err(|error| error.with_position(0))
+        let range = range.expect("the grammar gives a table");
+        let found = self.relation(&range.schemaname, &range.relname);
+        found.map_or_else(|| self.look_up(range), Ok).map_err(|error| error.with_position(0))
     }
 
     fn drop_trigger(&self, drop: &protobuf::DropStmt) -> Result<TriggerChange> {

@@ -66,8 +66,8 @@ pub(crate) const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
         Some(TypeId::BPCHAR_ARRAY) if typmod < 0 && !arguments[1].is_null() => {
             Some("bpchar[]".to_owned())
         }
-        Some(ty) => cx.format.names.type_name(ty, typmod),
-        None => cx.format.names.any_type_name(oid),
+        ty => ty.and_then(|ty| cx.format.names.type_name(ty, typmod)),
     };
+    let name = name.or_else(|| cx.format.names.any_type_name(oid));
     Ok(Datum::text(&name.unwrap_or_else(|| if oid == 0 { "-" } else { "???" }.to_owned())))
 });

@@ -179,7 +179,14 @@ impl Binder<'_> {
         let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
         let replaces = create.replace;
         let action = RoutineAction::Create { routine, options, replaces, checks_body, position };
-        Ok(change(RoutineChange { tag, targets, consulted, notices, action }))
+        Ok(change(RoutineChange {
+            tag,
+            targets,
+            consulted,
+            qualified: Vec::new(),
+            notices,
+            action,
+        }))
     }
 
     /// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes

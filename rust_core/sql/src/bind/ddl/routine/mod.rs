@@ -15,7 +15,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Routine;
 
 use crate::bind::temporary::refuse_moves;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{RoutineAction, RoutineChange, SchemaChange};
 use crate::statement::Body;
 pub(super) use lookup::{Consulted, RoutineKind};
@@ -50,7 +50,8 @@ impl Binder<'_> {
         let tag =
             if matches!(action, RoutineAction::Comment(_)) { "COMMENT" } else { kind.tags().0 };
         let (targets, notices) = (vec![routine], Vec::new());
-        Ok(Some(change(RoutineChange { tag, targets, consulted, notices, action })))
+        let qualified = vec![strings_of(&name.objname).join(".")];
+        Ok(Some(change(RoutineChange { tag, targets, consulted, qualified, notices, action })))
     }
 
     fn routine_action(&mut self, node: &Node, routine: &Routine) -> Result<RoutineAction> {
@@ -100,7 +101,16 @@ impl Binder<'_> {
         }
         let cascades = drop.behavior() == DropBehavior::DropCascade;
         let action = RoutineAction::Drop { cascades };
-        Ok(change(RoutineChange { tag: kind.tags().1, targets, consulted, notices, action }))
+        let names = drop.objects.iter().filter_map(|it| with_arguments(Some(it)));
+        let qualified = names.map(|name| strings_of(&name.objname).join(".")).collect();
+        Ok(change(RoutineChange {
+            tag: kind.tags().1,
+            targets,
+            consulted,
+            qualified,
+            notices,
+            action,
+        }))
     }
 }
 

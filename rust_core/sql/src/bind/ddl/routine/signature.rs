@@ -3,9 +3,9 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FunctionParameterMode, TypeName};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::shown;
+use phantom_query::bound::{ExprKind, shown};
 use phantom_query::catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::invalid;
 use crate::bind::ddl::check::parsed;
@@ -36,6 +36,11 @@ fn pseudo_type(name: &str) -> Option<Declared> {
         (_, Some(ty)) if ty.is_pseudo() && ty != TypeId::ANY => Some(Declared::Polymorphic(ty.0)),
         _ => None,
     }
+}
+
+/// Whether an expression is a cast of `ARRAY[..]`.
+fn is_constructor(node: &Node) -> bool {
+    matches!(node, Node::TypeCast(it) if matches!(inner(it.arg.as_deref()), Some(Node::AArrayExpr(_))))
 }
 
 fn mode_of(parameter: &protobuf::FunctionParameter) -> Mode {
@@ -211,7 +216,12 @@ impl Binder<'_> {
         }
         // The binder has replaced the role and the schema by their current values.
         let asks_session = std::mem::replace(&mut self.asks_session, asked);
-        let text = shown(&value, false, &|_| String::new());
+        let text = match &value.kind {
+            ExprKind::Const(Datum::Array(array)) if array.is_empty() && is_constructor(node) => {
+                format!("ARRAY[]::{}", value.ty.format(NO_TYPMOD))
+            }
+            _ => shown(&value, false, &|_| String::new()),
+        };
         let is_readable = parsed(&text).and_then(|again| self.over_row(&again, DEFAULTS)).is_ok();
         if is_readable && !asks_session { Ok(text) } else { text_of(node) }
     }
