@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 import cbor2
 
 from phantomdb.base.errors import Remark
-from phantomdb.control.catalog import enumerations, namespaces
+from phantomdb.control.catalog import domains, enumerations, namespaces
 from phantomdb.control.catalog.alter import AlterTable, Truncate
 from phantomdb.control.catalog.alter.rules import check_documents
 from phantomdb.control.catalog.decisions import (
@@ -279,6 +279,8 @@ Change = (
     | databases.DatabaseChange
     | grants.GrantRights
     | enumerations.CreateType
+    | domains.CreateOfColumns
+    | domains.AlterDomain
     | enumerations.AlterType
     | enumerations.DropTypes
     | distribution.Distribute
@@ -357,7 +359,8 @@ def _decode(encoded: list[Any]) -> Change:
     related = tuple(it for it in connected if isinstance(it, Table))
     types = tuple(it for it in connected if isinstance(it, Enumeration))
     other = (
-        enumerations.decode(kind, fields, found, related)
+        enumerations.decode(kind, fields, found, related, types)
+        or domains.decode(kind, fields, found, related)
         or namespaces.decode(kind, fields, found, (related, types))
         or extension.decode(kind, fields, found)
     )

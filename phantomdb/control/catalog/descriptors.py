@@ -37,6 +37,11 @@ SEQUENCE = 2
 NAMESPACE = 3
 VIEW = 4
 ENUMERATION = 9
+DOMAIN = 12
+COMPOSITE = 13
+#: The high bits of the OIDs of domains and composite types.
+DOMAIN_BITS, COMPOSITE_BITS = 2 << 29, 3 << 29
+_TYPE_KINDS = {0: ENUMERATION, DOMAIN_BITS: DOMAIN, COMPOSITE_BITS: COMPOSITE}
 
 _KINDS = {"table": TABLE, "sequence": SEQUENCE, "view": VIEW}
 
@@ -79,6 +84,8 @@ class Column:
     is_dropped: bool = False
     #: The expression of a stored generated column.
     generated: Formula | None = None
+    #: The OID of its domain, whose base type is `type_oid`.
+    domain: int | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Column":
@@ -89,13 +96,14 @@ class Column:
         default = tuple(default) if isinstance(default, list) else default
         own = (collation, default, missing, is_dropped)
         generated = Formula(*fields[8][:2]) if fields[8:] and fields[8] else None
-        return cls(name, type_oid, typmod, not_null, *own, generated)
+        return cls(name, type_oid, typmod, not_null, *own, generated, *fields[9:10])
 
     def fields(self) -> list[Any]:
         """Return the stored form, without trailing fields that have their default value."""
         own: list[Any] = [self.collation, self.default, self.missing, self.is_dropped]
         own.append(self.generated and [self.generated.text, self.generated.shown])
-        for omitted in (None, False, None, None, "default"):
+        own.append(self.domain)
+        for omitted in (None, None, False, None, None, "default"):
             if own[-1] != omitted:
                 break
             own.pop()
@@ -636,7 +644,7 @@ class Label:
 
 @dataclass(frozen=True, slots=True)
 class Enumeration:
-    """An enumerated type: its OID is even, and that of its array type is the next one."""
+    """A user's type. Its OID is even and tells its kind, and that of its array type is the next."""
 
     oid: int
     version: int
@@ -645,6 +653,15 @@ class Enumeration:
     labels: tuple[Label, ...]
     comment: str | None = None
     access: Access = field(default_factory=lambda: Access(FIRST_ROLE))
+    #: The attributes of a composite type. A domain has one, with its base type and default.
+    columns: tuple[Column, ...] = ()
+    #: The constraints of a domain.
+    checks: tuple[Check, ...] = ()
+
+    @property
+    def kind(self) -> int:
+        """`ENUMERATION`, `DOMAIN` or `COMPOSITE`."""
+        return _TYPE_KINDS[self.oid & COMPOSITE_BITS]
 
     @property
     def stored_name(self) -> str:
@@ -657,16 +674,21 @@ class Enumeration:
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
-        head = [FORMAT, self.oid, self.version, 0, FIRST_SET, ENUMERATION, self.schema, self.name]
+        head = [FORMAT, self.oid, self.version, 0, FIRST_SET, self.kind, self.schema, self.name]
+        parts = [[it.fields() for it in self.columns], [it.fields() for it in self.checks]]
+        more = [] if self.kind == ENUMERATION else parts
         labels = [[label.oid, label.position, label.text] for label in self.labels]
-        return cbor2.dumps([*head, labels, self.comment, self.access.write()])
+        return cbor2.dumps([*head, labels, self.comment, self.access.write(), *more])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Enumeration":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, schema, name, labels, comment, access = cbor2.loads(encoded)[:11]
+        values = cbor2.loads(encoded)
+        _, oid, version, _, _, kind, schema, name, labels, comment, access = values[:11]
+        columns, checks = ((), ()) if kind == ENUMERATION else values[11:13]
+        parts = (tuple(map(Column.read, columns)), tuple(map(Check.read, checks)))
         read = tuple(Label(*label[:3]) for label in labels)
-        return cls(oid, version, schema, name, read, comment, Access.read(access))
+        return cls(oid, version, schema, name, read, comment, Access.read(access), *parts)
 
 
 #: Any catalog descriptor.
@@ -678,6 +700,6 @@ def decode_any(encoded: bytes) -> Table | Namespace | Enumeration | Routine:
     kind = cbor2.loads(encoded)[5]
     if kind == ROUTINE:
         return Routine.decode(encoded)
-    if kind == ENUMERATION:
+    if kind in _TYPE_KINDS.values():
         return Enumeration.decode(encoded)
     return Namespace.decode(encoded) if kind == NAMESPACE else Table.decode(encoded)

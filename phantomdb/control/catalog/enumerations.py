@@ -1,14 +1,14 @@
-"""CREATE, ALTER and DROP TYPE for enumerated types.
+"""CREATE TYPE .. AS ENUM, and ALTER and DROP of all types that users define.
 
 Rows store a label's position, which never changes and increases in label order. Positions leave
 gaps, and a new label takes the middle of one.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import LimitExceeded, PhantomError, Remark, UsageError
+from phantomdb.base.errors import LimitExceeded, NotSupported, PhantomError, Remark, UsageError
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -18,7 +18,7 @@ from phantomdb.control.catalog.decisions import (
     cascaded,
     skipped,
 )
-from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Label, Table
+from phantomdb.control.catalog.descriptors import COMPOSITE, Descriptor, Enumeration, Label, Table
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
@@ -28,6 +28,7 @@ from phantomdb.control.catalog.foreign_keys import (
     without_keys,
 )
 from phantomdb.control.catalog.routines import triggers
+from phantomdb.control.catalog.routines.descriptor import named_in
 from phantomdb.control.catalog.views import dependent_views, views_using_column
 
 #: Positions are below this.
@@ -66,7 +67,7 @@ def _undefined(name: str) -> UndefinedObject:
     return UndefinedObject(f'type "{name}" does not exist')
 
 
-def _check_name_free(name: str, taken: Iterable[Descriptor | None]) -> None:
+def check_name_free(name: str, taken: Iterable[Descriptor | None]) -> None:
     """Refuse a name that a type or a table has, since a table's row type shares its name."""
     for it in taken:
         is_type = isinstance(it, Enumeration)
@@ -93,7 +94,7 @@ class CreateType:
 
         Raises `DuplicateObject`, `DuplicateLabel`, `TooManyLabels`.
         """
-        _check_name_free(self.name, self.taken)
+        check_name_free(self.name, self.taken)
         oid = numbers[0] + numbers[0] % 2
         assert oid + 1 in numbers[:3], "the array type has the next OID"
         for at, label in enumerate(self.labels):
@@ -105,6 +106,28 @@ class CreateType:
         positions = first_positions(len(self.labels))
         labels = map(Label, numbers[3:], positions, self.labels)
         return Decision({oid: Enumeration(oid, 1, self.schema, self.name, tuple(labels))})
+
+
+def parts_using(
+    types: Iterable[Enumeration], dropped: Collection[Enumeration], *, cascades: bool
+) -> Iterator[tuple[str, str]]:
+    """Yield the domains and attributes that use a dropped type, each with that type.
+
+    Raises `NotSupported` with CASCADE, since stored values would keep an attribute.
+    """
+    gone = {it.oid + at: f"type {shown(it)}{'[]' * at}" for it in dropped for at in (0, 1)}
+    for of in (it for it in types if it.oid not in gone):
+        for column in of.columns:
+            texts = [str(column.default), *(check.condition for check in of.checks)]
+            named = {column.type_oid}.union(*(named_in(text, "pg_type") for text in texts))
+            for oid in sorted(named & gone.keys()):
+                what = f"type {shown(of)}"
+                if of.kind == COMPOSITE:
+                    what = f"column {column.name} of composite {what}"
+                if cascades:
+                    message = f"a drop that cascades to {what} is not supported"
+                    raise NotSupported(message, hint=f"Drop type {shown(of)} first.")
+                yield what, gone[oid]
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +150,7 @@ class AlterType:
         changed = self.change(self.existing, numbers)
         if isinstance(changed, Remark):
             return Decision(remarks=(changed,))
-        _check_name_free(changed.name, self.taken)
+        check_name_free(changed.name, self.taken)
         changed = replace(changed, version=self.existing.version + 1)
         return Decision({changed.oid: changed})
 
@@ -194,6 +217,8 @@ class DropTypes:
     cascades: bool
     existing: tuple[Descriptor | None, ...]
     related: tuple[Table, ...]
+    #: The types that are made of these.
+    types: tuple[Enumeration, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedObject`, `DependentObjectsExist`."""
@@ -213,6 +238,7 @@ class DropTypes:
             for of in dropped.values()
             for it in drop_type_dependents(draft, self.related, of, cascades=self.cascades)
         ]
+        lost += parts_using(self.types, dropped.values(), cascades=self.cascades)
         if lost and not self.cascades:
             is_one = len(self.names) == 1
             what, them = (f"type {self.names[0]}", "it") if is_one else (MANY, "them")
@@ -253,7 +279,7 @@ def _drop_columns(
     type_oid, description = of
     for at, column in reversed(list(enumerate(before.columns))):
         names_it = column.generated and f'pg_type."{type_oid}"' in column.generated.text
-        if not column.is_dropped and (column.type_oid == type_oid or names_it):
+        if not column.is_dropped and (type_oid in (column.type_oid, column.domain) or names_it):
             yield from drop_column(draft, tables, before, (at, description), cascades=cascades)
 
 
@@ -323,13 +349,14 @@ def decode(
     fields: Sequence[Any],
     existing: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
+    types: tuple[Enumeration, ...],
 ) -> CreateType | AlterType | DropTypes | None:
     """Decode a type change from `rust_core/sql/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_type", schema, name, labels:
             return CreateType(schema, name, tuple(labels), existing[1:])
         case "drop_types", names, if_exists, cascades:
-            return DropTypes(tuple(names), if_exists, cascades, existing, related)
+            return DropTypes(tuple(names), if_exists, cascades, existing, related, types)
         case "add_label", type_name, text, beside, is_after, if_not_exists:
             return AlterType(
                 type_name, 1, AddLabel(text, beside, is_after, if_not_exists), existing[0]

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 from phantomdb.base.errors import PhantomError, Remark
 from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, cascaded, skipped
 from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Namespace, Table
-from phantomdb.control.catalog.enumerations import drop_type_dependents
+from phantomdb.control.catalog.enumerations import drop_type_dependents, parts_using
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
@@ -163,8 +163,9 @@ class DropSchema:
     cascades: bool
     existing: tuple[Namespace | None, ...]
     related: tuple[Table, ...]
-    #: The enumerated types inside.
+    #: The types inside, and the types elsewhere that are made of them.
     types: tuple[Enumeration, ...] = ()
+    other_types: tuple[Enumeration, ...] = ()
 
     @property
     def oids_needed(self) -> int:
@@ -225,6 +226,9 @@ class DropSchema:
             ):
                 gone.append(description)
                 why.append(other)
+        for what, cause in parts_using(self.other_types, self.types, cascades=self.cascades):
+            gone.append(what)
+            why.append(cause)
         if gone and not self.cascades:
             is_one = len(self.names) == 1
             what, it = (f"schema {self.names[0]}", "it") if is_one else (MANY, "them")
@@ -257,5 +261,7 @@ def decode(
         case "rename_schema", old, new:
             return RenameSchema((old, new), (existing[0], existing[1]), (*tables, *types))
         case "drop_schema", names, if_exists, cascades:
-            return DropSchema(tuple(names), if_exists, cascades, existing, tables, types)
+            own = tuple(it for it in types if it.schema in names)
+            others = tuple(it for it in types if it.schema not in names)
+            return DropSchema(tuple(names), if_exists, cascades, existing, tables, own, others)
     return None

@@ -39,10 +39,12 @@
 /// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
 /// 140737488355328 numbered parts of requests and replies, on either stream
 /// 281474976710656 functions, procedures and triggers
+/// 562949953421312 composite types, row values and domains
 /// ```
 pub const FEATURES: u64 = 1
     | NUMBERED_PARTS
     | ROUTINES
+    | USER_TYPES
     | DECISIONS
     | TABLE_QUEUES
     | SEARCH_TYPES
@@ -77,6 +79,8 @@ pub const FEATURES: u64 = 1
 pub const NUMBERED_PARTS: u64 = 1 << 47;
 /// Feature bit: functions, procedures and triggers.
 pub const ROUTINES: u64 = 1 << 48;
+/// Feature bit: composite types, row values and domains.
+pub const USER_TYPES: u64 = 1 << 49;
 /// Feature bit: commits across groups are announced to their participants, which release their locks at once.
 pub const DECISIONS: u64 = 1 << 45;
 /// Feature bit: queues for the locks of distributed tables, and prepared parts that do not list their row locks.

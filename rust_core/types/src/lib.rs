@@ -38,6 +38,7 @@ mod lexical;
 mod meter;
 pub mod numeric;
 mod quoting;
+pub mod record;
 mod sequences;
 mod spill;
 mod type_id;

@@ -448,7 +448,13 @@ def without_column(table: Table, at: int) -> Table:
     column = table.columns[at]
     gone = f"........pg.dropped.{at + 1}........"
     dropped = replace(
-        column, name=gone, not_null=False, default=None, is_dropped=True, generated=None
+        column,
+        name=gone,
+        not_null=False,
+        default=None,
+        is_dropped=True,
+        generated=None,
+        domain=None,
     )
     table = triggers.without_triggers(table, triggers.using_column(table, at))
     # Indexes, constraints and comments that involve the column are dropped with it.
@@ -460,7 +466,9 @@ def without_column(table: Table, at: int) -> Table:
     return with_column(hints.without_column_hints(kept, at + 1), at, dropped)
 
 
-def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: str) -> Altered:
+def _set_type(
+    table: Table, name: str, type_oid: int, typmod: int, collation: str, domain: int | None = None
+) -> Altered:
     at = column_index(table, name)
     distribution.check_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
@@ -474,7 +482,9 @@ def _set_type(table: Table, name: str, type_oid: int, typmod: int, collation: st
             "cannot alter type of a column used in a trigger definition",
             detail=f'{triggers.described(trigger, table)} depends on column "{name}"',
         )
-    new = replace(table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation)
+    new = replace(
+        table.columns[at], type_oid=type_oid, typmod=typmod, collation=collation, domain=domain
+    )
     return with_column(hints.without_type_hints(table, at + 1), at, new), None
 
 

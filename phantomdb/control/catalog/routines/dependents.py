@@ -7,7 +7,7 @@ views depend on the routines that they call. As in PostgreSQL, a body depends on
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import NotSupported, Remark
 from phantomdb.control.catalog.decisions import Cascaded, Decision, DependentObjectsExist, cascaded
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
@@ -108,7 +108,10 @@ class WithRoutines:
         try:
             decision = self.change.decide(numbers)
         except DependentObjectsExist as error:
-            decision, refusal = self.forced.decide(numbers), error
+            try:
+                decision, refusal = self.forced.decide(numbers), error
+            except NotSupported:
+                raise error from None
         objects, lost = self._extended(decision.objects)
         if subject is not None and not subject.cascades and (lost or refusal):
             them = "them" if subject.description == MANY else "it"

@@ -143,7 +143,8 @@ struct Builder<'a> {
 impl Builder<'_> {
     /// Emits the code that computes an expression for the rows of a slot.
     fn expr(&mut self, expr: &Expr, at: usize) -> Result<Operand> {
-        if !TypeId::ALL.contains(&expr.ty) && expr.ty.enumeration().is_none() {
+        if !TypeId::ALL.contains(&expr.ty) && expr.ty.enumeration().is_none() && !expr.ty.has_rows()
+        {
             return Err(Error::internal(format!("no value has {}", expr.ty)));
         }
         match &expr.kind {

@@ -37,7 +37,15 @@ pub fn shown(expr: &Expr, brief: bool, names: &Names<'_>) -> String {
 /// Whether an expression is printed as a call, and needs no brackets among the keys of an index.
 pub fn is_call(expr: &Expr) -> bool {
     match &expr.kind {
-        ExprKind::Call(OF_ELEMENTS | OF_ARRAYS | SUBSCRIPT | SLICE | JSONB_SUBSCRIPT, _) => false,
+        ExprKind::Call(
+            OF_ELEMENTS
+            | OF_ARRAYS
+            | SUBSCRIPT
+            | SLICE
+            | JSONB_SUBSCRIPT
+            | catalog::MAKE_ROW..=catalog::DOMAIN_TEST,
+            _,
+        ) => false,
         ExprKind::Call(oid, of) => {
             let casts = of.first().is_some_and(|first| is_cast(*oid, first, of.len(), expr.ty));
             !casts && operator_name(*oid, of.len()).is_none()
@@ -242,6 +250,30 @@ impl Printer<'_> {
             (SUBSCRIPT | SLICE | JSONB_SUBSCRIPT, [of, indices @ ..]) => {
                 self.subscripts(oid, of, indices);
             }
+            (catalog::MAKE_ROW, [_, _, fields @ ..]) => {
+                self.listed("ROW", fields);
+                if expr.ty.is_composite() {
+                    self.put(format_args!("::{}", type_name(expr.ty, NO_TYPMOD)));
+                }
+            }
+            (
+                catalog::ROW_FIELD,
+                [row, _, Expr { kind: ExprKind::Const(Datum::Text(name)), .. }],
+            ) => {
+                self.listed("", [row]);
+                self.put(format_args!(".{}", quoted(name)));
+            }
+            (
+                catalog::DOMAIN_CAST,
+                [of, Expr { kind: ExprKind::Const(Datum::Oid(oid)), .. }, ..],
+            ) => {
+                self.cast(of, &Expr::null(TypeId(*oid)));
+            }
+            (catalog::ROW_TO_RECORD, [row, _]) => self.expr(row),
+            (catalog::ROW_NULL_TEST, [row, is_null]) => {
+                let is_null = is_null.kind == ExprKind::Const(Datum::Bool(true));
+                self.test(Test::Null, row, if is_null { "" } else { "NOT " });
+            }
             _ if is_today(expr) => self.out += "CURRENT_DATE",
             (_, [of, ..]) if is_cast(oid, of, arguments.len(), expr.ty) => match &of.kind {
                 // A change of type followed by a modifier is printed as one cast.
@@ -419,6 +451,7 @@ fn form(expr: &Expr) -> Form<'_> {
     match &expr.kind {
         ExprKind::CastByText(of) | ExprKind::Relabel(of) => Form::Cast(of),
         ExprKind::Call(ARRAY_CAST | ARRAY_LIMIT, of) => of.first().map_or(Form::Word, Form::Cast),
+        ExprKind::Call(catalog::ROW_NULL_TEST, _) => Form::Test,
         _ if is_today(expr) => Form::Word,
         ExprKind::Call(oid, of) => match (operator_name(*oid, of.len()), of.as_slice()) {
             (Some(_), [first, ..]) if is_cast(*oid, first, of.len(), expr.ty) => Form::Word,

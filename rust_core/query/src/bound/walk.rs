@@ -239,6 +239,7 @@ impl Expr {
         let is_of_session = |ty: TypeId| {
             matches!(ty.category(), Category::DateTime | Category::TimeSpan)
                 || ty.is_registered()
+                || ty.is_row()
                 || ty.is_array() && !ty.is_vector()
         };
         !self.any(&mut |expr| match &expr.kind {

@@ -98,6 +98,14 @@ impl Check {
     }
 }
 
+impl Check {
+    /// The condition of a domain's constraint, with `value` for the value.
+    pub fn text_over(&self, value: &str, brief: bool) -> String {
+        let parts = parts(if brief { &self.shown } else { &self.condition });
+        parts.map(|part| if let Part::Text(text) = part { text } else { value }).collect()
+    }
+}
+
 impl Formula {
     /// A copy for a table in which the columns have other numbers.
     #[must_use]

@@ -1,4 +1,4 @@
-//! An enum type and its ordered labels.
+//! A user-defined type: an enum type with its ordered labels, a composite type or a domain.
 //!
 //! Its OID is even and its array type has the next one, so a `TypeId` alone tells them apart. Rows
 //! store *positions* (`phantom_types::Label`), which never change: labels can be inserted and
@@ -10,12 +10,12 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;
 use phantom_types::{Label, TypeId};
 
-use super::Access;
-use super::descriptor::{counted, skip};
+use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
+use super::{Access, Check, Column, ColumnDefault};
 
-/// A user-defined enum type.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A user-defined type. Its OID tells its kind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Enumeration {
     /// Its OID; never reused.
     pub oid: u32,
@@ -31,6 +31,10 @@ pub struct Enumeration {
     pub comment: Option<String>,
     /// Its owner and grants.
     pub access: Access,
+    /// The attributes of a composite type. A domain has one, with its base type, default and NOT NULL.
+    pub columns: Vec<Column>,
+    /// The CHECK constraints of a domain, in which `$1` is the value.
+    pub checks: Vec<Check>,
 }
 
 impl Enumeration {
@@ -40,6 +44,22 @@ impl Enumeration {
     /// The type of its values.
     pub fn ty(&self) -> TypeId {
         TypeId(self.oid)
+    }
+
+    /// The OIDs of the user-defined types that it is made of.
+    pub fn dependencies(&self) -> phantom_base::Set<u32> {
+        let defaults = self.columns.iter().filter_map(|column| match &column.default {
+            Some(ColumnDefault::Expression(text)) => Some(text),
+            _ => None,
+        });
+        let texts = defaults.chain(self.checks.iter().map(|check| &check.condition));
+        let of_columns = self.columns.iter().filter_map(|column| Some(column.ty.enumeration()?.0));
+        of_columns.chain(texts.flat_map(|text| types_in(text))).collect()
+    }
+
+    /// The base type, default and NOT NULL, if it is a domain.
+    pub fn base(&self) -> Option<&Column> {
+        self.columns.first().filter(|_| self.ty().is_domain())
     }
 
     /// The reserved schema that holds the type names of `schema`, so that they do not collide with
@@ -52,8 +72,14 @@ impl Enumeration {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(8 + Self::OWN_FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
-        out.u32(CATALOG_SET)?.u8(super::object::ENUMERATION)?;
+        let is_enum = self.ty().is_enum();
+        let kind = match self.base() {
+            Some(_) => super::object::DOMAIN,
+            None if is_enum => super::object::ENUMERATION,
+            None => super::object::COMPOSITE,
+        };
+        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
+        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?.u32(CATALOG_SET)?.u8(kind)?;
         out.str(&self.schema)?.str(&self.name)?.array(self.labels.len() as u64)?;
         for label in &*self.labels {
             out.array(3)?.u32(label.oid)?.u32(label.position)?.str(&label.text)?;
@@ -62,7 +88,14 @@ impl Enumeration {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        self.access.write(out)
+        self.access.write(out)?;
+        if is_enum {
+            return Ok(());
+        }
+        out.array(self.columns.len() as u64)?;
+        self.columns.iter().try_for_each(|column| column.write(out))?;
+        out.array(self.checks.len() as u64)?;
+        self.checks.iter().try_for_each(|check| check.write(out))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -92,11 +125,18 @@ impl Enumeration {
             comment = Some(input.str()?.to_owned());
         }
         let access = Access::read(input)?;
-        skip(input, fields, 8 + Self::OWN_FIELDS)?;
-        if !TypeId(oid).is_enum() {
-            return Err(DecodeError::message(format!("{oid} is no number of an enumerated type")));
+        if TypeId(oid).enumeration() != Some(TypeId(oid)) {
+            return Err(DecodeError::message(format!("{oid} is no number of a user's type")));
         }
-        Ok(Self { oid, version, schema, name, labels: labels.into(), comment, access })
+        let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
+        if !is_enum {
+            columns =
+                (0..counted(input)?).map(|_| Column::read(input)).collect::<Result<_, _>>()?;
+            checks = (0..counted(input)?).map(|_| Check::read(input)).collect::<Result<_, _>>()?;
+        }
+        skip(input, fields, 8 + Self::OWN_FIELDS + 2 * u64::from(!is_enum))?;
+        let labels = labels.into();
+        Ok(Self { oid, version, schema, name, labels, comment, access, columns, checks })
     }
 }
 
@@ -116,6 +156,7 @@ mod tests {
             labels: vec![label(20_004, 1 << 19, "sad"), label(20_005, 1 << 20, "happy")].into(),
             comment: Some("how".to_owned()),
             access: Access::of(20_001),
+            ..Enumeration::default()
         };
         let bytes = Object::from(mood.clone()).encode();
         let hex = bytes.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));

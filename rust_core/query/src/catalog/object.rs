@@ -30,6 +30,10 @@ pub(super) const ENUMERATION: u8 = 9;
 pub(super) const DATABASE: u8 = 10;
 /// The kind tag of a function or procedure.
 pub(super) const ROUTINE: u8 = 11;
+/// The kind tag of a domain.
+pub(super) const DOMAIN: u8 = 12;
+/// The kind tag of a composite type.
+pub(super) const COMPOSITE: u8 = 13;
 
 /// A catalog object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +45,7 @@ pub enum Object {
     Namespace(Namespace),
     /// A role.
     Role(Role),
-    /// An enumerated type.
+    /// A type that a user has defined.
     Enumeration(Enumeration),
     /// A database.
     Database(Database),
@@ -173,7 +177,9 @@ impl Object {
         let read = match kind(bytes) {
             Ok(NAMESPACE) => Namespace::read(&mut input).map(Self::Namespace),
             Ok(ROLE) => Role::read(&mut input).map(Self::Role),
-            Ok(ENUMERATION) => Enumeration::read(&mut input).map(Self::Enumeration),
+            Ok(ENUMERATION | DOMAIN | COMPOSITE) => {
+                Enumeration::read(&mut input).map(Self::Enumeration)
+            }
             Ok(DATABASE) => Database::read(&mut input).map(Self::Database),
             Ok(ROUTINE) => Routine::read(&mut input).map(Self::Routine),
             _ => return Table::decode(bytes).map(Self::Table),
@@ -239,8 +245,7 @@ mod tests {
             schema: "public".to_owned(),
             name: "mood".to_owned(),
             labels: vec![label(16_704, 7), label(16_705, 9)].into(),
-            comment: None,
-            access: Access::default(),
+            ..Enumeration::default()
         };
         let (name, access) = ("shop".to_owned(), Access::of(20_000));
         let shop = Database { oid: 16_800, version: 2, name, comment: text("all"), access };

@@ -19,7 +19,7 @@ use super::{Access, CatalogSnapshot, Grant, PUBLIC_ROLE};
 type Written = Result<(), EncodeError<Infallible>>;
 
 /// The OIDs of the pseudo-types `record` and `trigger`.
-const RECORD: u32 = 2249;
+const RECORD: u32 = TypeId::RECORD.0;
 const TRIGGER: u32 = 2279;
 
 /// A function or a procedure.

@@ -417,6 +417,9 @@ impl<'a> Binder<'a> {
         if let Some(of_trigger) = self.trigger_statement(node)? {
             return Ok(Some(of_trigger));
         }
+        if let Some(of_domains) = self.domain_statement(node)? {
+            return Ok(Some(of_domains));
+        }
         let change = match node {
             Node::SelectStmt(select) => self.select_into(select),
             Node::CreateStmt(create) => self.create_table(create),

@@ -292,6 +292,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
             None => inner(of.arg.as_deref()).and_then(figure),
         },
         Node::AArrayExpr(_) => strong("array"),
+        Node::RowExpr(_) => strong("row"),
         Node::CoalesceExpr(_) => strong("coalesce"),
         Node::SubLink(link) => match link.sub_link_type() {
             SubLinkType::ExistsSublink => strong("exists"),

@@ -331,8 +331,6 @@ fn what_is_absent_is_named() {
         ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),
         ("create materialized view v as select 1", "CREATE MATERIALIZED VIEW"),
         ("comment on database postgres is ''", "a change of the database postgres"),
-        ("create domain d as int4", "CREATE DOMAIN"),
-        ("create type t as (a int4, b text)", "CREATE TYPE .. AS (..)"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
         ("move absolute 3 in c", "MOVE ABSOLUTE"),
         ("execute p (repeat('x', 1000000))", "EXECUTE with a large computed value or a sequence's"),

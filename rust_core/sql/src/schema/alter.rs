@@ -207,6 +207,7 @@ impl Action {
             Self::DropColumn { name, .. } => drop_column(table, name),
             Self::SetType(new) => change(table, &new.column, |it| {
                 (it.ty, it.typmod, it.collation) = (new.ty, new.typmod, new.collation);
+                it.domain = new.domain;
             }),
             Self::SetDefault(column, None) | Self::DropIdentity { column, .. } => {
                 change(table, column, |it| it.default = None);
@@ -279,6 +280,8 @@ pub struct NewType {
     pub typmod: i32,
     /// Its collation.
     pub collation: Collation,
+    /// The OID of its domain, if it has one.
+    pub domain: Option<u32>,
     /// The USING expression. Without it, the old values are cast.
     pub using: Option<String>,
     /// Whether the stored rows need no rewrite.

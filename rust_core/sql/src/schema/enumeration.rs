@@ -1,11 +1,11 @@
-//! CREATE TYPE .. AS ENUM, and ALTER, DROP and COMMENT ON TYPE. Types share a namespace with
+//! CREATE TYPE, and ALTER, DROP and COMMENT ON TYPE. Types share a namespace with
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Enumeration, Object, Table};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration, Object, Table};
 
 use super::write::Out;
-use super::{Action, SchemaChange, TableName, Written};
+use super::{Action, AlterDomain, SchemaChange, TableName, Written};
 
 /// A change of enumerated types.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +16,8 @@ pub struct EnumerationChange {
     pub specified: Vec<String>,
     /// The action.
     pub action: EnumerationAction,
+    /// Whether the statement says DOMAIN instead of TYPE.
+    pub says_domain: bool,
 }
 
 /// An action on enum types.
@@ -23,6 +25,12 @@ pub struct EnumerationChange {
 pub enum EnumerationAction {
     /// CREATE, with the labels in their order.
     Create(Vec<String>),
+    /// CREATE TYPE .. AS (..), with the attributes.
+    CreateComposite(Vec<Column>),
+    /// CREATE DOMAIN: the base type with its default and NOT NULL, and the CHECK constraints.
+    CreateDomain(Box<Column>, Vec<Check>),
+    /// ALTER DOMAIN of the default or the constraints.
+    AlterDomain(Box<AlterDomain>),
     /// ADD VALUE.
     AddLabel {
         /// Its text.
@@ -54,18 +62,36 @@ pub enum EnumerationAction {
 impl EnumerationChange {
     pub(super) fn tag(&self) -> &'static str {
         match &self.action {
-            EnumerationAction::Create(_) => "CREATE TYPE",
+            EnumerationAction::Create(_) | EnumerationAction::CreateComposite(_) => "CREATE TYPE",
             EnumerationAction::Comment(_) => "COMMENT",
+            EnumerationAction::CreateDomain(..) => "CREATE DOMAIN",
+            EnumerationAction::Drop { .. } if self.says_domain => "DROP DOMAIN",
             EnumerationAction::Drop { .. } => "DROP TYPE",
+            _ if self.says_domain => "ALTER DOMAIN",
             _ => "ALTER TYPE",
         }
+    }
+
+    /// The change of a domain's default or constraints, if it is one.
+    pub(super) fn of_domain(&self) -> Option<&AlterDomain> {
+        match &self.action {
+            EnumerationAction::AlterDomain(alter) => Some(alter),
+            _ => None,
+        }
+    }
+
+    /// Whether it concerns all columns of its types: it drops the types, or changes a domain's rules.
+    fn reaches_columns(&self) -> bool {
+        matches!(self.action, EnumerationAction::Drop { .. } | EnumerationAction::AlterDomain(_))
     }
 
     /// The type's new name, if the change gives it one.
     pub(super) fn new_name(&self) -> Option<TableName> {
         let (schema, name) = self.names.first()?;
         match &self.action {
-            EnumerationAction::Create(_) => Some((schema.clone(), name.clone())),
+            EnumerationAction::Create(_)
+            | EnumerationAction::CreateComposite(_)
+            | EnumerationAction::CreateDomain(..) => Some((schema.clone(), name.clone())),
             EnumerationAction::Rename(new) => Some((schema.clone(), new.clone())),
             EnumerationAction::SetSchema(new) if new != schema => Some((new.clone(), name.clone())),
             _ => None,
@@ -83,15 +109,15 @@ impl EnumerationChange {
         names
     }
 
-    /// The types that are dropped. No other transaction may create a column of one meanwhile.
-    pub(super) fn dropped<'c>(
+    /// The types whose columns it reaches. No other transaction may create a column of one meanwhile.
+    pub(super) fn locked<'c>(
         &self,
         catalog: &'c CatalogSnapshot,
     ) -> impl Iterator<Item = &'c Enumeration> {
-        let drops = matches!(self.action, EnumerationAction::Drop { .. });
+        let reaches = self.reaches_columns();
         let found =
             self.names.iter().filter_map(|(schema, name)| catalog.enumeration(schema, name));
-        found.filter(move |_| drops).map(|it| &**it)
+        found.filter(move |_| reaches).map(|it| &**it)
     }
 
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
@@ -102,6 +128,19 @@ impl EnumerationChange {
                 out.array(4)?.str("create_type")?.str(schema)?.str(name)?;
                 write_texts(labels, out)?;
             }
+            EnumerationAction::CreateComposite(columns) => {
+                let (schema, name) = self.names.first().expect("CREATE TYPE names one");
+                out.array(4)?.str("create_composite")?.str(schema)?.str(name)?;
+                out.array(columns.len() as u64)?;
+                columns.iter().try_for_each(|column| column.write(out))?;
+            }
+            EnumerationAction::CreateDomain(base, checks) => {
+                let (schema, name) = self.names.first().expect("CREATE DOMAIN names one");
+                base.write(out.array(5)?.str("create_domain")?.str(schema)?.str(name)?)?;
+                out.array(checks.len() as u64)?;
+                checks.iter().try_for_each(|check| check.write(out))?;
+            }
+            EnumerationAction::AlterDomain(alter) => alter.write(specified, out)?,
             EnumerationAction::AddLabel { label, beside, if_not_exists } => {
                 out.array(6)?.str("add_label")?.str(specified)?.str(label)?;
                 match beside {
@@ -155,7 +194,7 @@ impl SchemaChange {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
         let schemas = schemas.map(|it| (**it).clone().into());
         let types: Vec<&Enumeration> = match self {
-            Self::Enumeration(change) => change.dropped(catalog).collect(),
+            Self::Enumeration(change) => change.locked(catalog).collect(),
             _ => Vec::new(),
         };
         let routines = self.named_routines(catalog).into_iter().filter(|_| self.takes_first());
@@ -165,10 +204,9 @@ impl SchemaChange {
 
     /// Whether `taken` can return any object.
     pub fn takes_first(&self) -> bool {
-        let drops_types = matches!(self, Self::Enumeration(change)
-            if matches!(change.action, EnumerationAction::Drop { .. }));
+        let has_types = matches!(self, Self::Enumeration(change) if change.reaches_columns());
         let has_routines = matches!(self, Self::Routine(change) if !change.targets.is_empty());
-        drops_types || has_routines || !self.moved_schemas().is_empty()
+        has_types || has_routines || !self.moved_schemas().is_empty()
     }
 
     /// The types in the schemas that it moves or drops.
@@ -178,11 +216,22 @@ impl SchemaChange {
         all.filter(|it| moved.contains(&it.schema)).collect()
     }
 
+    /// The types in the schemas that it moves or drops, and those that are made of a type that it may drop.
+    pub fn types_concerned<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Enumeration> {
+        let inside: Set<u32> = self.types_inside(catalog).iter().map(|it| it.oid).collect();
+        let mut gone = inside.clone();
+        if let Self::Enumeration(change) = self {
+            gone.extend(change.locked(catalog).map(|it| it.oid));
+        }
+        let all = catalog.enumerations().map(|it| &**it).filter(|_| !gone.is_empty());
+        all.filter(|it| inside.contains(&it.oid) || !it.dependencies().is_disjoint(&gone)).collect()
+    }
+
     /// The tables that depend on types which the change may drop.
     pub(super) fn resting_on_types<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let mut gone = self.types_inside(catalog);
         if let Self::Enumeration(change) = self {
-            gone.extend(change.dropped(catalog));
+            gone.extend(change.locked(catalog));
         }
         if gone.is_empty() {
             return Vec::new();
@@ -195,8 +244,19 @@ impl SchemaChange {
     /// Checks that a relation's new name is not a type's, since a relation also defines a row type.
     ///
     /// # Errors
-    /// `42710` if a type has the name.
+    /// `42710` if a type has the name; `42P16` for a column of anonymous records.
     pub fn check_types(&self, catalog: &CatalogSnapshot) -> Result<()> {
+        let columns: &[Column] = match self {
+            Self::CreateTable(create) => &create.columns,
+            Self::CreateView(create) => &create.columns,
+            _ => &[],
+        };
+        if let Some(it) =
+            columns.iter().find(|it| it.ty.has_rows() && it.ty.enumeration().is_none())
+        {
+            let message = format!("column \"{}\" has pseudo-type {}", it.name, it.ty.sql_name());
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
         let name = match self {
             Self::CreateTable(create) => Some(&create.name),
             Self::CreateView(create) => Some(&create.name),

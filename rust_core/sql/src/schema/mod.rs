@@ -6,6 +6,7 @@
 mod alter;
 mod database;
 mod distribution;
+mod domain;
 mod enumeration;
 mod extension;
 pub mod foreign_keys;
@@ -33,6 +34,7 @@ use foreign_keys::NewForeignKey;
 pub use alter::{Action, AlterTable, Hinted, NewType};
 pub use database::{DatabaseAction, DatabaseChange};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
+pub use domain::{AlterDomain, DomainAction};
 pub use enumeration::{EnumerationAction, EnumerationChange};
 pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use grant::{GrantChange, Granted};
@@ -413,6 +415,7 @@ impl SchemaChange {
         match self {
             Self::AlterTable(alter) => &alter.steps,
             Self::Distribution(change) => change.steps(),
+            Self::Enumeration(change) => change.of_domain().map_or(&[], |it| &it.steps),
             Self::CreateTable(create) => create.of_query.as_deref().unwrap_or_default(),
             _ => &[],
         }
@@ -449,6 +452,7 @@ impl SchemaChange {
             Self::Grant(change) => return change.is_current(catalog),
             Self::Routine(change) => return change.is_current(catalog),
             Self::Trigger(change) => return change.is_current(catalog),
+            Self::Enumeration(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
             _ => {}
         }
         let (Self::AlterTable(AlterTable { names, bound, .. })

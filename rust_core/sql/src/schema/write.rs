@@ -308,8 +308,8 @@ impl Action {
             Self::SetDefault(name, default) => drop(out.encode(("set_default", name, default))?),
             Self::DropNotNull(name) => drop(out.array(2)?.str("drop_not_null")?.str(name)?),
             Self::SetNotNull(name) => drop(out.array(2)?.str("set_not_null")?.str(name)?),
-            Self::SetType(NewType { column, ty, typmod, collation, .. }) => {
-                out.encode(("set_type", column, ty.0, typmod, collation.name()))?;
+            Self::SetType(NewType { column, ty, typmod, collation, domain, .. }) => {
+                out.encode(("set_type", column, ty.0, typmod, collation.name(), domain))?;
             }
             Self::SetPrefix(name, value) => drop(out.encode(("set_prefix", name, value))?),
             Self::SetSearchMapping(text) => drop(out.encode(("set_search_mapping", text))?),

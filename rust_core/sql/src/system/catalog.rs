@@ -6,7 +6,8 @@ use std::ops::Deref;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::{self, STATS};
-use phantom_query::catalog::{Access, CatalogSnapshot, Index, Sequence, Table, rights_to};
+use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, Table, rights_to};
+use phantom_types::record::Attribute;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
     Securable, SequenceBounds, UserRoutine, is_temporary, quoted, with_routine_names,
@@ -152,6 +153,13 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn enumeration_name(&self, oid: u32) -> Option<(String, String)> {
         self.0.enumeration_by_oid(oid).map(|of| (of.schema.clone(), of.name.clone()))
+    }
+
+    fn attributes(&self, oid: u32) -> Option<Vec<Attribute>> {
+        let columns = self.0.enumeration_by_oid(oid)?.columns.iter();
+        let attribute =
+            |it: &Column| Attribute { name: it.name.clone(), ty: it.ty, typmod: it.typmod };
+        Some(columns.map(attribute).collect())
     }
 
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>> {

@@ -389,7 +389,7 @@ fn columns_of(table: &Table) -> &[Column] {
     })
 }
 
-fn attribute<'a>(
+pub(super) fn attribute<'a>(
     rows: &mut Rows,
     of: u32,
     attnum: i64,
@@ -401,11 +401,14 @@ fn attribute<'a>(
     let mut row = vec![
         ("attrelid", of.into()),
         ("attname", (&column.name).into()),
-        ("atttypid", if column.is_dropped { 0 } else { column.ty.0 }.into()),
+        (
+            "atttypid",
+            if column.is_dropped { 0 } else { column.domain.unwrap_or(column.ty.0) }.into(),
+        ),
         ("attlen", column.ty.length().into()),
         ("attnum", attnum.into()),
         ("attndims", i32::from(is_array).into()),
-        ("atttypmod", column.typmod.into()),
+        ("atttypmod", column.domain.map_or(column.typmod, |_| -1).into()),
         ("attbyval", facts.by_value.into()),
         ("attalign", facts.alignment.into()),
         ("attstorage", facts.storage.into()),

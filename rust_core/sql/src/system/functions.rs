@@ -9,9 +9,6 @@ use phantom_types::catalog::{
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
-/// `record`, the type of rows of several columns.
-const RECORD: u32 = 2249;
-
 fn types(of: &[TypeId]) -> Cell<'static> {
     Cell::Numbers(of.iter().map(|ty| ty.0.into()).collect())
 }
@@ -82,7 +79,7 @@ fn returning_rows(row: &SetProcedure, rows: &mut Rows) -> Result<()> {
     values.extend(schema.map(|(oid, _)| ("pronamespace", (*oid).into())));
     values.push(match row.columns {
         [(_, ty)] => ("prorettype", (*ty).into()),
-        _ => ("prorettype", RECORD.into()),
+        _ => ("prorettype", TypeId::RECORD.into()),
     });
     if row.columns.iter().any(|(name, _)| !name.is_empty()) {
         let columns = row.columns.iter();

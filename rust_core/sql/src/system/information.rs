@@ -24,7 +24,7 @@ fn database(catalog: &CatalogSnapshot) -> Cell<'_> {
     (&catalog.database().name).into()
 }
 
-fn of_table<'a>(catalog: &'a CatalogSnapshot, table: &'a Table) -> [Value<'a>; 3] {
+pub(super) fn of_table<'a>(catalog: &'a CatalogSnapshot, table: &'a Table) -> [Value<'a>; 3] {
     [
         ("table_catalog", database(catalog)),
         ("table_schema", (&table.schema).into()),
@@ -106,6 +106,8 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         for (attnum, column) in columns.filter(|(_, column)| !column.is_dropped) {
             let ty = column.ty;
             let interval = interval_fields(column);
+            let domain = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid));
+            let base = domain.and_then(|it| it.base());
             let default = sequences::named_default(catalog, column);
             let of_user = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));
             let of_user = of_user.map(|of| {
@@ -127,21 +129,23 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             };
             let shown = match ty {
                 _ if ty.is_array() => "ARRAY",
-                _ if ty.is_enum() => "USER-DEFINED",
+                _ if ty.enumeration().is_some() => "USER-DEFINED",
                 _ => ty.sql_name(),
             };
             let values = [
                 ("column_name", (&column.name).into()),
                 ("ordinal_position", attnum.into()),
                 ("column_default", default.as_ref().into()),
-                ("is_nullable", if column.not_null { "NO" } else { "YES" }.into()),
+                (
+                    "is_nullable",
+                    if column.not_null || base.is_some_and(|it| it.not_null) {
+                        "NO"
+                    } else {
+                        "YES"
+                    }
+                    .into(),
+                ),
                 ("data_type", shown.into()),
-                ("character_maximum_length", length(column).into()),
-                ("character_octet_length", octets(column).into()),
-                ("numeric_precision", precision(column).into()),
-                ("numeric_precision_radix", radix(ty).into()),
-                ("numeric_scale", scale(column).into()),
-                ("datetime_precision", digits(column).into()),
                 ("interval_type", interval.as_deref().into()),
                 ("collation_catalog", own_collation.map_or(Cell::Null, |_| database(catalog))),
                 ("collation_schema", own_collation.map(|_| "pg_catalog").into()),
@@ -156,10 +160,23 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let of_view = of_view.into_iter().filter(|_| kind == Kind::View);
             let of_identity = texts.iter().map(|(name, text)| (*name, text.as_str().into()));
             let values = values.into_iter().chain(of_type).chain(of_identity).chain(of_view);
-            add(rows, of_table(catalog, table), values)?;
+            let of_domain = domain.into_iter().flat_map(|it| super::domains::named(catalog, it));
+            add(rows, of_table(catalog, table), values.chain(sizes(column)).chain(of_domain))?;
         }
         Ok(())
     })
+}
+
+/// The length, precision and scale of a column's type.
+pub(super) fn sizes<'a>(column: &Column) -> [Value<'a>; 6] {
+    [
+        ("character_maximum_length", length(column).into()),
+        ("character_octet_length", octets(column).into()),
+        ("numeric_precision", precision(column).into()),
+        ("numeric_precision_radix", radix(column.ty).into()),
+        ("numeric_scale", scale(column).into()),
+        ("datetime_precision", digits(column).into()),
+    ]
 }
 
 /// The identity attributes of a column that is GENERATED .. AS IDENTITY.

@@ -20,6 +20,8 @@
 mod catalog;
 mod classes;
 mod cluster;
+mod composites;
+mod domains;
 mod extensions;
 mod functions;
 mod hints;
@@ -61,17 +63,20 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_amop", types::pg_amop),
     ("pg_amproc", types::pg_amproc),
     ("pg_attrdef", sequences::pg_attrdef),
-    ("pg_attribute", classes::pg_attribute),
+    ("pg_attribute", composites::pg_attribute),
     ("pg_auth_members", cluster::pg_auth_members),
     ("pg_authid", cluster::pg_authid),
     ("pg_available_extensions", extensions::pg_available_extensions),
     ("pg_cast", types::pg_cast),
-    ("pg_class", classes::pg_class),
+    ("pg_class", composites::pg_class),
     ("pg_collation", types::pg_collation),
-    ("pg_constraint", classes::pg_constraint),
+    ("pg_constraint", domains::pg_constraint),
     ("pg_database", cluster::pg_database),
     ("pg_db_role_setting", cluster::pg_db_role_setting),
-    ("pg_depend", sequences::pg_depend),
+    ("pg_depend", |catalog, rows| {
+        sequences::pg_depend(catalog, rows)?;
+        composites::add_dependencies(catalog, rows)
+    }),
     ("pg_description", cluster::pg_description),
     ("pg_dist_colocation", shards::pg_dist_colocation),
     ("pg_dist_partition", shards::pg_dist_partition),
@@ -105,8 +110,11 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_views", classes::pg_views),
     ("character_sets", information::character_sets),
     ("check_constraints", information::check_constraints),
+    ("column_domain_usage", domains::column_domain_usage),
     ("columns", information::columns),
     ("constraint_column_usage", information::constraint_column_usage),
+    ("domain_constraints", domains::domain_constraints),
+    ("domains", domains::domains),
     ("information_schema_catalog_name", information::information_schema_catalog_name),
     ("key_column_usage", information::key_column_usage),
     ("parameters", routines::parameters),
@@ -186,7 +194,9 @@ pub fn definition(
 ) -> Option<String> {
     match of {
         Definition::Constraint { oid, brief } => {
-            if let Some(check) = classes::check_definition(catalog, oid, brief) {
+            let of_table = classes::check_definition(catalog, oid, brief);
+            if let Some(check) = of_table.or_else(|| domains::check_definition(catalog, oid, brief))
+            {
                 return Some(names.named(&check));
             }
             if let Some((table, key)) = catalog.foreign_key_by_oid(oid) {

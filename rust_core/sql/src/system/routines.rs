@@ -303,7 +303,7 @@ pub(super) fn definition(
 }
 
 /// A type's `data_type`, schema and name in `information_schema`.
-fn described(catalog: &CatalogSnapshot, declared: Declared) -> [String; 3] {
+pub(super) fn described(catalog: &CatalogSnapshot, declared: Declared) -> [String; 3] {
     let of_user = |data_type: &str, schema: &str, name| [data_type.into(), schema.into(), name];
     match declared {
         Declared::Row(oid) => {

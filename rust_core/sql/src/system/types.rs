@@ -32,8 +32,12 @@ pub(super) struct Facts {
 pub(super) fn facts(ty: TypeId) -> &'static Facts {
     static ALL: OnceLock<Map<u32, Facts>> = OnceLock::new();
     let all = ALL.get_or_init(|| TEXT.lines().map(read).collect());
-    // Two lines serve all enum types and their arrays.
-    let like = ty.enumeration().map_or(ty.0, |of| FIRST_USER_OID + (ty.0 - of.0));
+    // Two lines serve all enum types and their arrays, and those of `record` all composite types.
+    let like = match ty.enumeration() {
+        _ if ty.is_row() => TypeId::RECORD.0,
+        _ if ty.has_rows() => TypeId::RECORD_ARRAY.0,
+        of => of.map_or(ty.0, |of| FIRST_USER_OID + (ty.0 - of.0)),
+    };
     all.get(&like).expect("a line for each type")
 }
 
@@ -61,10 +65,19 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             .map(|(ty, name)| (ty, name, schema, owner))
     });
     for (ty, name, schema, owner) in systems.chain(users) {
+        // A domain is shown like its base type, and has no array type.
+        let domain = catalog.enumeration_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
+        let ty = match domain {
+            Some((_, base)) => base.ty,
+            None if ty.is_domain() => continue,
+            None => ty,
+        };
+        let default = domain.and_then(|(_, base)| super::sequences::default(catalog, base));
         let facts = facts(ty);
         let kind = match ty.category() {
             Category::Pseudo | Category::Unknown => "p",
             Category::Enum => "e",
+            Category::Composite => "c",
             _ => "b",
         };
         let category = ty.category().letter().to_string();
@@ -80,6 +93,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("typtype", kind.into()),
             ("typcategory", category.as_str().into()),
             ("typispreferred", ty.is_preferred().into()),
+            ("typrelid", if ty.is_composite() { ty.0 } else { 0 }.into()),
             ("typelem", element.map_or(0, |element| element.0).into()),
             ("typarray", ty.array().map_or(0, |array| array.0).into()),
             ("typalign", facts.alignment.into()),
@@ -88,6 +102,9 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         ];
         let functions = FUNCTIONS.into_iter().zip(facts.functions);
         row.extend(functions.map(|(name, oid)| (name, oid.into())));
+        if let Some((of, base)) = domain {
+            row.extend(super::domains::of_type(of, base, default.as_ref()));
+        }
         rows.add(&row)?;
     }
     add_bit(rows)
@@ -186,6 +203,7 @@ pub(super) fn operator_class(ty: TypeId) -> u32 {
     let ty = match ty {
         TypeId::VARCHAR => TypeId::TEXT,
         _ if ty.is_enum() => TypeId::ANYENUM,
+        _ if ty.is_row() => return 2994,
         _ if ty.is_registered() => TypeId::OID,
         TypeId::OIDVECTOR => ty,
         _ if ty.is_array() => TypeId::ANYARRAY,

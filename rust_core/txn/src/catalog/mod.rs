@@ -205,6 +205,10 @@ impl Relations for Catalog {
         self.relations().enumeration_name(oid)
     }
 
+    fn attributes(&self, oid: u32) -> Option<Vec<phantom_types::record::Attribute>> {
+        self.relations().attributes(oid)
+    }
+
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>> {
         self.relations().labels(oid)
     }

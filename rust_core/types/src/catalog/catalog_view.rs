@@ -12,9 +12,6 @@ use crate::{
     SessionFormat, TimeZone, TypeId,
 };
 
-/// `record`, the type of rows of several columns.
-const RECORD: TypeId = TypeId(2249);
-
 struct BuiltIn;
 
 impl ProcedureNames for BuiltIn {
@@ -36,7 +33,7 @@ impl ProcedureNames for BuiltIn {
             PROCEDURES.iter().filter(|row| is_listed(row.oid) && is_wanted(row.oid, row.name));
         let scalars = scalars.map(|row| Routine::new(row.oid, row.name, row.args, row.ret));
         let sets = SET_PROCEDURES.iter().filter(|row| is_wanted(row.oid, row.name)).map(|row| {
-            let result = if let [(_, ty)] = row.columns { *ty } else { RECORD };
+            let result = if let [(_, ty)] = row.columns { *ty } else { TypeId::RECORD };
             Routine { schema: row.schema(), ..Routine::new(row.oid, row.name, row.args, result) }
         });
         scalars.chain(sets).find(fits)

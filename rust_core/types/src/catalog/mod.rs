@@ -183,6 +183,18 @@ pub fn procedure(oid: u32) -> Option<&'static Procedure> {
 pub const FIRST_OF_OURS: u32 = 9000;
 /// The function that builds `json` from a row's field names and values.
 pub const ROW_TO_JSON: u32 = 9100;
+/// `ROW(..)`: an `oid[]` of the fields' types, a `text[]` of their names or NULL, then their values.
+pub const MAKE_ROW: u32 = 9150;
+/// `(row).field`: the row, the field's index, and its name.
+pub const ROW_FIELD: u32 = 9151;
+/// The cast of a composite value to `record`: the value, and a `text[]` of its fields' names.
+pub const ROW_TO_RECORD: u32 = 9152;
+/// `IS NULL` of a row value if the second argument is true, and otherwise `IS NOT NULL`.
+pub const ROW_NULL_TEST: u32 = 9153;
+/// A cast to a domain: the value, the domain's OID, and what its constraints need.
+pub const DOMAIN_CAST: u32 = 9154;
+/// The same for a column's value. It returns true.
+pub const DOMAIN_TEST: u32 = 9155;
 /// `phantom.lock_token()`
 pub const LOCK_TOKEN: u32 = 9304;
 /// `doc['key'][0]`: the `jsonb`, then the subscripts.

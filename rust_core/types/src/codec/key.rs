@@ -122,6 +122,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(UUID);
             out.extend_from_slice(&value);
         }
+        ValueRef::Packed(ty, row) if ty.is_row() => encode_bytes(&crate::record::key_of(row), out),
         ValueRef::Bytes(bytes) | ValueRef::Packed(_, bytes) => encode_bytes(bytes, out),
         ValueRef::Text(text) => {
             debug_assert!(!text.contains('\0'), "text has no NUL");
@@ -164,6 +165,7 @@ pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
         // No stored key is longer, and the cut bounds the recursion.
         TypeId::JSONB => json_len(&key[..key.len().min(KEY_BYTES_MAX)])?,
         _ if ty.is_text() || ty == TypeId::BPCHAR => len_through(TEXT_END, key)?,
+        _ if ty.is_row() => bytes_len(key)?,
         _ if ty.is_array() => array_len(ty, key)?,
         _ => integer_len(key)?,
     };

@@ -27,7 +27,8 @@ pub fn send<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mu
             write_text(label, format, &mut text);
             out.extend_from_slice(text.as_bytes());
         }
-        ValueRef::Array(array) if array.elements().ty().is_enum() => {
+        ValueRef::Packed(ty, row) if ty.is_row() => crate::record::forms::send(row, format, out),
+        ValueRef::Array(array) if array.elements().ty().is_enum() || array.ty().has_rows() => {
             array::write_binary(array, out, |label, out| send(label, format, out));
         }
         value => write_binary(value, out),
@@ -42,7 +43,10 @@ pub fn receive(ty: TypeId, bytes: &[u8], parameter: usize, cx: &EvalContext) -> 
     if ty.is_enum() {
         return read_text(ty, NO_TYPMOD, validate_utf8(bytes)?, cx);
     }
-    if ty.enumeration().is_none() {
+    if ty.is_row() {
+        return crate::record::forms::receive(ty, bytes, parameter, cx);
+    }
+    if ty.enumeration().is_none() && !ty.has_rows() {
         return read_binary(ty, NO_TYPMOD, bytes, parameter);
     }
     let mut reader = Reader::new(bytes);
@@ -90,6 +94,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Bytes(value) => out.extend_from_slice(value),
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
+        ValueRef::Packed(ty, row) if ty.is_row() => out.extend_from_slice(row),
         ValueRef::Packed(ty, value) => vector::write_packed_binary(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
@@ -155,6 +160,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::HALFVEC => vector::half::read_binary(&mut reader, typmod)?,
         TypeId::SPARSEVEC => vector::sparse::read_binary(&mut reader, typmod)?,
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
+        _ if ty.is_row() => return crate::record::checked(ty, bytes).ok_or_else(too_short),
         _ if ty.is_array() => {
             let element = |ty, bytes: &[u8]| read_binary(ty, typmod, bytes, parameter);
             Datum::Array(array::read_binary(ty, &mut reader, element)?.into())
@@ -167,7 +173,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
     if reader.is_empty() { Ok(datum) } else { Err(too_long(parameter)) }
 }
 
-fn too_long(parameter: usize) -> Error {
+pub(crate) fn too_long(parameter: usize) -> Error {
     let message = format!("incorrect binary data format in bind parameter {parameter}");
     Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
 }

@@ -39,6 +39,9 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Lsn(value) => write_lsn(value, out),
         ValueRef::Uuid(value) => write_uuid(value, out),
         ValueRef::Vector(value) => vector::forms::write_text(value, out),
+        ValueRef::Packed(ty, row) if ty.is_row() => {
+            crate::record::forms::write_text(row, format, out);
+        }
         ValueRef::Packed(ty, value) => vector::write_packed_text(ty, value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
@@ -70,6 +73,12 @@ pub fn read_literal(
         asked: &asked,
         zone: &cx.format.time_zone,
         order: cx.format.date_order,
+    };
+    let read_part = |ty, typmod, text: &str| {
+        let (value, is_single_use) = read_literal(ty, typmod, text, cx)?;
+        // A label inside a row is not among the statement's dependencies.
+        asked.set(asked.get() || is_single_use || TypeId::enumeration(ty).is_some());
+        Ok(value)
     };
     let value = match ty {
         TypeId::BOOL => Datum::Bool(parse_bool(text)?),
@@ -115,13 +124,10 @@ pub fn read_literal(
         }
         _ if ty.is_array() => {
             let element = ty.element().expect("an array is of something");
-            let read = |text: &str| {
-                let (value, is_single_use) = read_literal(element, typmod, text, cx)?;
-                asked.set(asked.get() || is_single_use);
-                Ok(value)
-            };
+            let read = |text: &str| read_part(element, typmod, text);
             Datum::Array(array::read_text(ty, text, read)?.into())
         }
+        _ if ty.is_row() => crate::record::forms::read_text(ty, text, cx, &read_part)?,
         _ => panic!("no value has type {ty}"),
     };
     Ok((value, asked.get()))

@@ -10,6 +10,7 @@ pub mod cache;
 pub(crate) mod cast;
 pub(crate) mod compare;
 pub(crate) mod digest;
+pub(crate) mod domains;
 pub mod extensions;
 pub(crate) mod float;
 pub(crate) mod format;

@@ -89,14 +89,15 @@ const fn row(ty: TypeId) -> Option<&'static ArrayType> {
 pub(super) const fn names(ty: TypeId) -> Option<(&'static str, &'static str)> {
     match row(ty) {
         Some(row) => Some((row.name, row.sql_name)),
+        None if ty.has_rows() && !ty.is_row() => Some(("_record", "record[]")),
         None if is_of_users(ty) => Some(("_enum", "enum[]")),
         None => None,
     }
 }
 
-/// Whether `ty` is the array type of a user-defined enum. Its OID follows the enum's.
+/// Whether `ty` is the array type of a user-defined type. Its OID follows that type's.
 const fn is_of_users(ty: TypeId) -> bool {
-    ty.enumeration().is_some() && !ty.is_enum()
+    ty.enumeration().is_some() && ty.0 & 1 == 1
 }
 
 impl TypeId {
@@ -105,14 +106,18 @@ impl TypeId {
         match row(self) {
             Some(row) => Some(row.element),
             None if is_of_users(self) => self.enumeration(),
+            None if self.0 == Self::RECORD_ARRAY.0 => Some(Self::RECORD),
             None => None,
         }
     }
 
     /// The array type with this element type, if one exists.
     pub fn array(self) -> Option<Self> {
-        if self.is_enum() {
+        if self.enumeration() == Some(self) {
             return Some(Self(self.0 + 1));
+        }
+        if self == Self::RECORD {
+            return Some(Self::RECORD_ARRAY);
         }
         ROWS.iter().find(|row| row.element == self && !row.ty.is_vector()).map(|row| row.ty)
     }

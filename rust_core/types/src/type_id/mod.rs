@@ -16,6 +16,11 @@ use interval::{interval_fields, interval_typmod, pack_interval};
 /// The first OID of user-defined objects, as in PostgreSQL.
 pub const FIRST_USER_OID: u32 = 16_384;
 
+/// The bits that are set in the OID of a composite type. Objects are numbered below them.
+const COMPOSITE_BITS: u32 = 3 << 29;
+/// Of those, the bit that is set in the OID of a domain.
+const DOMAIN_BIT: u32 = 1 << 30;
+
 /// The modifier of a type without one.
 pub const NO_TYPMOD: i32 = -1;
 
@@ -36,7 +41,7 @@ pub(crate) const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 const FRACTION_DIGITS_MAX: i32 = 6;
 
 /// A type, by its OID in `pg_type`. Values have only the types listed here and user-defined ones.
-/// An enum type has an even OID, and its array type the next one.
+/// A user's type has an even OID, and its array type the next one. High bits tell its kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(pub u32);
 
@@ -47,6 +52,8 @@ pub enum Category {
     Array,
     /// `B`
     Boolean,
+    /// `C`
+    Composite,
     /// `D`
     DateTime,
     /// `E`
@@ -73,6 +80,7 @@ impl Category {
         match self {
             Self::Array => 'A',
             Self::Boolean => 'B',
+            Self::Composite => 'C',
             Self::DateTime => 'D',
             Self::Enum => 'E',
             Self::Numeric => 'N',
@@ -164,6 +172,10 @@ impl TypeId {
     /// `void`: the result of a function that is called for its side effects. Its value is an empty
     /// text.
     pub const VOID: Self = Self(2278);
+    /// `record`: a row value without a named type. No column has it, so it is not among `ALL`.
+    pub const RECORD: Self = Self(2249);
+    /// `record[]`
+    pub const RECORD_ARRAY: Self = Self(2287);
     /// `"any"`: an argument of any type (`concat`). No value has it.
     pub const ANY: Self = Self(2276);
 
@@ -292,6 +304,8 @@ impl TypeId {
                 ("anycompatiblearray", "anycompatiblearray", -1, Pseudo, false)
             }
             // The names of user-defined types are in the catalog: see `CatalogView::type_name`.
+            _ if self.is_domain() => return None,
+            _ if self.is_row() => ("record", "record", -1, Category::Composite, false),
             _ if self.is_enum() => ("enum", "enum", 4, Enum, false),
             _ => match arrays::names(self) {
                 Some((name, sql_name)) => (name, sql_name, -1, Array, false),
@@ -405,10 +419,30 @@ impl TypeId {
 
     /// Whether it is an enumerated type.
     pub const fn is_enum(self) -> bool {
-        self.0 >= FIRST_USER_OID && self.0.is_multiple_of(2)
+        self.0 >= FIRST_USER_OID && self.0 & (COMPOSITE_BITS | 1) == 0
     }
 
-    /// The enum type itself, or the element type of an enum array.
+    /// Whether it is a composite type that a user has defined.
+    pub const fn is_composite(self) -> bool {
+        self.0 & (COMPOSITE_BITS | 1) == COMPOSITE_BITS
+    }
+
+    /// Whether it is a domain or the array of one. No value has such a type: a domain's have its base type.
+    pub const fn is_domain(self) -> bool {
+        self.0 & COMPOSITE_BITS == DOMAIN_BIT
+    }
+
+    /// Whether its values are rows: it is a composite type or `record`.
+    pub const fn is_row(self) -> bool {
+        self.0 == Self::RECORD.0 || self.is_composite()
+    }
+
+    /// Whether its values are rows, or arrays of rows.
+    pub const fn has_rows(self) -> bool {
+        Self(self.0 & !1).is_composite() || matches!(self, Self::RECORD | Self::RECORD_ARRAY)
+    }
+
+    /// The user-defined type itself, or the element type of its array.
     pub const fn enumeration(self) -> Option<Self> {
         if self.0 < FIRST_USER_OID { None } else { Some(Self(self.0 & !1)) }
     }
@@ -418,7 +452,7 @@ impl TypeId {
         (Self::VECTOR..=Self::SPARSEVEC_ARRAY).contains(&self)
     }
 
-    /// Whether its values are `Datum::Packed`.
+    /// Whether its values are `Datum::Packed`, and are not rows.
     pub fn is_packed(self) -> bool {
         matches!(self, Self::HALFVEC | Self::SPARSEVEC)
     }

@@ -65,7 +65,7 @@ pub enum Datum {
     Jsonb(Arc<[u8]>),
     /// `vector`
     Vector(Arc<[f32]>),
-    /// `halfvec` or `sparsevec`, as the `vector` module packs them.
+    /// `halfvec` or `sparsevec`, as the `vector` module packs them, or a row value (`record`).
     Packed(TypeId, Arc<[u8]>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
@@ -123,7 +123,7 @@ pub enum ValueRef<'a> {
     Jsonb(&'a Arc<[u8]>),
     /// `vector`
     Vector(&'a Arc<[f32]>),
-    /// `halfvec` or `sparsevec`
+    /// `halfvec`, `sparsevec` or a row value
     Packed(TypeId, &'a Arc<[u8]>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
@@ -240,6 +240,9 @@ impl ValueRef<'_> {
             (Self::Float8(a), Self::Float8(b)) => compare_floats(a, b),
             (Self::Numeric(a), Self::Numeric(b)) => a.compare(b),
             (Self::Text(a), Self::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
+            (Self::Packed(ty, a), Self::Packed(_, b)) if ty.is_row() => {
+                crate::record::key_of(a).cmp(&crate::record::key_of(b))
+            }
             (Self::Bytes(a), Self::Bytes(b)) | (Self::Packed(_, a), Self::Packed(_, b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(&b),
             (Self::Lsn(a), Self::Lsn(b)) => a.cmp(&b),

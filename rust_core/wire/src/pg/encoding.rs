@@ -117,6 +117,9 @@ fn convert_value(
             }
             Ok(array.into())
         }
+        Some(ty) if ty.has_rows() => {
+            Err(Error::unsupported("a row value in binary format and another encoding than UTF8"))
+        }
         Some(ty) if !has_text(ty) => Ok(bytes.into()),
         _ => convert(encoding, bytes),
     }

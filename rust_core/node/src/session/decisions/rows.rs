@@ -180,6 +180,7 @@ fn dependencies(object: &Object) -> Set<u32> {
     match object {
         Object::Table(table) => table.enumerations().into_iter().chain(table.routines()).collect(),
         Object::Routine(routine) => routine.dependencies(),
+        Object::Enumeration(of) => of.dependencies(),
         _ => Set::new(),
     }
 }

@@ -409,7 +409,8 @@ fn needs(objects: &OwnObjects) -> u64 {
                 | if is_plain { 0 } else { CONSTRAINTS }
         }
         // A column of an enum type implies that the type exists, so tables need no such check.
-        Object::Enumeration(_) => ENUMERATIONS,
+        Object::Enumeration(of) if of.ty().is_enum() => ENUMERATIONS,
+        Object::Enumeration(_) => phantom_replication::features::USER_TYPES,
         Object::Database(_) => DATABASES,
         // Likewise, a trigger or a stored call implies that its routine exists.
         Object::Routine(_) => ROUTINES,
@@ -493,7 +494,7 @@ fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
         connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
     connected.extend(contents.iter().map(|table| (table.oid, *table)));
     let routines = reached_routines(change, catalog, &mut connected);
-    let types = change.types_inside(catalog);
+    let types = change.types_concerned(catalog);
     out.array((connected.len() + types.len()) as u64).expect(WRITES);
     for table in connected.values() {
         out.bytes(&table.encode()).expect(WRITES);
@@ -609,7 +610,7 @@ fn connected<'c>(
 
 #[cfg(test)]
 mod tests {
-    use phantom_query::catalog::{Access, Deferral, Formula, Referential};
+    use phantom_query::catalog::{Deferral, Formula, Referential};
 
     use super::*;
 
@@ -626,7 +627,7 @@ mod tests {
             name: "mood".to_owned(),
             labels: Arc::default(),
             comment: None,
-            access: Access::default(),
+            ..Enumeration::default()
         };
         assert_eq!(needs(&vec![(1, None), (2, Some(plain.clone()))]), 0);
         assert_eq!(needs(&vec![(1, Some(partial)), (2, Some(plain))]), FORMULAS);

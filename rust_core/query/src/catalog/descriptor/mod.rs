@@ -73,6 +73,8 @@ pub struct Column {
     pub is_dropped: bool,
     /// The expression of a stored generated column.
     pub generated: Option<Formula>,
+    /// The OID of its domain, if it has one. `ty` and `typmod` are then those of the base type.
+    pub domain: Option<u32>,
 }
 
 /// The default of a column.
@@ -108,6 +110,7 @@ impl Column {
             missing: None,
             is_dropped: false,
             generated: None,
+            domain: None,
         }
     }
 
@@ -124,8 +127,8 @@ impl Column {
     }
 
     /// Encodes the column as an array. These trailing fields are omitted if unset: the collation's
-    /// name, the default (a text or [sequence, identity]), the missing value, the dropped flag, and
-    /// the generation expression.
+    /// name, the default (a text or [sequence, identity]), the missing value, the dropped flag,
+    /// the generation expression, and the domain.
     ///
     /// # Errors
     /// Errors from the encoder.
@@ -134,13 +137,14 @@ impl Column {
         out: &mut Encoder<W>,
     ) -> Result<(), minicbor::encode::Error<W::Error>> {
         let is_set = [
+            self.domain.is_some(),
             self.generated.is_some(),
             self.is_dropped,
             self.missing.is_some(),
             self.default.is_some(),
             self.collation != Collation::Default,
         ];
-        let fields = 9 - is_set.iter().take_while(|is_set| !**is_set).count();
+        let fields = 10 - is_set.iter().take_while(|is_set| !**is_set).count();
         out.array(fields as u64)?;
         out.str(&self.name)?.u32(self.ty.0)?.i32(self.typmod)?.bool(self.not_null)?;
         if fields > 4 {
@@ -164,10 +168,15 @@ impl Column {
         if fields > 7 {
             out.bool(self.is_dropped)?;
         }
-        self.generated.iter().try_for_each(|formula| formula.write(out))
+        match &self.generated {
+            Some(formula) => formula.write(out)?,
+            None if fields > 8 => drop(out.null()?),
+            None => {}
+        }
+        self.domain.iter().try_for_each(|domain| out.u32(*domain).map(drop))
     }
 
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let name = input.str()?.to_owned();
         let oid = input.u32()?;
@@ -198,8 +207,10 @@ impl Column {
         }
         let is_dropped = fields >= 8 && input.bool()?;
         let generated = if fields >= 9 { Formula::read_optional(input)? } else { None };
-        skip(input, fields, 9)?;
-        Ok(Self { name, ty, typmod, not_null, collation, default, missing, is_dropped, generated })
+        let domain = if fields >= 10 { input.decode()? } else { None };
+        skip(input, fields, 10)?;
+        let column = Self { name, ty, typmod, not_null, collation, default, ..Self::new("", ty) };
+        Ok(Self { missing, is_dropped, generated, domain, ..column })
     }
 
     /// The OID of the sequence that supplies the column's default.
@@ -314,10 +325,11 @@ impl Table {
         u16::try_from(at + 1).ok()
     }
 
-    /// The enum types that it depends on through its columns, its stored expressions or its view.
+    /// The user-defined types that it depends on through its columns, its stored expressions or its view.
     pub fn enumerations(&self) -> Set<u32> {
         let columns = self.columns.iter().filter(|column| !column.is_dropped);
-        let of_columns = columns.filter_map(|column| column.ty.enumeration()).map(|ty| ty.0);
+        let of_columns =
+            columns.flat_map(|it| it.ty.enumeration().map(|ty| ty.0).into_iter().chain(it.domain));
         let of_view = self.view.iter().flat_map(|view| &view.types).map(|ty| ty.oid);
         of_columns.chain(self.stored_expressions().flat_map(types_in)).chain(of_view).collect()
     }

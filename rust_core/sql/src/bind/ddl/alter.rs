@@ -303,7 +303,8 @@ impl Binder<'_> {
             let (column, name) = (column.name.clone(), self.free_name(table, &column.name, "seq"));
             Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
         });
-        let missing = self.missing_value(&column)?;
+        let inheriting = self.with_domain_default(&column);
+        let missing = self.missing_value(&inheriting)?;
         let add = Action::AddColumn { column, missing, if_not_exists };
         Ok([add].into_iter().chain(drawn).chain(self.key_actions(found, table)).collect())
     }

@@ -71,7 +71,11 @@ impl Binder<'_> {
     }
 
     /// The two stored forms of a condition over a table's columns.
-    fn kept_condition(&mut self, table: &Table, node: &Node) -> Result<(String, String)> {
+    pub(super) fn kept_condition(
+        &mut self,
+        table: &Table,
+        node: &Node,
+    ) -> Result<(String, String)> {
         let table = Arc::new(table.clone());
         let asked = std::mem::take(&mut self.asks_session);
         let bound = self.check_condition(&table, node)?;
@@ -149,7 +153,7 @@ impl Binder<'_> {
         }
         let mut checks: Vec<&Check> = table.checks.iter().collect();
         checks.sort_by(|one, other| one.name.cmp(&other.name));
-        let mut conditions = Vec::with_capacity(checks.len());
+        let mut conditions = self.domain_checks(table)?;
         for check in checks {
             let condition = self.bound_check(table, check)?;
             conditions.push(Checked { name: check.name.clone(), condition });

@@ -4,7 +4,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::TypeId;
 
 use super::generated;
 use super::table::refuse_key_options;
@@ -81,17 +81,18 @@ impl Binder<'_> {
         }
         let type_name = definition.type_name.as_ref().expect("a column has a type");
         let serial = serial_type(type_name);
-        let (ty, typmod) = match serial {
-            Some(ty) => (ty, NO_TYPMOD),
-            None => self.type_name(type_name)?,
+        let of_type = match serial {
+            Some(ty) => Column::new("", ty),
+            None => self.column_of_type(type_name)?,
         };
+        let ty = of_type.ty;
         if ty == TypeId::VOID {
             let message = format!("column \"{name}\" has pseudo-type void");
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         let not_null = definition.is_not_null || serial.is_some();
         let mut defined = Defined {
-            column: Column { typmod, not_null, ..Column::new(name, ty) },
+            column: Column { name: name.clone(), not_null, ..of_type },
             sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
             generation: None,
             takes_null: false,

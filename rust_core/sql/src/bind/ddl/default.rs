@@ -23,7 +23,8 @@ impl Binder<'_> {
     /// The value of a column when a statement supplies none.
     pub(in crate::bind) fn column_default(&mut self, table: &Table, attnum: u16) -> Result<Expr> {
         let column = table.column(attnum).expect("the caller looked it up");
-        match &column.default {
+        let inherited = column.domain.map(|_| self.with_domain_default(column));
+        match &inherited.as_ref().unwrap_or(column).default {
             None => Ok(Expr::null(column.ty)),
             Some(ColumnDefault::Sequence(sequence, _)) => {
                 let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
@@ -57,19 +58,21 @@ impl Binder<'_> {
     pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
         let bound = self.default_value(value, column)?;
         if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
-            return Ok(None);
+            // NULL overrides the default of a domain.
+            return Ok(column.domain.map(|_| "NULL".to_owned()));
         }
         if let Node::TypeCast(cast) = value
             && matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_)))
+            && !bound.any(&mut is_domain_cast)
             && let Some(constant) = cast_constant(&bound)
         {
             return Ok(Some(shown(constant, false, &|_| String::new())));
         }
-        if bound.any(&mut |expr| expr.ty.enumeration().is_some()) {
+        if bound.any(&mut |expr| expr.ty.enumeration().is_some() || is_domain_cast(expr)) {
             // Types and labels can be renamed, so store them by number.
             let text = shown(&bound, false, &|_| String::new());
             if self.default_of_text(&text, column).is_err() {
-                let what = "a DEFAULT with an enumerated type that cannot be read again";
+                let what = "a DEFAULT with a user-defined type that cannot be read again";
                 return Err(self.unsupported(location_of(value), what));
             }
             return Ok(Some(text));
@@ -169,6 +172,10 @@ fn literal_length(text: &str) -> Option<usize> {
     let casts = [REGCLASS_CAST, "::pg_catalog.regclass"];
     let rest = casts.iter().find_map(|cast| rest.strip_prefix(cast)).unwrap_or(rest);
     Some(text.len() - rest.len())
+}
+
+fn is_domain_cast(expr: &Expr) -> bool {
+    matches!(expr.kind, ExprKind::Call(phantom_types::catalog::DOMAIN_CAST, _))
 }
 
 /// The constant beneath the casts to a column's type.

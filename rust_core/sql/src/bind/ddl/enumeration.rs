@@ -73,7 +73,7 @@ impl Binder<'_> {
 
     /// Records that the statement depends on an enum type, so that changing the type invalidates
     /// it.
-    fn rest_on(&mut self, ty: TypeId) {
+    pub(in crate::bind) fn rest_on(&mut self, ty: TypeId) {
         let found = ty.enumeration().and_then(|of| self.context.catalog.enumeration_by_oid(of.0));
         if let Some(found) = found.filter(|found| !self.types.contains(found)) {
             self.types.push(Arc::clone(found));
@@ -173,6 +173,7 @@ impl Binder<'_> {
     pub(in crate::bind) fn type_statement(&mut self, node: &Node) -> Result<Option<Body>> {
         match node {
             Node::CreateEnumStmt(create) => self.create_type(create).map(Some),
+            Node::CompositeTypeStmt(create) => self.create_composite(create).map(Some),
             Node::AlterEnumStmt(alter) => self.alter_labels(alter).map(Some),
             _ => Ok(None),
         }
@@ -180,7 +181,15 @@ impl Binder<'_> {
 
     fn create_type(&self, create: &protobuf::CreateEnumStmt) -> Result<Body> {
         let words = strings_of(&create.type_name);
-        let (schema, name) = qualified(&words, self.database())?;
+        let name = self.new_type_name(&words)?;
+        let labels: Vec<String> = strings_of(&create.vals).into_iter().map(str::to_owned).collect();
+        labels.iter().try_for_each(|label| check_label(label))?;
+        Ok(change(vec![(name, words.join("."))], EnumerationAction::Create(labels)))
+    }
+
+    /// The schema and name of a new type.
+    pub(super) fn new_type_name(&self, words: &[&str]) -> Result<TableName> {
+        let (schema, name) = qualified(words, self.database())?;
         let range = protobuf::RangeVar {
             schemaname: schema.unwrap_or_default().to_owned(),
             relname: name.to_owned(),
@@ -191,14 +200,17 @@ impl Binder<'_> {
         if is_temporary(&name.0) {
             return Err(Error::unsupported("a temporary type"));
         }
-        let labels: Vec<String> = strings_of(&create.vals).into_iter().map(str::to_owned).collect();
-        labels.iter().try_for_each(|label| check_label(label))?;
-        Ok(change(vec![(name, words.join("."))], EnumerationAction::Create(labels)))
+        Ok(name)
     }
 
     fn alter_labels(&self, alter: &protobuf::AlterEnumStmt) -> Result<Body> {
         let words = strings_of(&alter.type_name);
         let name = self.changed_type(&words, |it| format!("{it} is not an enum"))?;
+        let found = self.context.catalog.enumeration(&name.0.0, &name.0.1);
+        if let Some(other) = found.filter(|it| !it.ty().is_enum()) {
+            let message = format!("{} is not an enum", self.called(other.ty()));
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
         check_label(&alter.new_val)?;
         let (old, label) = (alter.old_val.clone(), alter.new_val.clone());
         let action = if old.is_empty() {
@@ -278,7 +290,7 @@ impl Binder<'_> {
     /// # Errors
     /// `42809` for a type that is not an enum. `of_table` builds the message for a built-in type or
     /// a table's row type.
-    fn changed_type(
+    pub(super) fn changed_type(
         &self,
         words: &[&str],
         of_table: impl Fn(&str) -> String,
@@ -345,9 +357,9 @@ enum Found {
     Array(String),
 }
 
-fn change(names: Vec<(TableName, String)>, action: EnumerationAction) -> Body {
+pub(super) fn change(names: Vec<(TableName, String)>, action: EnumerationAction) -> Body {
     let (names, specified) = names.into_iter().unzip();
-    let change = EnumerationChange { names, specified, action };
+    let change = EnumerationChange { names, specified, action, says_domain: false };
     Body::Schema(SchemaChange::Enumeration(Box::new(change)))
 }
 

@@ -155,6 +155,7 @@ impl Binder<'_> {
         steps.extend(self.retyping(&kept, &actions)?);
         steps.extend(self.rewriting((table, &draft), &mut actions)?);
         steps.extend(filling(&kept, &actions));
+        steps.extend(super::domain::checking(table, &actions));
         steps.extend(self.validating(&draft, &actions)?);
         for (action, step) in self.retyped_keys((&kept, &draft), &actions)? {
             actions.push(action);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{Collation, Column, ColumnDefault, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Table};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::default::text_of;
@@ -32,9 +32,10 @@ impl Binder<'_> {
     ) -> Result<NewType> {
         let specified = definition.type_name.as_ref().expect("SET DATA TYPE names one");
         // PostgreSQL reports a position only for errors in USING.
-        let (ty, typmod) = self.type_name(specified).map_err(|error| error.with_position(0))?;
+        let of_type = self.column_of_type(specified).map_err(|error| error.with_position(0))?;
+        let Column { ty, typmod, domain, .. } = of_type;
         let collation = match &definition.coll_clause {
-            None => Collation::Default,
+            None => of_type.collation,
             Some(collate) if is_collatable(ty) => self.collation_named(collate)?,
             Some(_) => {
                 let message = format!("collations are not supported by type {}", self.called(ty));
@@ -43,7 +44,7 @@ impl Binder<'_> {
         };
         let using = inner(definition.raw_default.as_deref()).map(text_of).transpose()?;
         let column = column.to_owned();
-        let new = NewType { column, ty, typmod, collation, using, keeps_rows: false };
+        let new = NewType { column, ty, typmod, collation, domain, using, keeps_rows: false };
         let known = self.context.catalog.table(schema, table);
         let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
         let Some(known) = known else { return Ok(new) };

@@ -35,7 +35,9 @@ impl Binder<'_> {
         }
         let old = name_of_rows(&table.name);
         let rows = format!("{}.{}", quoted(&table.schema), quoted(&old));
-        let values = new_values(table, after, actions);
+        let columns = after.columns.iter().map(|it| self.with_domain_default(it)).collect();
+        let after = Table { columns, ..after.clone() };
+        let values = new_values(table, &after, actions);
         let mut steps = null_probes(table, &rows, &values, actions);
         steps.push(copy(table, &rows, &values, actions));
         steps.push(Step::of(format!("DROP TABLE {rows}")));
@@ -77,6 +79,7 @@ impl Binder<'_> {
                 Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
                 Action::AddColumn { column, .. } if column.generated.is_some() => return Ok(true),
                 Action::AddColumn { column, missing: None, .. } => {
+                    let column = &self.with_domain_default(column);
                     if let Some(ColumnDefault::Expression(text)) = &column.default
                         && self.default_of_text(text, column)?.draws()
                     {

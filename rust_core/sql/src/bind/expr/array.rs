@@ -77,6 +77,9 @@ impl Binder<'_> {
         if let Some(field) = self.field(indirection)? {
             return Ok(field);
         }
+        if let Some(field) = self.selected_field(indirection)? {
+            return Ok(field);
+        }
         let base =
             inner(indirection.arg.as_deref()).expect("the grammar gives what is looked into");
         let whole = self.expr(base)?;

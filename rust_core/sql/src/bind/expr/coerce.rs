@@ -39,6 +39,7 @@ pub(in crate::bind) fn can_coerce(from: TypeId, to: TypeId, context: Context) ->
         || from == TypeId::UNKNOWN
         // Polymorphic types are checked for all arguments together.
         || to.is_pseudo()
+        || from.is_row() && to.is_row() && [from, to].contains(&TypeId::RECORD)
         || method(from, to, context).is_some()
 }
 
@@ -101,9 +102,10 @@ pub(super) fn common_of(
         if ty.category() != chosen.category() {
             return Err((chosen, ty, location));
         }
-        if !chosen.is_preferred()
-            && can_coerce(chosen, ty, Context::Implicit)
-            && !can_coerce(ty, chosen, Context::Implicit)
+        if chosen == TypeId::RECORD
+            || !chosen.is_preferred()
+                && can_coerce(chosen, ty, Context::Implicit)
+                && !can_coerce(ty, chosen, Context::Implicit)
         {
             chosen = ty;
         }
@@ -143,6 +145,9 @@ impl Binder<'_> {
             }
             (ExprKind::Param(index), TypeId::UNKNOWN) => {
                 self.typed_parameter(*index, ty, value.typmod)?
+            }
+            (_, from) if from.is_row() && ty.is_row() => {
+                self.coerce_row(value, ty, context, location)?
             }
             (_, from) => {
                 let Some(method) = method(from, ty, context) else {
@@ -186,7 +191,7 @@ impl Binder<'_> {
         if ty == TypeId::TEXT {
             return Ok(Expr::constant(Datum::Text(text), ty)); // It is one already.
         }
-        if ty.enumeration().is_some() {
+        if ty.enumeration().is_some_and(TypeId::is_enum) {
             let label = self.label(ty, &text, false);
             return self.at(location, label).inspect(|label| self.note_labels(location, label));
         }
@@ -302,6 +307,11 @@ impl Binder<'_> {
             .filter(|_| in_catalog)
             .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.has_vectors());
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
+        if let Some(domain) = found.filter(|ty| ty.is_domain()) {
+            let what = format!("domain {} in this place", self.called(domain));
+            let hint = "Columns and casts can use a domain. Elsewhere, use its base type.";
+            return Err(self.unsupported(name.location, what).with_hint(hint));
+        }
         // A user's type named `vector` may be older than the built-in one, so it comes first.
         if found.is_none() && (in_catalog || schema == Some("public")) {
             found = TypeId::of_extension(word);

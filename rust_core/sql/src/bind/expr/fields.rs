@@ -1,6 +1,6 @@
 //! Field selection from a function's row in a select list: `(jsonb_each(j)).key`.
 //!
-//! There are no composite values. A subquery in FROM that outputs a whole row gets one column per
+//! Such a row is no value. A subquery in FROM that outputs it gets one column per
 //! field instead, under an internal name that `(column).field` resolves to. Drivers use this to
 //! introspect indexes.
 

@@ -6,6 +6,7 @@ pub(super) mod builtin;
 pub(super) mod coerce;
 pub(super) mod collation;
 mod comparison;
+pub(super) mod composites;
 pub(super) mod fields;
 pub(super) mod fold;
 mod function;
@@ -43,7 +44,8 @@ impl Binder<'_> {
     pub(super) fn expr(&mut self, node: &Node) -> Result<Expr> {
         match node {
             Node::AConst(constant) => self.constant(constant),
-            Node::ColumnRef(column) => self.column_reference(column),
+            Node::ColumnRef(column) => self.column_or_row(node, column),
+            Node::RowExpr(_) => self.row_constructor(node),
             Node::ParamRef(parameter) => self.parameter(parameter.number, parameter.location),
             Node::AExpr(expr) => self.operator_expression(expr),
             Node::BoolExpr(expr) => self.bool_expression(expr),
@@ -249,6 +251,9 @@ impl Binder<'_> {
     }
 
     fn type_cast(&mut self, cast: &protobuf::TypeCast) -> Result<Expr> {
+        if let Some(checked) = self.domain_cast(cast)? {
+            return Ok(checked);
+        }
         let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
         let (ty, typmod) = self.type_name(name)?;
         let value = match inner(cast.arg.as_deref()) {
@@ -260,6 +265,7 @@ impl Binder<'_> {
         let location = inner(cast.arg.as_deref()).map_or(cast.location, location_of);
         let location = if value.ty == TypeId::UNKNOWN { location } else { cast.location };
         if is_kept(name)
+            && !ty.has_rows()
             && value.ty == TypeId::UNKNOWN
             && let ExprKind::Const(Datum::Text(text)) = &value.kind
         {
@@ -273,7 +279,11 @@ impl Binder<'_> {
         if let Some(tested) = self.row_null_test(inner(test.arg.as_deref()), is_not)? {
             return Ok(tested);
         }
-        let is_null = is_null_test(self.child(test.arg.as_deref())?);
+        let value = self.child(test.arg.as_deref())?;
+        if value.ty.is_row() {
+            return Ok(composites::row_is_null(value, !is_not));
+        }
+        let is_null = is_null_test(value);
         Ok(if is_not { not(is_null) } else { is_null })
     }
 

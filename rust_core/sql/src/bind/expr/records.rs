@@ -1,6 +1,6 @@
 //! Rows and JSON: `json_agg(t)`, `to_jsonb(ROW(a, b))`, and `json_to_recordset(j) AS t (a int)`.
 //!
-//! There are no composite values. A function that would convert a row to a JSON object receives the
+//! A function that would convert a row to a JSON object receives the
 //! object instead.
 
 use pg_query::protobuf;

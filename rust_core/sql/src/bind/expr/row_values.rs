@@ -1,5 +1,5 @@
-//! Row comparisons: `(a, b) < (1, 2)`, `(a, b) IN (..)`. There are no composite values, so these
-//! expand into conditions on the fields.
+//! Row comparisons: `(a, b) < (1, 2)`, `(a, b) IN (..)`. These expand into conditions on the
+//! fields, which indexes can serve.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExpr};

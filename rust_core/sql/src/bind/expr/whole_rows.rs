@@ -1,6 +1,6 @@
 //! References to whole rows, `t` and `t.*`, in comparisons, null tests and `count`.
 //!
-//! There are no composite values, so each of these expands into conditions on the row's columns.
+//! Each of these expands into conditions on the row's columns, so that no row value is made.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AExpr};

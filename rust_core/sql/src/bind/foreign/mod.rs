@@ -105,6 +105,7 @@ fn first_line(list: &str, name: &str) -> usize {
 fn type_named(name: &str) -> TypeId {
     match name {
         "none" => return NONE,
+        "record" => return TypeId::RECORD,
         // System catalogs store expressions as text here.
         "pg_node_tree" => return TypeId::TEXT,
         _ => {}

@@ -81,7 +81,6 @@ pub(super) const TYPES: &[Foreign] = &[
     foreign("pg_snapshot", 5038, ('U', false), &[]),
     foreign("point", 600, ('G', false), &[]),
     foreign("polygon", 604, ('G', false), &[]),
-    foreign("record", 2249, ('P', false), &[]),
     foreign("refcursor", 1790, ('U', false), &[]),
     foreign("regcollation", 4191, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
     foreign("regconfig", 3734, ('N', false), &[T::INT8, T::INT2, T::INT4, T::OID]),
@@ -117,6 +116,7 @@ const UNNAMED: &[&str] = &[
     "anycompatiblearray",
     "anyelement",
     "anynonarray",
+    "record",
     "unknown",
 ];
 

@@ -164,6 +164,12 @@ impl Binder<'_> {
                 if nameless == 1 && functions.len() == 1 { &alias.aliasname } else { &first };
             name.clone_into(&mut column.name);
         }
+        if range.coldeflist.is_empty() && columns.iter().any(|column| column.ty.is_composite()) {
+            let bare = protobuf::Alias { colnames: Vec::new(), ..alias.clone() };
+            let (tree, mut scope) = self.range_of(rows, columns, Some(&bare))?;
+            self.spread_rows(&mut scope, &alias)?;
+            return Ok((tree, scope));
+        }
         let is_scalar = columns.len() == 1 && range.coldeflist.is_empty();
         let (tree, mut scope) = self.range_of(rows, columns, Some(&alias))?;
         scope.items.iter_mut().for_each(|item| item.is_scalar = is_scalar);

@@ -187,6 +187,15 @@ impl Binder<'_> {
                 self.star(column, &mut targets)?;
                 continue;
             }
+            if let Some(fields) = self.starred_fields(value)? {
+                targets.extend(fields.into_iter().map(|Visible { name, value }| Target {
+                    origin: self.origin(&value),
+                    expr: value,
+                    name,
+                    hidden: false,
+                }));
+                continue;
+            }
             let bound = self.expr(value)?;
             let name = if item.name.is_empty() { column_name(value) } else { item.name.clone() };
             if item.name.is_empty() {

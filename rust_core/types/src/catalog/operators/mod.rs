@@ -5,6 +5,7 @@ mod json;
 mod logs;
 mod names;
 mod numbers;
+mod records;
 mod texts;
 mod times;
 mod vectors;
@@ -21,6 +22,7 @@ pub static OPERATORS: &[Operator] = merged!(
         logs::ROWS,
         names::ROWS,
         numbers::ROWS,
+        records::ROWS,
         texts::ROWS,
         times::ROWS,
         vectors::ROWS

@@ -9,6 +9,7 @@ mod logs;
 mod names;
 mod numbers;
 mod patterns;
+mod records;
 mod rows;
 mod system;
 mod texts;
@@ -32,6 +33,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
         names::ROWS,
         numbers::ROWS,
         patterns::ROWS,
+        records::ROWS,
         rows::ROWS,
         system::ROWS,
         texts::ROWS,

@@ -33,7 +33,12 @@ impl CatalogView {
         relations.and_then(|relations| relations.labels(ty.0)).unwrap_or_default()
     }
 
-    /// Resolves the name of an enum type, or of its array type, which has a leading underscore.
+    /// The attributes of a composite type; `None` for any other type.
+    pub(crate) fn attributes(&self, ty: TypeId) -> Option<Vec<crate::record::Attribute>> {
+        self.relations.as_ref().filter(|_| ty.is_composite())?.attributes(ty.0)
+    }
+
+    /// Resolves the name of a user's type, or of its array type, which has a leading underscore.
     fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
         let relations = self.relations.as_ref()?;
         let find = |schema: &str| {
@@ -142,7 +147,7 @@ pub fn with_type_names(
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(&cast) {
         let (number, after) = after.split_once('"').unwrap_or((after, ""));
-        let ty = number.parse().ok().map(TypeId).filter(|ty| ty.is_enum());
+        let ty = number.parse().ok().map(TypeId).filter(|ty| ty.enumeration() == Some(*ty));
         let called = ty.and_then(|ty| Some((ty, name(ty)?)));
         let Some((ty, called)) = called else {
             shown.extend([before, &cast, number, "\""]);
@@ -151,7 +156,7 @@ pub fn with_type_names(
         };
         // A constant holds label positions between its quotes.
         let constant = before.strip_suffix('\'').and_then(|text| text.rsplit_once('\''));
-        match constant {
+        match constant.filter(|_| ty.is_enum()) {
             Some((head, positions)) => {
                 let labels = relations.labels(ty.0).unwrap_or_default();
                 shown.extend([head, "'", &with_labels(positions, &labels), "'"]);

@@ -172,6 +172,9 @@ pub trait Relations: Send + Sync {
     /// The schema and the name of an enumerated type.
     fn enumeration_name(&self, oid: u32) -> Option<(String, String)>;
 
+    /// The attributes of a composite type.
+    fn attributes(&self, oid: u32) -> Option<Vec<crate::record::Attribute>>;
+
     /// The labels of an enumerated type, by their positions.
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>>;
 
@@ -333,7 +336,8 @@ impl CatalogView {
         if oid >= crate::FIRST_USER_OID && matches!(self.kind(oid), "table" | "view") {
             return self.relation_name(oid);
         }
-        TypeId::from_oid(oid).and_then(|ty| self.type_name(ty, -1)).or_else(|| {
+        let ty = TypeId::from_oid(oid).or(Some(TypeId(oid)).filter(|ty| ty.is_domain()));
+        ty.and_then(|ty| self.type_name(ty, -1)).or_else(|| {
             let absent = numbered(ABSENT_TYPES).find(|(_, known)| *known == oid);
             absent.map(|(name, _)| name.replace('~', " "))
         })

@@ -401,6 +401,16 @@ fn write(value: ValueRef<'_>, format: &SessionFormat, out: &mut String) {
         ValueRef::Json(text) => out.push_str(text),
         ValueRef::Jsonb(bytes) => json::write_text(Json::new(bytes), out),
         ValueRef::Array(array) if !array.ty().is_vector() => write_array(array, format, out),
+        ValueRef::Packed(ty, row) if ty.is_row() => {
+            out.push('{');
+            for (name, value) in &crate::record::forms::named_fields(ty, row, format) {
+                out.extend((out.len() > start + 1).then_some(','));
+                json::write_quoted(name, out);
+                out.push(':');
+                write(value.into(), format, out);
+            }
+            out.push('}');
+        }
         ValueRef::Int2(_)
         | ValueRef::Int4(_)
         | ValueRef::Int8(_)
@@ -480,6 +490,9 @@ fn write_name(name: ValueRef<'_>, format: &SessionFormat, out: &mut String) -> R
     let mut text = String::new();
     match name {
         ValueRef::Json(_) | ValueRef::Jsonb(_) | ValueRef::Array(_) => {
+            return Err(invalid("key value must be scalar, not array, composite, or json"));
+        }
+        ValueRef::Packed(ty, _) if ty.is_row() => {
             return Err(invalid("key value must be scalar, not array, composite, or json"));
         }
         ValueRef::Bool(value) => text.push_str(if value { "true" } else { "false" }),

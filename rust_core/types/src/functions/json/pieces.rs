@@ -15,7 +15,10 @@ pub fn write_element(
     format: &SessionFormat,
     out: &mut String,
 ) {
-    if !is_first && matches!(value, ValueRef::Array(array) if !array.ty().is_vector()) {
+    if !is_first
+        && (matches!(value, ValueRef::Array(array) if !array.ty().is_vector())
+            || matches!(value, ValueRef::Packed(ty, _) if ty.is_row()))
+    {
         out.push_str("\n ");
     }
     write(value, format, out);

@@ -18,10 +18,10 @@ pub(crate) const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 /// `pg_type_is_visible(oid)`. Built-in types are in `pg_catalog`, which is always visible.
 pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
-    let Some(ty) = TypeId::from_oid(oid_of(&arguments[0])?) else { return Ok(Datum::Null) };
+    let ty = TypeId(oid_of(&arguments[0])?);
     Ok(match ty.enumeration() {
         Some(of) => cx.format.names.is_visible_type(of).map_or(Datum::Null, Datum::Bool),
-        None => Datum::Bool(true),
+        None => known(TypeId::from_oid(ty.0).is_some()),
     })
 });
 /// Visibility for kinds of objects that users cannot create, so that only built-in ones exist.

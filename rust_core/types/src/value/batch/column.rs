@@ -145,6 +145,7 @@ impl Values {
             TypeId::JSON => Self::Json(TextVector::with_capacity(rows)),
             TypeId::JSONB => Self::Jsonb(Vec::with_capacity(rows)),
             TypeId::VECTOR => Self::Vector(Vec::with_capacity(rows)),
+            _ if ty.is_row() => Self::Bytes(Vec::with_capacity(rows)),
             _ if ty.is_registered() => Self::Oid(Vec::with_capacity(rows)),
             _ if ty.is_array() => Self::Array(Vec::with_capacity(rows)),
             _ if ty.is_text() => Self::Text(TextVector::with_capacity(rows)),
@@ -329,7 +330,9 @@ impl Column {
             Values::Float8(values) => ValueRef::Float8(values[row]),
             Values::Numeric(values) => ValueRef::Numeric(&values[row]),
             Values::Text(values) => ValueRef::Text(values.get(row)),
-            Values::Bytes(values) if self.ty.is_packed() => ValueRef::Packed(self.ty, &values[row]),
+            Values::Bytes(values) if self.ty != TypeId::BYTEA => {
+                ValueRef::Packed(self.ty, &values[row])
+            }
             Values::Bytes(values) => ValueRef::Bytes(&values[row]),
             Values::Uuid(values) => ValueRef::Uuid(values[row]),
             Values::Lsn(values) => ValueRef::Lsn(values[row]),

@@ -1,0 +1,66 @@
+//! The changes of a domain's default and constraints.
+
+use phantom_base::sync::Arc;
+use phantom_query::catalog::{CatalogSnapshot, Check, Enumeration, Table};
+
+use super::write::Out;
+use super::{Step, Written};
+
+/// ALTER DOMAIN.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AlterDomain {
+    /// The domain at bind time.
+    pub bound: Arc<Enumeration>,
+    /// The tables with columns of it at that time.
+    pub users: Vec<Arc<Table>>,
+    /// The action.
+    pub action: DomainAction,
+    /// The steps that check those columns.
+    pub steps: Vec<Step>,
+}
+
+/// An action on a domain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DomainAction {
+    /// SET DEFAULT, or DROP DEFAULT.
+    SetDefault(Option<String>),
+    /// SET NOT NULL, or DROP NOT NULL.
+    SetNotNull(bool),
+    /// ADD CONSTRAINT. The constraint has no OID yet.
+    AddCheck(Check),
+    /// DROP CONSTRAINT: its name, and IF EXISTS.
+    DropCheck(String, bool),
+    /// VALIDATE CONSTRAINT.
+    Validate(String),
+}
+
+impl AlterDomain {
+    /// The tables with columns of a domain.
+    pub(crate) fn users_of(
+        domain: u32,
+        catalog: &CatalogSnapshot,
+    ) -> impl Iterator<Item = &Arc<Table>> {
+        catalog
+            .tables()
+            .filter(move |table| table.columns.iter().any(|it| it.domain == Some(domain)))
+    }
+
+    /// Whether its steps still cover all columns of the domain.
+    pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        catalog.enumeration_by_oid(self.bound.oid) == Some(&self.bound)
+            && Self::users_of(self.bound.oid, catalog).eq(&self.users)
+    }
+
+    /// Writes [`alter_domain`, name, [action, its fields..]].
+    pub(super) fn write(&self, name: &str, out: &mut Out<'_>) -> Written {
+        out.array(3)?.str("alter_domain")?.str(name)?;
+        match &self.action {
+            DomainAction::SetDefault(text) => out.encode(("default", text))?,
+            DomainAction::SetNotNull(is_set) => out.encode(("not_null", is_set))?,
+            DomainAction::AddCheck(check) => return check.write(out.array(2)?.str("add")?),
+            DomainAction::DropCheck(name, if_exists) => out.encode(("drop", name, if_exists))?,
+            DomainAction::Validate(name) => out.encode(("validate", name))?,
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! Kernels that make, take apart and compare row values.
+
+use std::cmp::Ordering;
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::{Encoded, decode, key_of, pack};
+use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
+use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
+
+fn bytes_of(row: &Datum) -> &[u8] {
+    let Datum::Packed(_, bytes) = row else { panic!("{row:?} is no row value") };
+    bytes
+}
+
+/// The elements of an array; none for NULL.
+fn elements(array: &Datum) -> Vec<Datum> {
+    let Datum::Array(array) = array else { return Vec::new() };
+    (0..array.len()).map(|at| array.elements().datum(at)).collect()
+}
+
+/// `ROW(..)`: the types of the fields, their names or NULL, and then their values.
+pub(crate) const MAKE: Kernel = Kernel::typed(|ty, arguments, _| {
+    let types: Vec<TypeId> = elements(&arguments[0]).iter().map(|it| TypeId(Oid::of(it))).collect();
+    let names = elements(&arguments[1]);
+    pack(ty, &types, &arguments[2..], &names.iter().map(Text::of).collect::<Vec<_>>())
+});
+
+/// `(row).field`: the row, and the field's index.
+pub(crate) const FIELD: Kernel = Kernel::typed(|_, arguments, _| {
+    let fields = Encoded::of(bytes_of(&arguments[0])).fields;
+    let field = usize::try_from(Int4::of(&arguments[1])).ok().and_then(|at| fields.get(at));
+    decode(*field.ok_or_else(|| Error::internal("a row value lacks a field of its type"))?)
+});
+
+/// Casts a composite value to `record`: the value, and the names of its fields.
+pub(crate) const TO_RECORD: Kernel = Kernel::scalar(|arguments, _| {
+    let mut bytes = bytes_of(&arguments[0]).to_vec();
+    bytes.extend(elements(&arguments[1]).iter().flat_map(|name| Text::of(name).bytes().chain([0])));
+    Ok(Datum::Packed(TypeId::RECORD, bytes.into()))
+});
+
+/// `row IS NULL` if the second argument is true, and otherwise `row IS NOT NULL`.
+pub(crate) const NULL_TEST: Kernel = Kernel::scalar(|arguments, _| {
+    let is_null = Bool::of(&arguments[1]);
+    if arguments[0].is_null() {
+        return Ok(Datum::Bool(is_null));
+    }
+    let fields = Encoded::of(bytes_of(&arguments[0])).fields;
+    Ok(Datum::Bool(fields.iter().all(|(_, bytes)| bytes.is_none() == is_null)))
+});
+
+/// Compares two row values field by field. NULLs are equal, and come last.
+fn compare(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
+    let (left, right) = (bytes_of(&arguments[0]), bytes_of(&arguments[1]));
+    let (own, other) = (Encoded::of(left).fields, Encoded::of(right).fields);
+    let mismatch = |message: String| Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    if own.len() != other.len() {
+        return mismatch(
+            "cannot compare record types with different numbers of columns".to_owned(),
+        );
+    }
+    for (number, (own, other)) in (1..).zip(own.into_iter().zip(other)) {
+        let is_untyped =
+            |(ty, bytes): (TypeId, Option<_>)| ty == TypeId::UNKNOWN && bytes.is_none();
+        let are_alike = own.0 == other.0 || own.0.is_text() && other.0.is_text();
+        if !are_alike && !is_untyped(own) && !is_untyped(other) {
+            let [own, other] = [own.0, other.0].map(|ty| cx.format.names.type_name(ty, NO_TYPMOD));
+            let (own, other) = (own.unwrap_or_default(), other.unwrap_or_default());
+            return mismatch(format!(
+                "cannot compare dissimilar column types {own} and {other} at record column {number}"
+            ));
+        }
+    }
+    Ok(key_of(left).cmp(&key_of(right)))
+}
+
+macro_rules! comparisons {
+    ($($name:ident = $test:ident;)+) => { $(
+        pub(crate) const $name: Kernel =
+            Kernel::scalar(|arguments, cx| Ok(Datum::Bool(compare(arguments, cx)?.$test())));
+    )+ };
+}
+
+comparisons! {
+    EQ = is_eq;
+    NE = is_ne;
+    LT = is_lt;
+    GT = is_gt;
+    LE = is_le;
+    GE = is_ge;
+}
