@@ -44,6 +44,12 @@ def total(cluster, name):
 
 
 def test_a_transfer_commits_on_both_shards_and_leaves_no_record(sharding_cluster, sessions, apart):
+    def wait_for_none(gauge, **options):
+        what, first = f"no {gauge} are left", sharding_cluster.nodes[0]
+        wait_until(first, what, lambda: total(sharding_cluster, gauge) == 0, **options)
+
+    # If a commit of an earlier test was left to recovery, its outcomes stay for a minute.
+    wait_for_none("commit_outcomes", seconds=90)
     a, b, _ = sessions
     commits = 'commits_total{path="several_groups"}'
     before = total(sharding_cluster, commits)
@@ -60,12 +66,8 @@ def test_a_transfer_commits_on_both_shards_and_leaves_no_record(sharding_cluster
         "the commit is counted",
         lambda: total(sharding_cluster, commits) == before + 1,
     )
-    for gauge in "prepared_parts", "commit_outcomes":
-        wait_until(
-            sharding_cluster.nodes[0],
-            f"no {gauge} are left",
-            lambda gauge=gauge: total(sharding_cluster, gauge) == 0,
-        )
+    wait_for_none("prepared_parts")
+    wait_for_none("commit_outcomes")
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
