@@ -7,6 +7,7 @@ the same names and order there, here, and in the report that an operator request
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import lru_cache
 from typing import Any
 
 import cbor2
@@ -33,6 +34,12 @@ class Step(StrEnum):
 def node_of(replica: int) -> int:
     """Return the node that a replica id names."""
     return replica & _NODE_MAX
+
+
+@lru_cache(maxsize=4_096)
+def _nodes_of(replicas: tuple[int, ...]) -> tuple[int, ...]:
+    """Return the nodes of replicas, sorted. Many groups have the same replicas."""
+    return tuple(sorted(map(node_of, replicas)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,17 +72,17 @@ class Members:
     @property
     def voters(self) -> tuple[int, ...]:
         """The nodes that vote, sorted."""
-        return tuple(sorted(map(node_of, self.voter_replicas)))
+        return _nodes_of(self.voter_replicas)
 
     @property
     def learners(self) -> tuple[int, ...]:
         """The nodes of the learners, sorted."""
-        return tuple(sorted(map(node_of, self.learner_replicas)))
+        return _nodes_of(self.learner_replicas)
 
     @property
     def nodes(self) -> tuple[int, ...]:
         """The nodes of all members, sorted."""
-        return tuple(sorted(map(node_of, self.voter_replicas + self.learner_replicas)))
+        return _nodes_of(self.voter_replicas + self.learner_replicas)
 
     def replica_of(self, node: int) -> int:
         """Return the id of a node's replica; 0 if it has none."""

@@ -44,6 +44,8 @@ class Control:
         self._switcher = switcher
         self._reports = reports
         self._disks = disks
+        #: Each peer's last report of groups, which is large and repeats while they are idle.
+        self._decoded: dict[int, tuple[bytes, GroupReport]] = {}
         self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
         self.on_activity_message: Callable[[int, ActivityMessage], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
@@ -56,8 +58,10 @@ class Control:
             logger.warning("peer %d: %s", event.peer, error)
 
     def _take(self, peer: int, message: bytes) -> None:
-        match messages.decode(message):
+        last = self._decoded.get(peer)
+        match last[1] if last and last[0] == message else messages.decode(message):
             case GroupReport() as report:
+                self._decoded[peer] = message, report
                 self._roster.on_group_reports(self._reports.heard(peer, report))
             case NodeReport() as report:
                 self._roster.heard(peer, report)

@@ -4,7 +4,7 @@ Only a leader knows its replicas' progress, and only a node knows its disk. Ever
 every node, so a node learns of groups that it does not hold, and that it has joined or left one.
 Reports repeat, so a lost one is harmless. One from an older term is ignored.
 
-An idle cluster repeats the same bytes, so a report is built and parsed only when it has changed.
+An idle group repeats its entry, so an entry is built and parsed only when it has changed.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -16,13 +16,15 @@ import trio
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.consensus.members import Actual
 from phantomdb.core import GroupStatus, Node, messages
-from phantomdb.core.messages import GroupReport, LedGroup
+from phantomdb.core.messages import GroupEntry, GroupReport, LedGroup
 from phantomdb.core.status import Members
 
 #: The interval between reports.
 REPORT_S = 0.5
-#: The delay of an early report, which gathers the changes of many groups.
+#: The delay of an early report, which gathers the changes of many groups. A report costs every
+#: node time for each group, so beyond 40 groups the delay grows with their number.
 GATHER_S = 0.01
+GATHER_PER_GROUP_S = 0.000_25
 #: A node that has not reported a group for this long no longer counts as its leader.
 STALE_S = 5.0
 
@@ -74,6 +76,10 @@ class Reports:
         self._last: dict[int, tuple[GroupReport, list[Reported], float]] = {}
         #: The led groups of this node's last report, and that report.
         self._own: tuple[list[GroupStatus], GroupReport, bytes] = ([], GroupReport([]), b"")
+        #: By group: the status and its entry in that report.
+        self._built: dict[int, tuple[GroupStatus, GroupEntry]] = {}
+        #: By node and group: the entry in its last report, and the same parsed.
+        self._parsed: dict[int, dict[int, tuple[GroupEntry, Reported]]] = {}
         self._is_due = trio.Event()
 
     def send_soon(self) -> None:
@@ -86,7 +92,7 @@ class Reports:
             with trio.move_on_after(REPORT_S):
                 await self._is_due.wait()
             if self._is_due.is_set():
-                await trio.sleep(GATHER_S)
+                await trio.sleep(max(GATHER_S, GATHER_PER_GROUP_S * len(self._node.status())))
                 self._is_due = trio.Event()
                 await self._node.look()
             reported = [messages.encode(self._disks.report()), self._report_groups()]
@@ -99,17 +105,35 @@ class Reports:
         led = [group for group in self._node.status() if group.leader == self._node.id]
         before, report, encoded = self._own
         if led != before:
-            report = _report_of(led)
+            report = self._report_of(led)
             encoded = messages.encode(report)
         self._own = led, report, encoded if led else b""
         self.heard(self._node.id, report)
         return encoded
 
+    def _report_of(self, led: Sequence[GroupStatus]) -> GroupReport:
+        before, self._built = self._built, {}
+        for group in led:
+            known = before.get(group.id)
+            entry = known[1] if known and known[0] is group else _entry_of(group)
+            self._built[group.id] = group, entry
+        entries = [entry for _, entry in self._built.values()]
+        return GroupReport([it[0] for it in entries], cbor2.dumps([it[1] for it in entries]))
+
+    def _parse_changes(self, peer: int, report: GroupReport) -> list[Reported]:
+        before, parsed = self._parsed.get(peer, {}), []
+        for entry in _entries_of(report):
+            group, *_ = entry[0]
+            known = before.get(group)
+            parsed.append(known if known and known[0] == entry else (entry, _parse(peer, entry)))
+        self._parsed[peer] = {it[1].led.group: it for it in parsed}
+        return [reported for _, reported in parsed]
+
     def heard(self, peer: int, report: GroupReport) -> Sequence[Reported]:
         """Store and return a leader's groups. Raises `ValueError` or `TypeError` if invalid."""
         last = self._last.get(peer)
         is_repeat = last is not None and last[0] == report
-        groups = last[1] if last is not None and is_repeat else _parse(peer, report)
+        groups = last[1] if last is not None and is_repeat else self._parse_changes(peer, report)
         self._last[peer] = report, groups, trio.current_time()
         if not is_repeat and sum(map(self._store, groups)):
             self.version += 1
@@ -119,7 +143,7 @@ class Reports:
     def _store(self, new: Reported) -> bool:
         """Keep a group's report unless it is outdated. Returns whether it has changed."""
         old = self.groups.get(new.led.group)
-        if old and new.led.term < old.led.term:
+        if old and (old is new or new.led.term < old.led.term):
             return False
         # A new leader may not know yet that the last change was committed.
         if old and old.members and (new.members is None or new.members.is_before(old.members)):
@@ -162,32 +186,29 @@ class Reports:
         return (group.term, group.commit, {self._node.id: group.applied}) if group else (0, 0, {})
 
 
-def _report_of(led: Sequence[GroupStatus]) -> GroupReport:
-    groups = [LedGroup(g.id, g.term, g.commit, {m.node: m.applied for m in g.members}) for g in led]
-    details = [
-        [
-            group.committed.to_wire(),
-            sorted(actual_of(group).ready),
-            group.position,
-            sum(member.sent_bytes for member in group.members),
-        ]
-        for group in led
-    ]
-    return replace(GroupReport.of(groups), details=cbor2.dumps(details))
+def _entry_of(group: GroupStatus) -> GroupEntry:
+    applied = {member.node: member.applied for member in group.members}
+    [progress] = GroupReport.of([LedGroup(group.id, group.term, group.commit, applied)]).groups
+    ready, sent_bytes = sorted(actual_of(group).ready), sum(it.sent_bytes for it in group.members)
+    return progress, [group.committed.to_wire(), ready, group.position, sent_bytes]
 
 
-def _parse(leader: int, report: GroupReport) -> list[Reported]:
-    led = report.led()
+def _entries_of(report: GroupReport) -> list[GroupEntry]:
     if not report.details:
-        return [Reported(leader, group) for group in led]
+        return [(progress, None) for progress in report.groups]
     try:
         details = cbor2.loads(report.details)
     except (cbor2.CBORDecodeError, RecursionError) as error:
         raise ValueError("the details of a group report are not CBOR") from error
-    parsed = []
-    for group, (members, ready, position, sent_bytes, *_) in zip(led, details, strict=True):
-        if not all(type(it) is int and 0 <= it < 1 << 63 for it in (position, sent_bytes, *ready)):
-            raise ValueError("a group report has a number out of range")
-        listed = Members.from_wire(members)
-        parsed.append(Reported(leader, group, listed, frozenset(ready), position, sent_bytes))
-    return parsed
+    return [(progress, list(it)) for progress, it in zip(report.groups, details, strict=True)]
+
+
+def _parse(leader: int, entry: GroupEntry) -> Reported:
+    progress, details = entry
+    [led] = GroupReport([progress]).led()
+    if details is None:
+        return Reported(leader, led)
+    members, ready, position, sent_bytes, *_ = details
+    if not all(type(it) is int and 0 <= it < 1 << 63 for it in (position, sent_bytes, *ready)):
+        raise ValueError("a group report has a number out of range")
+    return Reported(leader, led, Members.from_wire(members), frozenset(ready), position, sent_bytes)

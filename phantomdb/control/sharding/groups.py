@@ -12,7 +12,7 @@ from typing import Protocol
 import cbor2
 import trio
 
-from phantomdb.base.errors import Conflict, NoLeader, Refused, UnknownOutcome
+from phantomdb.base.errors import Conflict, NoLeader, PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.distribution.tables import ShardRequest
 from phantomdb.control.catalog.keys import SHARD_RANGES
@@ -25,13 +25,18 @@ from phantomdb.core.rows import RowWrite
 
 #: How often an allocation is tried while other nodes write first.
 ALLOCATE_TRIES = 20
-#: The interval between campaigns in a new group. Peers drop its messages until they have added it.
+#: Groups are founded in batches, so that all exist before the first one's election timer expires.
+FOUNDED_AT_ONCE = 32
+#: The first interval between campaigns in a new group. Peers drop its messages until they have
+#: added it. The interval grows, since each campaign ends the one before it.
 CAMPAIGN_AGAIN_S = 0.02
 #: How long the preferred leader keeps campaigning. After that, election timers take over.
 CAMPAIGN_S = 1.0
-#: How long a statement waits for the leaders of its shards, and the interval between checks.
+#: How long a statement waits for the next of its shards to get a leader.
 LEADERS_WAIT_S = 10.0
+#: The first and the longest interval between checks.
 LEADERS_CHECK_S = 0.01
+LEADERS_CHECK_S_MAX = 0.1
 
 
 class Surroundings(Protocol):
@@ -72,10 +77,14 @@ class ShardGroups:
         return sets.start, self._store.placements[sets.start + 1].copies
 
     async def wait_for_leaders(self, groups: range, limit_s: float) -> bool:
-        """Return whether all of `groups` have leaders within the limit."""
-        with trio.move_on_after(limit_s):
-            while set(groups) - self._cluster.leaders().keys():
-                await trio.sleep(LEADERS_CHECK_S)
+        """Return whether all of `groups` have leaders. The limit restarts with each new one."""
+        fewest, pause_s = len(groups), LEADERS_CHECK_S
+        with trio.move_on_after(limit_s) as waiting:
+            while missing := set(groups) - self._cluster.leaders().keys():
+                if len(missing) < fewest:
+                    fewest, waiting.deadline = len(missing), trio.current_time() + limit_s
+                await trio.sleep(pause_s)
+                pause_s = min(pause_s * 1.2, LEADERS_CHECK_S_MAX)
             return True
         return False
 
@@ -122,20 +131,38 @@ class ShardGroups:
 
         The core never creates a replica twice, so a group that has moved away stays away.
         """
-        node, own = self._node, set()
+        node, own, errors = self._node, set[int](), list[PhantomError]()
         eligible = {host.id for host in self._cluster.hosts().values() if host.can_lead}
-        for placement in list(self._store.placements.values()):
+
+        async def found(placement: Placement) -> None:
             group, additions = placement.group, placement.additions
-            if placement.is_shard and (group, additions) not in self._considered:
-                is_founder = node.id in placement.founders and node.id in placement.nodes
+            is_founder = node.id in placement.founders and node.id in placement.nodes
+            try:
                 is_new = is_founder and await node.found_group(group, placement.founders, additions)
-                if is_new and preferred_leader(placement, eligible) == node.id:
-                    own.add(group)
-                self._considered.add((group, additions))
+            except PhantomError as error:
+                errors.append(error)
+                return
+            if is_new and preferred_leader(placement, eligible) == node.id:
+                own.add(group)
+            self._considered.add((group, additions))
+
+        shards = (it for it in self._store.placements.values() if it.is_shard)
+        missing = [it for it in shards if (it.group, it.additions) not in self._considered]
+        for at in range(0, len(missing), FOUNDED_AT_ONCE):
+            async with trio.open_nursery() as nursery:
+                for placement in missing[at : at + FOUNDED_AT_ONCE]:
+                    nursery.start_soon(found, placement)
+        await self._campaign(own)
+        if errors:
+            raise errors[0]
+
+    async def _campaign(self, own: set[int]) -> None:
+        pause_s = CAMPAIGN_AGAIN_S
         with trio.move_on_after(CAMPAIGN_S):
-            while waiting := sorted(own - self._cluster.leaders().keys()):
-                node.campaign(waiting)
-                await trio.sleep(CAMPAIGN_AGAIN_S)
+            while own and (waiting := sorted(own - self._cluster.leaders().keys())):
+                self._node.campaign(waiting)
+                await trio.sleep(pause_s)
+                pause_s *= 1.5
 
 
 def _fits(placement: Placement, copies: int, hosts: Hosts) -> bool:

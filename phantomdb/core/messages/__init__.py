@@ -213,6 +213,10 @@ class Refusal(Message):
     detail: str
 
 
+#: One group in a `GroupReport`: its item of `groups`, and that of `details` if there are any.
+GroupEntry = tuple[Any, list[Any] | None]
+
+
 @dataclass(frozen=True, slots=True)
 class LedGroup:
     """A leader's view of a group: its term, commit index, and each node's applied index."""

@@ -1,5 +1,6 @@
 """What nodes tell each other arrives as it was, and what is none costs a line of the log."""
 
+from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
 
@@ -35,6 +36,9 @@ class Core:
 
     def find_group(self, number: int) -> GroupStatus | None:
         return next((group for group in self.groups if group.id == number), None)
+
+    async def look(self) -> None:
+        await trio.lowlevel.checkpoint()
 
     def stats(self) -> dict[str, int]:
         disk = {"short": 0, "free_bytes": 9, "total_bytes": 20, "reserve_bytes": 5, "pending_ms": 3}
@@ -98,6 +102,41 @@ async def test_a_group_without_a_local_replica_follows_its_newest_leader(mock_cl
     assert reports.leaders(frozenset({1})) == {2: 1}
     mock_clock.jump(STALE_S)
     assert reports.leaders(everyone) == {2: 1}
+
+
+def many_led(count: int) -> list[GroupStatus]:
+    return [a_group(n, leader=1, term=5, commit=9, members=REPLICAS) for n in range(3, 3 + count)]
+
+
+@pytest.mark.parametrize(("groups", "least", "most"), [(32, 50, 100), (1_024, 2, 4)])
+async def test_changes_of_many_groups_are_gathered_into_few_reports(
+    autojump_clock, groups, least, most
+) -> None:
+    del autojump_clock
+    core = Core(1, *many_led(groups))
+    reports = Hearing(core).reports
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(reports.run, lambda: frozenset({2}))
+        for _ in range(1_000):
+            reports.send_soon()
+            await trio.sleep(0.001)
+        nursery.cancel_scope.cancel()
+    assert least <= len(core.sent) / 2 <= most
+
+
+async def test_only_the_groups_that_changed_are_parsed_again(autojump_clock) -> None:
+    del autojump_clock
+    busy, *idle = many_led(5)
+    core, other = Core(1, busy, *idle), Hearing(Core(2, FOLLOWED))
+    own, seen = Hearing(core).reports, []
+    for commit in (9, 10):
+        core.groups = (replace(busy, commit=commit), *idle)
+        with trio.move_on_after(1.5 * REPORT_S):
+            await own.run(lambda: frozenset({2}))
+        other.control.received(ControlReceived(1, core.sent[-1][1]))
+        seen.append(list(other.reports.groups.values()))
+        assert other.reports.groups[busy.id].led.commit == commit
+    assert [old is new for old, new in zip(*seen, strict=True)] == [False, True, True, True, True]
 
 
 @pytest.mark.parametrize(

@@ -153,3 +153,32 @@ async def test_shards_without_leaders_fail_the_statement(monkeypatch, autojump_c
     monkeypatch.setattr("phantomdb.control.sharding.groups.LEADERS_WAIT_S", 0.01)
     with pytest.raises(NoLeader):
         await FakeNode().groups.place(ShardRequest(2, 23, "default"))
+
+
+@pytest.mark.parametrize(("elected", "expected"), [(5, (True, 30)), (2, (False, 22))])
+async def test_the_wait_for_leaders_lasts_while_groups_get_theirs(
+    autojump_clock, elected, expected
+):
+    del autojump_clock
+    node = FakeNode()
+
+    async def elect():
+        for group in range(elected):
+            await trio.sleep(6)
+            node.led[group] = node.id
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(elect)
+        have_leaders = await node.groups.wait_for_leaders(range(5), 10)
+        assert (have_leaders, round(trio.current_time())) == expected
+
+
+async def test_campaigns_slow_down_so_that_a_slow_election_can_end(autojump_clock):
+    del autojump_clock
+    node, times = FakeNode(), []
+    node.campaign = lambda _groups: times.append(trio.current_time())
+    node.allocate({2: 6})
+    await node.store.refresh()
+    await node.groups.found_missing()
+    assert times[1] - times[0] < 0.05
+    assert times[-1] - times[-2] > 0.2
