@@ -28,3 +28,16 @@ def test_the_standard_mix_keeps_the_database_consistent(node, style):
         db.execute("UPDATE order_line SET ol_amount = 1 WHERE ol_o_id = 1")
         db.execute("DELETE FROM history WHERE h_c_id = 1")
         assert data.violated_conditions(db) == [8, 9, 10, 12]
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("style", driver.STYLES)
+def test_so_it_does_when_distributed_by_warehouse(sharding_cluster, style):
+    with fresh_database(sharding_cluster.nodes[0].pg.port) as made, made.connect() as db:
+        data.create(db)
+        data.distribute(db)
+        data.load(db, SCALE)
+        done = driver.run(made.url, style, SCALE, clients=CLIENTS, seconds=300, most=EACH)
+        assert done.counts.total() == CLIENTS * EACH
+        assert data.violated_conditions(db) == []

@@ -12,6 +12,16 @@ HERE = Path(__file__).parent
 DISTRICTS = range(1, 11)
 _SYLLABLES = ("BAR", "OUGHT", "ABLE", "PRI", "PRES", "ESE", "ANTI", "CALLY", "ATION", "EING")
 _LOADED_AT = "2026-01-01"
+_WAREHOUSE_COLUMNS = {
+    "warehouse": "w_id",
+    "district": "d_w_id",
+    "customer": "c_w_id",
+    "history": "h_w_id",
+    "orders": "o_w_id",
+    "new_order": "no_w_id",
+    "order_line": "ol_w_id",
+    "stock": "s_w_id",
+}
 
 
 @dataclass(frozen=True)
@@ -119,6 +129,13 @@ def _tables(draw: Draws) -> Iterator[tuple[str, Iterable[tuple]]]:
 def create(db: psycopg.Connection) -> None:
     """Create the empty tables."""
     db.execute((HERE / "schema.sql").read_text())
+
+
+def distribute(db: psycopg.Connection) -> None:
+    """Distribute the tables by warehouse, and make `item` a reference table."""
+    db.execute("SELECT create_reference_table('item')")
+    for table, column in _WAREHOUSE_COLUMNS.items():
+        db.execute("SELECT create_distributed_table(%s, %s)", (table, column))
 
 
 def load(db: psycopg.Connection, scale: Scale) -> None:

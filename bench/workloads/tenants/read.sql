@@ -1,0 +1,3 @@
+\set tenant random(1, 1000)
+\set id random(1, 20)
+SELECT balance FROM accounts WHERE tenant = :tenant AND id = :id;
