@@ -7,6 +7,7 @@ import psycopg
 import pytest
 from kit.availability import command, get, settled, switch
 from kit.cluster import LOOK_S, running_cluster, session, wait_until
+from kit.gauges import metric
 
 from phantomdb.client import view
 
@@ -138,6 +139,21 @@ def test_a_switchover_leaves_shard_leaders_where_they_are(cluster):
         "only groups 1 and 2 moved",
         lambda: leaders(new) == before | {1: new.name, 2: new.name},
     )
+
+
+@pytest.mark.slow
+def test_outcomes_are_dropped_in_seconds_although_a_leader_moves(cluster):
+    def outcomes():
+        return sum(metric(node, "phantomdb_commit_outcomes") for node in cluster.nodes)
+
+    for _ in range(3):
+        with session(settled(cluster.nodes)[0]) as db:
+            db.execute("CREATE TABLE brief (k bigint)")
+            db.execute("SELECT create_distributed_table('brief', 'k', colocate_with => 'items')")
+            db.execute("DROP TABLE brief")
+        switch(cluster.nodes)
+    # Recovery would drop them only after a minute.
+    wait_until(cluster.nodes[0], "no outcomes are left", lambda: not outcomes(), seconds=20)
 
 
 @pytest.mark.slow
