@@ -16,8 +16,10 @@
 //! commands  [[command, [group..]]..]     status, commit, abort, forget, answer, close
 //! ```
 //!
-//! `ledger` holds the evidence about one transaction.
+//! `ledger` holds the evidence about one transaction, and `forgets` repeats lost requests to drop its
+//! outcomes.
 
+mod forgets;
 mod ledger;
 
 use std::collections::VecDeque;
@@ -28,6 +30,7 @@ use phantom_replication::entry::TxnId;
 use phantom_replication::features::DECISIONS;
 use phantom_types::Share;
 
+use self::forgets::Forgets;
 use self::ledger::{Ledger, OUTCOME_KEPT_MS};
 use crate::cbor::{Read, WRITES, expect_fields, list};
 use crate::commit_records::Records;
@@ -111,6 +114,7 @@ pub struct Commits {
     resolved: (Vec<u64>, Nanos),
     /// The same for announced commits.
     batch: (Vec<u64>, Nanos),
+    forgets: Forgets,
     next_search: Nanos,
     answers: VecDeque<(Owner, FlowEvent)>,
     events: Vec<Vec<u8>>,
@@ -127,6 +131,7 @@ impl Commits {
             due: Set::new(),
             resolved: (Vec::new(), 0),
             batch: (Vec::new(), 0),
+            forgets: Forgets::default(),
             next_search: 0,
             answers: VecDeque::new(),
             events: Vec::new(),
@@ -305,7 +310,7 @@ impl Commits {
                 "abort" => open.ledger.may_abort().then_some(Resolution::Abort),
                 "forget" if open.ledger.may_forget(context.leaders.hlc()) => {
                     for group in open.ledger.participants() {
-                        gateway.step(Input::Forget(group, open.txn), context);
+                        self.forgets.send((group, open.txn), gateway, context);
                     }
                     None
                 }
@@ -377,6 +382,7 @@ impl Commits {
         }
         if now >= self.next_search {
             self.next_search = now + SEARCH_EVERY_NS;
+            self.forgets.check(&self.records, gateway, context);
             self.recover(gateway, context);
         }
     }
@@ -409,7 +415,8 @@ impl Commits {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let due = self.due.first().map(|(at, _)| *at);
         let expires = self.open.first_key_value().map(|(_, open)| open.expires);
-        let search = (!self.records.is_empty()).then_some(self.next_search);
+        let is_tidy = self.records.is_empty() && self.forgets.is_empty();
+        let search = (!is_tidy).then_some(self.next_search);
         let [resolved, batch] =
             [&self.resolved, &self.batch].map(|(it, at)| it.first().map(|_| *at));
         [due, expires, search, resolved, batch].into_iter().flatten().min()

@@ -10,6 +10,7 @@ use phantom_vfs::Crash;
 
 use super::bank::{Bank, GATEWAY, WAIT_STEPS, balances, shard_of};
 use super::distribution;
+use super::transactions::commit_command;
 use crate::statements::control;
 use crate::statements::resets::{connected, small_steps};
 
@@ -92,6 +93,22 @@ fn an_outcome_outlasts_a_coordinator_that_forgets_early_and_dies() {
         bank.until_all_count("commit_outcomes", 0);
     });
     assert!(marks::count("a_prepared_part_is_recovered") > 0);
+}
+
+#[test]
+fn outcomes_are_forgotten_within_seconds_although_a_leader_moves() {
+    Bank::each(|mut bank| {
+        let _client = bank.prepared_transfer();
+        bank.command(&[("commit", bank.groups.iter().map(|group| group.0).collect())]);
+        bank.until_all_count("commit_outcomes", 2);
+        let last = [("forget", Vec::new()), ("close", Vec::new())];
+        bank.cluster.post(GATEWAY, commit_command(1, &last));
+        bank.move_leader(0, 2);
+        let moved_at = bank.cluster.now();
+        bank.until_all_count("commit_outcomes", 0);
+        assert!(bank.cluster.now() - moved_at < 10_000 * MS, "sooner than by recovery");
+    });
+    assert!(marks::count("a_forget_is_repeated") > 0);
 }
 
 #[test]

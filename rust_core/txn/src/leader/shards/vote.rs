@@ -277,7 +277,7 @@ impl GroupLeader {
         }
     }
 
-    /// Deletes the outcomes that no other entry has taken along. If that fails, recovery finds them.
+    /// Deletes the outcomes that no other entry has taken along. If that fails, their gateways ask again.
     pub(super) fn log_forgets(&mut self, context: &mut Context<'_>) {
         while !self.shards.forgettable.is_empty() {
             let (group, forgotten) = (self.group, self.take_forgettable(context));
