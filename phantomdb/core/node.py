@@ -419,6 +419,10 @@ class Node:
         notices = [_fields(remark) for remark in remarks]
         self._core.resume(session, event, cbor2.dumps([7, rows, notices]))
 
+    def answer_compile(self, session: int, event: int, program: str) -> None:
+        """Answer a `CompileWanted` with the program."""
+        self._core.resume(session, event, cbor2.dumps([8, program]))
+
     def fail_session(self, session: int, event: int, error: PhantomError) -> None:
         """Answer a session's request with an error."""
         self._core.resume(session, event, cbor2.dumps([2, _fields(error)]))

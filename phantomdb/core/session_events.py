@@ -46,7 +46,15 @@ class PrefixesChanged:
     event: int
 
 
-SessionEvent = PlanWanted | SchemaWanted | CallWanted | PrefixesChanged
+@dataclass(frozen=True, slots=True)
+class CompileWanted:
+    """A request for the program of a DO, whose body in PL/pgSQL is `source`."""
+
+    event: int
+    source: str
+
+
+SessionEvent = PlanWanted | SchemaWanted | CallWanted | PrefixesChanged | CompileWanted
 
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
@@ -58,6 +66,8 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return SchemaWanted(event, body)
         case "prefixes":
             return PrefixesChanged(event)
+        case "compile":
+            return CompileWanted(event, body.decode())
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))

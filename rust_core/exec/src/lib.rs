@@ -15,6 +15,7 @@ mod check;
 mod entries;
 mod errors;
 mod estimate;
+mod events;
 mod explain;
 mod foreign;
 mod fragment;

@@ -4,11 +4,13 @@
 //!   bound query, and `simplify` flattens subqueries. The result is a `statement`.
 //! - `schema` describes schema changes, `settings` holds the settings of a session, `needs` the
 //!   privileges that a statement requires, and `system` generates the rows of the system catalogs.
+//! - `routine` has the programs of routines, and the plans of statements that call them.
 //! - This crate knows nothing of nodes, networks, other shards or clocks.
 
 pub mod bind;
 pub mod copy;
 pub mod needs;
+pub mod routine;
 pub mod schema;
 mod simplify;
 pub mod statement;

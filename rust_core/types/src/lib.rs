@@ -37,6 +37,7 @@ mod keywords;
 mod lexical;
 mod meter;
 pub mod numeric;
+mod packed_rows;
 mod quoting;
 pub mod record;
 mod sequences;
@@ -57,9 +58,10 @@ pub use functions::names::system::size_pretty;
 pub use kernel::{Argument, Kernel};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
+pub use packed_rows::pack_rows;
 pub use quoting::{always_quoted, quoted};
 pub use sequences::{
-    Notification, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
+    Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
 pub use spill::{SpillFile, SpillFiles};
 pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};

@@ -1,7 +1,7 @@
 //! Sequences as expressions see them: the values reserved for an evaluation, and the changes to
 //! report to its session.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use phantom_base::{Error, Result, Set, sqlstate};
@@ -63,6 +63,27 @@ impl Notification {
     }
 }
 
+/// A change of one row, which the session needs in order to fire the table's triggers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowEvent {
+    /// The table's OID.
+    pub table: u32,
+    /// The encoded row before the change; `None` for an INSERT.
+    pub old: Option<Vec<u8>>,
+    /// The encoded row after the change; `None` for a DELETE.
+    pub new: Option<Vec<u8>>,
+}
+
+impl RowEvent {
+    /// The limit on the events of one statement, in bytes.
+    const STATEMENT_BYTES_MAX: usize = 256 << 20;
+
+    /// Its size in memory, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.old.iter().chain(&self.new).map(Vec::len).sum::<usize>()
+    }
+}
+
 /// The side effects of an evaluation on sequences and on other sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SideEffects {
@@ -74,6 +95,8 @@ pub struct SideEffects {
     pub signals: Vec<(u32, bool)>,
     /// The distinct calls of `pg_notify`, in order.
     pub notifications: Vec<Notification>,
+    /// The changes of rows in the tables that the query watches, in order.
+    pub events: Vec<RowEvent>,
 }
 
 impl SideEffects {
@@ -83,6 +106,7 @@ impl SideEffects {
             && self.set.is_empty()
             && self.signals.is_empty()
             && self.notifications.is_empty()
+            && self.events.is_empty()
     }
 
     fn draw(&mut self, sequence: u32, value: i64) {
@@ -96,6 +120,23 @@ impl SideEffects {
         Self { drawn: self.drawn, ..Self::default() }
     }
 
+    /// Splits them into parts that each fit a message between nodes; none if there are none.
+    pub fn into_parts(mut self) -> Vec<Self> {
+        const PART_BYTES: usize = 4 << 20;
+        let events = std::mem::take(&mut self.events);
+        let mut parts: Vec<Self> = Some(self).filter(|it| !it.is_empty()).into_iter().collect();
+        let mut bytes = 0;
+        for event in events {
+            if parts.is_empty() || bytes >= PART_BYTES {
+                parts.push(Self::default());
+                bytes = 0;
+            }
+            bytes += event.size_bytes();
+            parts.last_mut().expect("one was just added").events.push(event);
+        }
+        parts
+    }
+
     /// Appends later side effects.
     #[must_use]
     pub fn then(mut self, later: Self) -> Self {
@@ -103,6 +144,7 @@ impl SideEffects {
         self.set.extend(later.set);
         self.signals.extend(later.signals);
         self.notifications.extend(later.notifications);
+        self.events.extend(later.events);
         self
     }
 }
@@ -133,6 +175,8 @@ pub(crate) struct Sequences {
     side_effects: RefCell<SideEffects>,
     /// The notifications in `side_effects`, and their size.
     notified: RefCell<(Set<Notification>, usize)>,
+    /// The size of the events in `side_effects`.
+    event_bytes: Cell<usize>,
 }
 
 impl Sequences {
@@ -213,6 +257,19 @@ impl Sequences {
         } else {
             Ok(())
         }
+    }
+
+    pub fn report(&self, event: RowEvent) -> Result<()> {
+        self.event_bytes.set(self.event_bytes.get() + event.size_bytes());
+        if self.event_bytes.get() > RowEvent::STATEMENT_BYTES_MAX {
+            let message = "the statement changes too many rows of tables with triggers";
+            let limit = RowEvent::STATEMENT_BYTES_MAX >> 20;
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_detail(format!("Their old and new versions can take {limit} MiB."))
+                .with_hint("Change the rows in several statements."));
+        }
+        self.side_effects.borrow_mut().events.push(event);
+        Ok(())
     }
 
     pub fn set(&self, sequence: u32, value: i64, is_called: bool) {

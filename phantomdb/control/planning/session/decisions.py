@@ -18,9 +18,16 @@ from phantomdb.control.planning import messages, route
 from phantomdb.control.planning.plan import Query
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
+from phantomdb.control.routines import INLINE, compile_body
 from phantomdb.core import Node
 from phantomdb.core.events import SessionRequest
-from phantomdb.core.session_events import CallWanted, PlanWanted, PrefixesChanged, SchemaWanted
+from phantomdb.core.session_events import (
+    CallWanted,
+    CompileWanted,
+    PlanWanted,
+    PrefixesChanged,
+    SchemaWanted,
+)
 from phantomdb.core.syntax import check_syntax
 
 logger = logging.getLogger("phantomdb.session.decisions")
@@ -69,6 +76,20 @@ class Decisions:
                 self._nursery.start_soon(self._call, event.session, call)
             case PrefixesChanged(number):
                 self._nursery.start_soon(self._prefixes.answer, event.session, number)
+            case CompileWanted(number, source):
+                self._compile(event.session, number, source)
+
+    def _compile(self, session: int, event: int, source: str) -> None:
+        try:
+            self._node.answer_compile(session, event, compile_body(source, INLINE, check_syntax))
+        except PhantomError as error:
+            # A position would refer to the body, which is not the client's statement.
+            error.position = 0
+            self._node.fail_session(session, event, error)
+        except Exception:
+            # A mistake in the compiler costs its statement, and no other.
+            logger.exception("a block could not be compiled")
+            self._node.fail_session(session, event, Undecided("the block failed to compile"))
 
     def _plan(self, session: int, event: int, encoded: bytes) -> None:
         query = Query.decode(encoded)

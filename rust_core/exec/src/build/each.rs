@@ -80,6 +80,9 @@ impl Builder<'_> {
 
     fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<EachCall> {
         let procedure = catalog::set_procedure(call.procedure).filter(|row| {
+            if row.oid == catalog::PACKED_ROWS.oid {
+                return call.arguments.len() == 1;
+            }
             let given: Vec<TypeId> = call.arguments.iter().map(|of| of.ty).collect();
             let Some(meaning) = Meaning::of(row.args, &given) else { return false };
             let fits = |(wanted, given): (&TypeId, TypeId)| {

@@ -115,6 +115,7 @@ impl Builder<'_> {
         let checks = query.checks.clone();
         let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);
         let writer = InsertRows::new(InsertParts {
+            is_watched: query.watched.contains(&table.oid),
             table,
             indexes,
             rows,
@@ -159,8 +160,9 @@ impl Builder<'_> {
         let mut needed = Source::of_all(query.targets.iter().map(|target| &target.expr));
         needed.extend(Source::of_all(values()));
         needed.extend([Source::Key(target), Source::Version(target)]);
+        let is_watched = query.watched.contains(&table.oid);
         let all: Vec<u16> = match assignments {
-            None if table.indexes.is_empty() => Vec::new(),
+            None if table.indexes.is_empty() && !is_watched => Vec::new(),
             _ => (1..).take(table.columns.len()).collect(),
         };
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
@@ -190,6 +192,7 @@ impl Builder<'_> {
                 .map(|at| place(Source::Column(target, *at)))
                 .collect::<Result<_>>()?,
             change,
+            is_watched,
             checks: query.checks.clone(),
             generated: self.assignments(table, &generated, &shape)?,
             earlier: earlier.clone(),

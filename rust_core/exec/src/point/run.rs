@@ -6,12 +6,13 @@ use phantom_base::{Error, Result};
 use phantom_query::bound::{Command, Expr, Insert, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::scalar::{Columns, NoColumns, Scope};
-use phantom_types::{Batch, Datum, EvalContext, SideEffects, TypeId, codec};
+use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, codec};
 
 use super::PointPlan;
 use crate::check::{check_row, generate};
 use crate::entries::{Entry, KeptIndex};
 use crate::errors::{changed_twice, duplicate_key};
+use crate::events::event;
 use crate::foreign::{missing_parent, mixed_nulls};
 use crate::keys::key_of;
 use crate::storage::{RowWrite, Seen, StoredRow};
@@ -99,6 +100,8 @@ pub struct Effect {
     /// The positions among its keys of the rows that SELECT, UPDATE or DELETE has found, if it has
     /// several.
     pub found: Vec<usize>,
+    /// The changed rows, if the query watches its table.
+    pub events: Vec<RowEvent>,
 }
 
 impl PointPlan {
@@ -208,6 +211,7 @@ impl PointRun<'_> {
             writes: Vec::new(),
             refers: !touched.parents.is_empty(),
             found: Vec::new(),
+            events: Vec::new(),
         };
         match &self.plan.query.command {
             Command::Insert(insert) if self.plan.indexes.is_empty() => {
@@ -321,6 +325,7 @@ impl PointRun<'_> {
                 self.leave(&old, key, None, effect)?;
                 let (table, key) = (table.clone(), key.to_vec());
                 effect.writes.push(RowWrite { table, key, row: None, seen });
+                self.report(Some(&old), None, effect)?;
                 self.return_row(old.as_slice(), effect)
             }
             Command::Update { assignments } => {
@@ -329,6 +334,7 @@ impl PointRun<'_> {
                 assert_eq!(key_of(table, &new)?, key, "a point plan leaves its key as it is");
                 self.leave(&old, &key, Some(&new), effect)?;
                 effect.writes.push(self.write(key, &new, seen)?);
+                self.report(Some(&old), Some(&new), effect)?;
                 self.return_row(new.as_slice(), effect)
             }
             Command::Insert(_) | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
@@ -413,6 +419,10 @@ impl PointRun<'_> {
             *is_own = true;
             let row = row.as_ref().unwrap_or(values);
             effect.writes.push(self.write(key.clone(), row, seen)?);
+            if !self.plan.query.watched.is_empty() {
+                let old = stored.map(|stored| self.old_row(stored)).transpose()?;
+                self.report(old.as_deref(), Some(row), effect)?;
+            }
             effect.count += 1;
             self.return_row(row.as_slice(), effect)?;
         }
@@ -453,6 +463,7 @@ impl PointRun<'_> {
                 *taken.get_mut(place).expect("each key was looked up") = true;
             }
             effect.writes.push(self.write(row.key.clone(), &row.values, Seen::Nothing)?);
+            self.report(None, Some(&row.values), effect)?;
             for (index, entry) in self.plan.indexes.iter().zip(&row.entries) {
                 let Some(entry) = entry else { continue };
                 effect.writes.push(RowWrite {
@@ -500,6 +511,20 @@ impl PointRun<'_> {
             return Ok(None);
         }
         self.completed(updated((&old, &both), &update.assignments, scope)?).map(Some)
+    }
+
+    /// Records the change of a row, if the query watches its table.
+    fn report(
+        &self,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+        effect: &mut Effect,
+    ) -> Result<()> {
+        let table = self.table().oid;
+        if self.plan.query.watched.contains(&table) {
+            effect.events.push(event((table, &self.plan.layout), old, new)?);
+        }
+        Ok(())
     }
 
     fn write(&self, key: Vec<u8>, values: &[Datum], seen: Seen) -> Result<RowWrite> {

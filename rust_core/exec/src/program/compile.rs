@@ -3,7 +3,7 @@
 //! It recurses as deep as the expression is, which `bound::depth` bounds.
 
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::bound::{Expr, ExprKind, Pure};
 use phantom_query::equality::{is_equality, same_form, same_keys};
 use phantom_types::catalog::{self, Meaning, Procedure, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, Selection, TypeId, codec, format};
@@ -164,6 +164,7 @@ impl Builder<'_> {
                 self.source(expr)
             }
             ExprKind::Call(oid, arguments) => self.call(*oid, arguments, expr.ty, at),
+            ExprKind::Pure(pure, arguments) => self.pure(pure, arguments, expr.ty, at),
             ExprKind::CastByText(of) => self.cast_by_text(of, expr.ty, at),
             ExprKind::Relabel(of) | ExprKind::Collate(_, of) => {
                 // Only the program's result carries a type, so relabelling needs no instruction.
@@ -300,6 +301,17 @@ impl Builder<'_> {
         }
         let used = arguments.clone();
         Ok(self.emit(Op::Call { procedure, arguments, ty }, at, &used))
+    }
+
+    fn pure(
+        &mut self,
+        pure: &phantom_base::sync::Arc<Pure>,
+        of: &[Expr],
+        ty: TypeId,
+        at: usize,
+    ) -> Result<Operand> {
+        let used = of.iter().map(|it| self.expr(it, at)).collect::<Result<Vec<_>>>()?;
+        Ok(self.emit(Op::Pure { pure: pure.clone(), arguments: used.clone(), ty }, at, &used))
     }
 
     fn cast_by_text(&mut self, of: &Expr, ty: TypeId, at: usize) -> Result<Operand> {

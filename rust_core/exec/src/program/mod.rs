@@ -57,6 +57,11 @@ enum Op {
         arguments: Vec<Operand>,
         ty: TypeId,
     },
+    Pure {
+        pure: phantom_base::sync::Arc<phantom_query::bound::Pure>,
+        arguments: Vec<Operand>,
+        ty: TypeId,
+    },
     CastByText {
         of: Operand,
         ty: TypeId,

@@ -118,6 +118,12 @@ impl<'a> Frame<'a> {
     fn compute(&self, op: &Op, rows: Selection<'_>) -> Result<Column> {
         Ok(match op {
             Op::Call { procedure, arguments, ty } => self.call(procedure, arguments, *ty, rows)?,
+            Op::Pure { pure, arguments, ty } => per_row(*ty, rows, self.eval, |row| {
+                let values = arguments.iter().map(|it| self.argument(*it).datum(row)).collect();
+                let held = self.eval.meter.held();
+                phantom_query::scalar::call_pure(pure, values, self.eval)
+                    .inspect(|_| self.eval.meter.settle(held))
+            })?,
             Op::AnyOf { procedure, all, sides } => {
                 let [needle, array] = sides.map(|side| self.argument(side));
                 per_row(TypeId::BOOL, rows, self.eval, |row| {

@@ -28,6 +28,7 @@ impl Sessions {
             && (services.gateway.is_write_at_leader(owner) || services.commits.has_client(owner))
         {
             services.send(Input::AskToCancel(owner));
+            session.pg.interrupt_routines(&error);
             // It may be too late to cancel, so the leader's reply decides the result.
             running.cancelled.get_or_insert(error);
             self.await_cancel_outcome(id, services.now, is_asked);
@@ -35,6 +36,7 @@ impl Sessions {
         }
         // A schema change that has committed is reported as committed.
         if error.severity != Severity::Fatal && self.report_commit(services, id) {
+            self.live.get_mut(&id).into_iter().for_each(|it| it.pg.interrupt_routines(&error));
             return;
         }
         let Some(session) = self.live.get_mut(&id) else { return };

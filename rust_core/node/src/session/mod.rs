@@ -13,6 +13,7 @@
 //! texts              parsing and binding on the parse pool
 //! run                execution of statements
 //! decisions          requests to the control plane
+//! calls              the requests of routines
 //! cancel             cancellation and timeouts
 //! slow               statement timing, the slow statement log
 //! statistics         `pg_stat_statements`
@@ -24,6 +25,7 @@
 //! internal_requests  requests sent before a statement runs
 //! ```
 
+mod calls;
 mod cancel;
 mod connection;
 mod decisions;
@@ -372,7 +374,11 @@ impl Sessions {
     fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
         let has_names = matches!(
             request,
-            Request::Split(_) | Request::Prepare { .. } | Request::Renew(_) | Request::Run { .. }
+            Request::Split(_)
+                | Request::Prepare { .. }
+                | Request::Renew(_)
+                | Request::Bind(_)
+                | Request::Run { .. }
         );
         if has_names && !self.keeps_tables(id) {
             return; // What it names would be something else.
@@ -400,6 +406,8 @@ impl Sessions {
                     Again { statement, parameters, is_part, rebound: 0, values },
                 );
             }
+            Request::Bind(binding) => self.bind_nested(id, binding),
+            Request::Compile(source) => self.compile(services, id, &source),
             Request::Commit => self.commit(services, id),
             Request::Rollback => self.roll_back(services, id),
             Request::Savepoint => self.savepoint(services, id),

@@ -13,6 +13,7 @@ use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, sqlstate};
 use phantom_sql::bind::Splitter;
 use phantom_sql::parse::{CHUNK_BYTES, Shape};
+use phantom_sql::routine::Binding;
 use phantom_sql::statement;
 use phantom_txn::cache::{Bounds, Cache};
 use phantom_txn::leader::PLAN_BYTES_MAX;
@@ -77,6 +78,8 @@ pub(super) enum Wanted {
     /// A statement whose tables are no longer those that it was bound to.
     Renewed(Arc<statement::Prepared>),
     Again,
+    /// A part of a routine.
+    Nested(Arc<Binding>),
 }
 
 impl Sessions {
@@ -138,8 +141,15 @@ impl Sessions {
     }
 
     /// Binds the text of a statement that runs again.
-    pub(super) fn prepare_again(&mut self, id: SessionId) {
-        self.submit(id, Wanted::Again, false);
+    pub(super) fn prepare_again(&mut self, services: &mut super::TxnServices<'_>, id: SessionId) {
+        if !self.run_nested_again(services, id, false) {
+            self.submit(id, Wanted::Again, false);
+        }
+    }
+
+    /// Binds a part of a routine. The session caches the result.
+    pub(super) fn bind_nested(&mut self, id: SessionId, binding: Arc<Binding>) {
+        self.submit(id, Wanted::Nested(binding), false);
     }
 
     fn key(&self, id: SessionId, text: &Arc<str>, types: &[u32]) -> PlanKey {
@@ -201,6 +211,14 @@ impl Sessions {
             }
             Wanted::Statement(text, types) => {
                 (text.clone(), TextWork::Prepare(text.clone(), types.clone()))
+            }
+            Wanted::Nested(binding) => {
+                let text = if let Binding::Sql(text, ..) = &**binding {
+                    text.clone()
+                } else {
+                    Arc::default()
+                };
+                (text, TextWork::Nested(Arc::clone(binding)))
             }
             Wanted::Renewed(old) => bound_anew(old),
             Wanted::Again => bound_anew(&again.expect("only what runs is bound again")),
@@ -268,6 +286,7 @@ impl Sessions {
                         renewed_outcome(old, new, version)
                     }
                     (Bound::Statement(new), _) => Outcome::Prepared(new, version),
+                    (Bound::Nested(bound), _) => Outcome::Bound(bound),
                 };
                 self.resume(id, outcome);
             }
@@ -341,6 +360,8 @@ impl Sessions {
             return;
         }
         match (wait.awaited, result) {
+            (Awaited::Text(Wanted::Again), Ok(())) if self.run_nested_again(services, id, true) => {
+            }
             (Awaited::Text(wanted), Ok(())) => self.submit(id, wanted, true),
             (Awaited::Query(statement, route), result) => {
                 self.may_read_catalog(services, id, (statement, route), result);
@@ -362,11 +383,15 @@ impl Sessions {
     }
 }
 
-/// Whether an error may only mean that this node's catalog is behind: an unknown table, schema, type or enum
-/// label.
+/// Whether an error may only mean that this node's catalog is behind: an unknown table, schema, type,
+/// routine or enum label.
 fn may_be_new(error: &Error) -> bool {
-    let unknown =
-        [sqlstate::UNDEFINED_TABLE, sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
+    let unknown = [
+        sqlstate::UNDEFINED_TABLE,
+        sqlstate::INVALID_SCHEMA_NAME,
+        sqlstate::UNDEFINED_OBJECT,
+        sqlstate::UNDEFINED_FUNCTION,
+    ];
     unknown.contains(&error.sqlstate) || error.place.routine == ENUM_IN
 }
 

@@ -7,7 +7,7 @@ use phantom_sql::bind::{self, Splitter};
 use phantom_sql::parse::Shape;
 use phantom_sql::schema::Password;
 use phantom_sql::settings::Settings;
-use phantom_sql::statement;
+use phantom_sql::{routine, statement};
 use phantom_types::EvalContext;
 use phantom_wire::pg::Piece;
 use phantom_wire::scram::{Source, Verifier};
@@ -16,12 +16,14 @@ use phantom_wire::scram::{Source, Verifier};
 pub enum Bound {
     Pieces(Vec<Piece>),
     Statement(Arc<statement::Prepared>),
+    Nested(routine::Bound),
 }
 
 /// The remaining work on a text.
 pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),
     Prepare(Arc<str>, Vec<u32>),
+    Nested(Arc<routine::Binding>),
 }
 
 pub enum Stepped {
@@ -46,7 +48,11 @@ impl Task {
     }
 
     fn prepare(&self, text: &str, types: &[u32]) -> Result<Arc<statement::Prepared>, Error> {
-        let mut prepared = bind::prepare(text, types, self.context())?;
+        bind::prepare(text, types, self.context()).map(|prepared| self.with_verifier(prepared))
+    }
+
+    /// Replaces a plain password with its verifier.
+    fn with_verifier(&self, mut prepared: statement::Prepared) -> Arc<statement::Prepared> {
         if let Some(password) = prepared.password_mut()
             && let Password::Plaintext(said) = password
         {
@@ -58,13 +64,21 @@ impl Task {
                 None => Verifier::of(said, source.draw()).to_string(),
             });
         }
-        Ok(Arc::new(prepared))
+        Arc::new(prepared)
     }
 
     pub fn step(&self, work: TextWork) -> Result<Stepped, Error> {
         Ok(match work {
             TextWork::Prepare(text, types) => {
                 Stepped::Done(Bound::Statement(self.prepare(&text, &types)?))
+            }
+            TextWork::Nested(binding) => {
+                Stepped::Done(Bound::Nested(match bind::bind_nested(&binding, self.context())? {
+                    routine::Bound::Statement(it) => {
+                        routine::Bound::Statement(self.with_verifier(Arc::unwrap_or_clone(it)))
+                    }
+                    bound => bound,
+                }))
             }
             TextWork::Split(mut splitter, shape) => {
                 if splitter.step()? {

@@ -14,6 +14,7 @@ pub mod codec;
 pub mod depth;
 mod lock;
 mod nested;
+mod pure;
 mod release;
 mod shown;
 mod walk;
@@ -27,6 +28,7 @@ pub use nested::{
     SubqueryKind,
 };
 pub use phantom_agg::Phase;
+pub use pure::{Pure, PureOp};
 pub use shown::{Names, is_call, shown};
 pub use window::{Frame, FrameEnd, Window, WindowCall};
 
@@ -36,6 +38,10 @@ use crate::catalog::Collation;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;
+
+/// While a statement is bound, a function OID from here on numbers a call of a routine. The session runs
+/// such calls, so no finished query has one.
+pub const FIRST_ROUTINE_CALL: u32 = 1 << 31;
 
 /// A bound statement that reads or writes rows.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,6 +88,9 @@ pub struct Query {
     pub dependents: Vec<Dependent>,
     /// The OIDs of the foreign keys whose timing the transaction has changed from the declared one.
     pub switched: Vec<u32>,
+    /// The OIDs of the tables whose changed rows are reported to the session, for their triggers, and of the
+    /// foreign keys whose actions are only reported, because the session performs them.
+    pub watched: Vec<u32>,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
     /// Set for EXPLAIN ANALYZE, which returns the plan instead of the rows.
@@ -317,6 +326,8 @@ pub enum ExprKind {
     AggregateRef(u16),
     /// A function or the function behind an operator or cast, by its OID in `pg_proc`.
     Call(u32, Vec<Expr>),
+    /// A call of a pure routine.
+    Pure(phantom_base::sync::Arc<Pure>, Vec<Expr>),
     /// A cast through the text form of a value: `OUT` of the source, `IN` of the target.
     CastByText(Box<Expr>),
     /// A cast that changes only the type, as from `varchar` to `text`.
@@ -462,6 +473,8 @@ impl Expr {
             | ExprKind::NullIf(..)
             | ExprKind::Extreme { .. } => 1,
             ExprKind::CastByText(_) => 2,
+            // PostgreSQL's default cost of a routine.
+            ExprKind::Pure(..) => 100,
             ExprKind::In { list, .. } => list.len().div_ceil(2),
             // The number of elements is unknown. PostgreSQL assumes ten, and that half are
             // compared.

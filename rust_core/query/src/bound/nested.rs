@@ -285,6 +285,7 @@ impl Query {
             indexes: Vec::new(),
             dependents: Vec::new(),
             switched: Vec::new(),
+            watched: Vec::new(),
             analysis: None,
             number: 0,
             parameters: Vec::new(),

@@ -50,7 +50,10 @@ pub fn is_call(expr: &Expr) -> bool {
             let casts = of.first().is_some_and(|first| is_cast(*oid, first, of.len(), expr.ty));
             !casts && operator_name(*oid, of.len()).is_none()
         }
-        ExprKind::Coalesce(_) | ExprKind::NullIf(..) | ExprKind::Extreme { .. } => true,
+        ExprKind::Coalesce(_)
+        | ExprKind::NullIf(..)
+        | ExprKind::Extreme { .. }
+        | ExprKind::Pure(..) => true,
         _ => false,
     }
 }
@@ -105,6 +108,7 @@ impl Printer<'_> {
             | ExprKind::AggregateRef(_)
             | ExprKind::Subquery(_) => self.out += &(self.names)(expr),
             ExprKind::Call(oid, arguments) => self.call(*oid, arguments, expr),
+            ExprKind::Pure(pure, arguments) => self.routine(pure, arguments),
             ExprKind::CastByText(of) | ExprKind::Relabel(of) => self.cast(of, expr),
             ExprKind::Collate(collate, of) => self.bracketed(|printer| {
                 printer.inside(of, Around::Other);
@@ -238,6 +242,18 @@ impl Printer<'_> {
             _ => self.bracketed(|printer| printer.inside(of, Around::Other)),
         }
         self.put(format_args!("::{}", type_name(to.ty, to.typmod)));
+    }
+
+    /// Prints a call by the routine's OID, which readers replace with its current name.
+    fn routine(&mut self, pure: &super::Pure, arguments: &[Expr]) {
+        self.put(format_args!("{}.\"{}\"(", phantom_types::KEPT_ROUTINES, pure.routine));
+        for (at, argument) in arguments.iter().enumerate() {
+            self.out += if at == 0 { "" } else { ", " };
+            self.out +=
+                if pure.is_variadic && at + 1 == arguments.len() { "VARIADIC " } else { "" };
+            self.expr(argument);
+        }
+        self.out.push(')');
     }
 
     fn call(&mut self, oid: u32, arguments: &[Expr], expr: &Expr) {

@@ -30,6 +30,7 @@ macro_rules! walks {
                     | ExprKind::AggregateRef(_)
                     | ExprKind::Previous => {}
                     ExprKind::Call(_, of)
+                    | ExprKind::Pure(_, of)
                     | ExprKind::And(of)
                     | ExprKind::Or(of)
                     | ExprKind::Coalesce(of)
@@ -217,9 +218,11 @@ walks!(
 );
 
 impl Expr {
-    /// Whether it calls a volatile function.
+    /// Whether it calls a volatile function, or a routine that the session runs.
     pub fn draws(&self) -> bool {
         self.any(&mut |expr| match &expr.kind {
+            ExprKind::Call(super::FIRST_ROUTINE_CALL.., _) => true,
+            ExprKind::Pure(pure, _) => pure.volatility == Volatility::Volatile,
             ExprKind::Call(oid, _) => catalog::procedure(*oid)
                 .is_some_and(|procedure| procedure.volatility == Volatility::Volatile),
             _ => false,
@@ -251,6 +254,7 @@ impl Expr {
             ExprKind::CastByText(of) => {
                 of.ty != TypeId::TIME && is_of_session(of.ty) || is_of_session(expr.ty)
             }
+            ExprKind::Pure(pure, _) => pure.volatility != Volatility::Immutable,
             ExprKind::Param(_) | ExprKind::Subquery(_) => true,
             _ => false,
         })

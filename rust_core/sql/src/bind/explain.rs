@@ -44,9 +44,13 @@ pub(super) fn explain(
     ) {
         return Err(Error::unsupported(format!("EXPLAIN {}", words::of(Some(node)))));
     }
-    let (prepared, ranges) = prepare_node(text, node, parameter_types, context)?;
+    let (prepared, ranges) =
+        prepare_node(text, (node, !options.analyzes), parameter_types, context)?;
     let Body::Query(planned) = &prepared.body else {
-        return Err(Error::unsupported("EXPLAIN of this statement"));
+        return Err(Error::unsupported(match prepared.body {
+            Body::Staged(_) => "EXPLAIN of a statement whose routines or triggers the session runs",
+            _ => "EXPLAIN of this statement",
+        }));
     };
     let names = names_of(&ranges);
     if options.analyzes {

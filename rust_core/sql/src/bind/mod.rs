@@ -14,6 +14,7 @@ mod ddl;
 mod dml;
 mod explain;
 mod expr;
+mod finish;
 mod foreign;
 #[cfg(test)]
 mod hostile;
@@ -21,6 +22,7 @@ mod locking_cursor;
 mod names;
 mod query;
 mod relations;
+mod routines;
 mod scope;
 mod shape;
 mod split;
@@ -37,23 +39,22 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DiscardMode, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window, depth};
+use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window};
 use phantom_query::catalog::{CatalogSnapshot, Enumeration, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
 use crate::schema::{NamespaceChange, SchemaChange, TableName};
 use crate::settings::Settings;
-use crate::simplify::{forget_unnamed, simplify};
 use crate::statement::cluster_calls::ClusterCall;
-use crate::statement::{Body, Declared, Planned, Prepared, ResultColumn};
+use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
 pub(crate) use ddl::view::{grouping_keys, view_definition};
 use ddl::{extension, view};
-use expr::{collation, fold};
 use query::cluster_calls;
 use query::nested::Level;
 use query::rows::Listed;
 use query::with::{self, Named};
+pub use routines::nested::bind_nested;
 use scope::{Range, Scope};
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
@@ -98,80 +99,20 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     if let Node::ExplainStmt(explain) = &statement.node {
         return explain::explain(text, explain, parameter_types, context);
     }
-    Ok(prepare_node(text, &statement.node, parameter_types, context)?.0)
+    Ok(prepare_node(text, (&statement.node, false), parameter_types, context)?.0)
 }
 
-/// Binds one parsed statement of `text`. Also returns its range table.
+/// Binds one parsed statement of `text`. Also returns its range table. An explained statement fires no triggers.
 fn prepare_node(
     text: &str,
-    node: &Node,
+    (node, is_explained): (&Node, bool),
     parameter_types: &[u32],
     context: Context<'_>,
 ) -> Result<(Prepared, Map<u16, Range>)> {
     let mut binder = Binder::new(text, parameter_types, context)?;
-    let (body, columns) = binder.statement(node)?;
-    if let Bound::Query(query) = &body {
-        binder.check_parameters(query)?;
-    }
-    let parameters = binder.finish_parameters()?;
-    let (mut plan_error, mut needs) = (None, Vec::new());
-    let body = match body {
-        Bound::Query(mut query) => {
-            query.parameters.clone_from(&parameters);
-            collation::strip(&mut query);
-            forget_unnamed(&mut query);
-            needs = needs::of(&query, std::mem::take(&mut binder.seen), context.catalog);
-            plan_error = fold::fold_query(&mut query, context.eval).err();
-            simplify(&mut query);
-            depth::bound(&mut query)?;
-            query.indexes = binder.index_formulas(&query.relations)?;
-            query.dependents = binder.dependents(&query)?;
-            let tables = query.relations.iter().map(|relation| {
-                let table = context.catalog.table_by_oid(relation.table);
-                table.cloned().expect("the binder found it in this snapshot")
-            });
-            let tables = tables.collect();
-            Body::Query(Arc::new(Planned::new(*query, tables)))
-        }
-        Bound::Other(body) => *body,
-    };
-    if let Body::Lock(lock) = &body {
-        needs = lock.needs();
-    }
-    names::refuse_system_writes(&body)?;
-    temporary::refuse_others(&body, context)?;
-    temporary::refuse_defaults(&body, &binder.named, context)?;
-    let prepared = Prepared::new(text, body, parameters, columns);
-    let search_path = Arc::clone(context.settings.names_rest_on());
-    let own = context.settings.temporary_schema();
-    let is_own = |change: &SchemaChange| change.names().iter().any(|(it, _)| **it == **own);
-    let of_session = matches!(&prepared.body, Body::Schema(change) if is_own(change));
-    let is_single_use = binder.is_single_use || of_session;
-    let looked_for = binder.looked_for.take();
-    let (named, types, mut rests_on) = (binder.named, binder.types, binder.rests_on);
-    if matches!(prepared.body, Body::Schema(_)) {
-        // The new relation's columns derive from the tables that were read, so it depends on them.
-        let read = binder.relations.iter().map(|relation| relation.table);
-        rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
-    }
-    let prepared = Prepared {
-        is_single_use,
-        search_path,
-        looked_for,
-        named,
-        rests_on,
-        types,
-        needs,
-        plan_error,
-        cluster_call: binder.cluster_call,
-        catalog_version: binder.lists_sequences.then(|| context.catalog.version()),
-        ..prepared
-    };
-    let prepared = match binder.declared {
-        Some(declared) => prepared.declared(declared),
-        None => prepared,
-    };
-    Ok((prepared, binder.ranges))
+    binder.routines.is_explained = is_explained;
+    let bound = binder.statement(node)?;
+    binder.finish(bound)
 }
 
 /// A bound statement whose parameter types may still be open.
@@ -274,6 +215,7 @@ struct Binder<'a> {
     sublink_depths: Vec<usize>,
     /// Whether any change of the catalog may change the statement.
     lists_sequences: bool,
+    routines: routines::Routines,
 }
 
 impl<'a> Binder<'a> {
@@ -328,6 +270,7 @@ impl<'a> Binder<'a> {
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
             lists_sequences: false,
+            routines: routines::Routines::default(),
         })
     }
 
@@ -387,6 +330,8 @@ impl<'a> Binder<'a> {
                 let write = self.write(node)?;
                 return Ok(self.outermost(write));
             }
+            Node::CallStmt(call) => return self.call_statement(call),
+            Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return self.declare_cursor(declare),
             Node::PrepareStmt(prepare) => Body::Utility(self.prepare_statement(prepare)?),
             Node::ExecuteStmt(execute) => Body::Utility(self.execute_statement(execute)?),

@@ -52,7 +52,12 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
             found.map_or(Ok(()), |(_, name)| refused(&name))
         }
         // These statements are bound separately when they run.
-        Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Lock(_) | Body::Utility(_) => Ok(()),
+        Body::Copy(_)
+        | Body::Declare(_)
+        | Body::Empty
+        | Body::Lock(_)
+        | Body::Staged(_)
+        | Body::Utility(_) => Ok(()),
     }
 }
 
@@ -115,6 +120,7 @@ impl Binder<'_> {
                 format!("improper qualified name (too many dotted names): {}", fields.join(".")),
             )),
         };
+        let bound = self.column_or_variable(&fields, bound);
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;
         self.note_use(&bound, column.location);
@@ -138,7 +144,8 @@ impl Binder<'_> {
 
     /// The scopes that names are looked up in, the nearest first.
     pub(super) fn scopes(&self) -> impl Iterator<Item = &Scope> {
-        std::iter::once(&self.scope).chain(self.outer.iter().rev().map(|level| &level.scope))
+        let outer = self.outer.iter().rev().map(|level| &level.scope);
+        std::iter::once(&self.scope).chain(outer).chain(self.variables().map(|it| &it.scope))
     }
 
     fn bare_column(&self, name: &str) -> Result<Expr> {

@@ -106,7 +106,9 @@ pub(super) fn refuse_others(body: &Body, context: Context<'_>) -> Result<()> {
             touched.find(is_others).map_or(Ok(()), |schema| refused(schema, "lock"))
         }
         // These statements are bound separately when they run.
-        Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Utility(_) => Ok(()),
+        Body::Copy(_) | Body::Declare(_) | Body::Empty | Body::Staged(_) | Body::Utility(_) => {
+            Ok(())
+        }
     }
 }
 

@@ -50,10 +50,10 @@ pub fn forget_unnamed(query: &mut Query) {
 }
 
 /// Replacement expressions, by relation and column number.
-type Values = Map<(u16, u16), Expr>;
+pub type Values = Map<(u16, u16), Expr>;
 
 /// Replaces columns with expressions, in a query and its parts.
-fn replace_in(query: &mut Query, values: &Values) {
+pub fn replace_in(query: &mut Query, values: &Values) {
     if values.is_empty() {
         return;
     }
@@ -61,7 +61,8 @@ fn replace_in(query: &mut Query, values: &Values) {
     query.for_each_part_mut(&mut |part| replace_in(part, values));
 }
 
-fn replace(expr: &mut Expr, values: &Values) {
+/// Replaces columns with expressions, in an expression.
+pub fn replace(expr: &mut Expr, values: &Values) {
     if let ExprKind::Column { relation, attnum } = expr.kind
         && let Some(value) = values.get(&(relation, attnum))
     {
@@ -77,7 +78,7 @@ fn replace(expr: &mut Expr, values: &Values) {
 }
 
 /// The outer values that a subquery receives, except plain columns that keep their numbers.
-fn handed(nested: &Nested) -> Values {
+pub fn handed(nested: &Nested) -> Values {
     let renamed = nested.outer.iter().filter(|outer| {
         let (relation, attnum) = (outer.relation, outer.attnum);
         outer.value.kind != ExprKind::Column { relation, attnum }
@@ -130,7 +131,7 @@ fn place_common(query: &mut Query) {
 }
 
 /// The number of references to a WITH query, at any depth.
-fn references(query: &Query, number: u16) -> usize {
+pub fn references(query: &Query, number: u16) -> usize {
     let mut count = query.derived().filter(|derived| derived.rows == Rows::Common(number)).count();
     query.for_each_query(&mut |inside| count += references(inside, number));
     count

@@ -241,7 +241,8 @@ fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
         visit_tree(tree, reads_all, visit);
     }
     let is_grouped = query.grouping.is_some() || !query.windows.is_empty();
-    let has_one_row = is_certain && from.is_empty() && !is_grouped && !has_limit;
+    let is_one_row = |tree: &JoinTree| matches!(tree, JoinTree::Derived(it) if matches!(&it.rows, Rows::Values(rows) if rows.len() == 1));
+    let has_one_row = is_certain && from.iter().all(is_one_row) && !is_grouped && !has_limit;
     let mut filter = query.filter.take();
     if let Some(filter) = &mut filter {
         visit_expr(filter, has_one_row, visit);

@@ -18,6 +18,8 @@ use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::Need;
+use crate::routine::NestedUse;
+use crate::routine::staged::{Staged, Verb};
 use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
 use crate::settings::Constraints;
 use cluster_calls::ClusterCall;
@@ -65,6 +67,8 @@ pub struct Prepared {
     pub cluster_call: Option<Arc<ClusterCall>>,
     /// The version of the catalog, if any change of it may change the statement.
     pub catalog_version: Option<u64>,
+    /// Set if a routine or a staged plan runs it.
+    pub nested: Option<Arc<NestedUse>>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -90,6 +94,8 @@ pub enum Body {
     Empty,
     /// Reads or writes rows.
     Query(Arc<Planned>),
+    /// Calls routines or fires triggers, and so runs as other statements.
+    Staged(Arc<Staged>),
     /// Changes the catalog.
     Schema(SchemaChange),
     /// COPY, which runs as other statements.
@@ -560,6 +566,7 @@ impl Prepared {
             plan_error,
             cluster_call: None,
             catalog_version: None,
+            nested: None,
         }
     }
 
@@ -606,6 +613,7 @@ impl Prepared {
             Body::Query(planned) => {
                 matches!(planned.query.command, Command::Select) && !self.is_alter_system()
             }
+            Body::Staged(staged) => staged.verb == Verb::Select,
             _ => false,
         };
         is_select || !self.columns.is_empty()
@@ -615,6 +623,7 @@ impl Prepared {
     pub fn is_write(&self) -> bool {
         match &self.body {
             Body::Query(planned) => planned.query.is_write(),
+            Body::Staged(staged) => staged.parts().any(|part| part.is_write()),
             Body::Schema(_) => true,
             Body::Copy(copy) => matches!(copy.with, CopyWith::Table { .. }),
             Body::Empty | Body::Declare(_) | Body::Lock(_) | Body::Utility(_) => false,
@@ -629,9 +638,23 @@ impl Prepared {
             Body::Query(planned) => {
                 planned.has_internal_requests && locks_for_transaction(&planned.query)
             }
-            Body::Lock(_) => true,
+            Body::Lock(_) | Body::Staged(_) => true,
             _ => false,
         }
+    }
+
+    /// Whether it only computes expressions from its parameters, so that the interpreter can evaluate it itself.
+    pub fn is_inline(&self) -> bool {
+        let Body::Query(planned) = &self.body else { return false };
+        let is_alone = planned.tables.is_empty()
+            && planned.sequences.is_empty()
+            && self.cluster_call.is_none();
+        let asks = planned.asks.session || planned.asks.catalog || planned.has_internal_requests;
+        planned.point.is_some()
+            && is_alone
+            && !asks
+            && !planned.query.draws()
+            && self.plan_error.is_none()
     }
 
     /// Whether it is the ANALYZE of a table.
@@ -673,6 +696,10 @@ impl Prepared {
             | Body::Lock(_)
             | Body::Utility(_)
             | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => None,
+            Body::Staged(staged) => {
+                let own = staged.parts().find(|part| part.is_write());
+                own.and_then(|part| part.name_of_write())
+            }
             Body::Schema(change) => Some(change.tag().to_owned()),
             Body::Copy(_) if self.rests_on.iter().any(|it| is_temporary(&it.schema)) => None,
             Body::Copy(_) => self.is_write().then(|| "COPY FROM".to_owned()),
@@ -687,6 +714,7 @@ impl Prepared {
             _ if self.is_alter_system() => "ALTER SYSTEM".to_owned(),
             Body::Empty => String::new(),
             Body::Query(planned) => planned.query.command.tag(rows),
+            Body::Staged(staged) => staged.verb.tag(rows),
             Body::Schema(change @ SchemaChange::CreateTable(_)) if !change.steps().is_empty() => {
                 format!("SELECT {rows}")
             }

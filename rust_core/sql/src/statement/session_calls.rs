@@ -24,7 +24,8 @@ pub(crate) const RAW: u32 = 9063;
 /// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,
 /// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`. Then those about
 /// its node, such as `pg_is_in_recovery()` and `pg_current_wal_lsn()`.
-const FACTS: [(u32, Fact); 12] = [
+const FACTS: [(u32, Fact); 13] = [
+    (3163, Fact::TriggerDepth),
     (2026, Fact::Pid),
     (2034, Fact::Start),
     (2560, Fact::Start),
@@ -49,6 +50,8 @@ const DRAWN: u32 = 9062;
 pub enum Fact {
     /// Its pid.
     Pid,
+    /// The number of triggers that it is running, one inside the other.
+    TriggerDepth,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     Start,
     /// The number of its transaction.

@@ -295,6 +295,8 @@ impl Gateway {
                 }
             },
             Reply::Sequences(sequences) => {
+                // A second run would report the same rows again, and fire their triggers twice.
+                flow.has_rows |= !sequences.events.is_empty();
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
             Reply::RowsRead(count) => {

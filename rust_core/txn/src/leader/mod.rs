@@ -405,8 +405,8 @@ impl GroupLeader {
                 for rows in rows {
                     context.reply(active.origin, Reply::Rows(rows));
                 }
-                if !side_effects.is_empty() {
-                    context.reply(active.origin, Reply::Sequences(side_effects));
+                for part in side_effects.into_parts() {
+                    context.reply(active.origin, Reply::Sequences(part));
                 }
                 let origin = active.origin;
                 let end = if active.scope.keeps() {

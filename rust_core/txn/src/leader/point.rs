@@ -193,8 +193,8 @@ impl PointJob {
             let effect = run.effect(&self.touched, found)?;
             let rows = rows_for(self.is_local, effect.rows);
             let locks_rows = self.lock().is_some() && effect.count > 0 || effect.refers;
-            let side_effects =
-                self.touched.side_effects().clone().then(self.eval.draws.side_effects());
+            let drawn = self.touched.side_effects().clone().then(self.eval.draws.side_effects());
+            let side_effects = SideEffects { events: effect.events, ..drawn };
             let answer =
                 Answer { rows, count: effect.count, kept: Vec::new(), locks_rows, side_effects };
             Ok(Evaluated { answer, writes: effect.writes, found: effect.found })

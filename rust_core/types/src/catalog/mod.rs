@@ -50,7 +50,7 @@ pub use casts::CASTS;
 pub use operators::OPERATORS;
 pub use polymorphic::{Meaning, is_polymorphic};
 pub use procedures::{PROCEDURES, asks_catalog};
-pub use sets::{SET_PROCEDURES, SetProcedure, set_procedure, set_procedures_named};
+pub use sets::{PACKED_ROWS, SET_PROCEDURES, SetProcedure, set_procedure, set_procedures_named};
 
 /// A procedure's volatility: what its result depends on besides its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -112,8 +112,15 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(13_208, "_pg_expandarray", &[T::ANYARRAY], &[("x", T::ANYELEMENT), ("n", T::INT4)], sets::EXPAND_ARRAY),
 ];
 
+/// Yields the rows of `pack_rows`. Only the binder calls it, so it has no row in `pg_proc`.
+pub static PACKED_ROWS: SetProcedure =
+    set(9800, "packed_rows", &[T::BYTEA], &[], crate::packed_rows::UNPACK);
+
 /// The set-returning function with this OID.
 pub fn set_procedure(oid: u32) -> Option<&'static SetProcedure> {
+    if oid == PACKED_ROWS.oid {
+        return Some(&PACKED_ROWS);
+    }
     let at = SET_PROCEDURES.binary_search_by_key(&oid, |row| row.oid).ok()?;
     SET_PROCEDURES.get(at)
 }

@@ -153,6 +153,14 @@ impl Draws {
         self.random.borrow_mut().next_u64()
     }
 
+    /// Records the change of a row in a watched table.
+    ///
+    /// # Errors
+    /// `54000` if the statement's events exceed their limit.
+    pub fn report(&self, event: crate::RowEvent) -> phantom_base::Result<()> {
+        self.sequences.report(event)
+    }
+
     /// The side effects recorded so far.
     pub fn side_effects(&self) -> SideEffects {
         self.sequences.side_effects()

@@ -68,6 +68,10 @@ pub enum Activity {
     },
     /// A follow-up statement of a schema change.
     Stepping,
+    /// A statement of a routine.
+    Calling,
+    /// Any other request of a routine.
+    Resuming,
     /// A portal whose rows are being fetched.
     Executing(Fetch),
     /// A portal whose rows are being buffered.
@@ -106,6 +110,8 @@ pub enum After {
     Message,
     /// ReadyForQuery, for a Sync.
     Sync,
+    /// The procedure that has ended it.
+    Procedure,
 }
 
 /// An Execute of a write that waits to learn whether it is the last before its Sync.

@@ -273,7 +273,7 @@ impl PgSession {
                 },
                 Err(error) => self.fail_extended(&error),
             },
-            Body::Query(_) | Body::Schema(_) | Body::Lock(_) => {
+            Body::Query(_) | Body::Staged(_) | Body::Schema(_) | Body::Lock(_) => {
                 let fetch = for_execute(name, rows_max, formats);
                 self.run_portal(statement, parameters, fetch, is_last);
             }

@@ -2,6 +2,7 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_sql::routine::{Binding, Bound};
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Datum};
 
@@ -24,6 +25,10 @@ pub enum Request {
     /// Rebind a statement if its tables have changed; answered with `Outcome::Prepared`, or with an
     /// error if its result columns would change.
     Renew(Arc<Prepared>),
+    /// Bind a part of a routine; answered with `Outcome::Bound`.
+    Bind(Arc<Binding>),
+    /// Compile the body of a DO; answered with `Outcome::Compiled`.
+    Compile(Arc<str>),
     /// Run a statement; answered with `Outcome::Rows` or `Outcome::Done`.
     Run {
         /// The statement.
@@ -82,6 +87,12 @@ pub enum Outcome {
     Text(Vec<Piece>),
     /// To `Prepare` and `Renew`: the statement, and the catalog version that it is valid for.
     Prepared(Arc<Prepared>, u64),
+    /// To `Bind`.
+    Bound(Bound),
+    /// To `Compile`: the program.
+    Compiled(String),
+    /// To `Run`: the statement is staged, perhaps since it was bound again. The session must run it itself.
+    Staged(Arc<Prepared>, Vec<Datum>),
     /// To `Login`.
     Login(Box<Login>),
     /// Rows of the statement that runs; there may be more.

@@ -16,6 +16,7 @@
 //! - Malformed input ends the session with FATAL `08P01`, and never panics.
 
 mod activity;
+mod calls;
 mod codec;
 mod copy;
 mod encoding;

@@ -9,6 +9,7 @@ use phantom_sql::system::Usage;
 use phantom_types::{CatalogView, EvalContext};
 
 use super::activity::{Activity, Deferred, Phase};
+use super::calls::Calls;
 use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
@@ -58,6 +59,8 @@ pub struct PgSession {
     pub(super) activity: Activity,
     /// The remaining steps of the running schema change.
     pub(super) steps: Option<Box<Steps>>,
+    /// The routines that are running.
+    pub(super) calls: Calls,
     /// The ON COMMIT actions of temporary tables.
     pub(super) clearing: Clearing,
     requests: VecDeque<Request>,
@@ -111,6 +114,7 @@ impl PgSession {
             taken: 0,
             activity: Activity::None,
             steps: None,
+            calls: Calls::default(),
             clearing: Clearing::default(),
             requests: VecDeque::new(),
             awaiting: false,
@@ -273,6 +277,9 @@ impl PgSession {
                 self.sendable = self.out.len();
                 return Progress::Flooded;
             }
+            if std::mem::take(&mut self.calls.is_yielding) {
+                return Progress::Meanwhile;
+            }
             if self.awaiting {
                 match self.outcome.take() {
                     None if self.incoming.is_some() && !self.requests.is_empty() => {
@@ -390,12 +397,17 @@ impl PgSession {
             None => outcome,
         };
         let activity = std::mem::replace(&mut self.activity, Activity::None);
+        if let Outcome::Staged(statement, parameters) = outcome {
+            return self.begin_call(statement, parameters, activity);
+        }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };
         match activity {
             Activity::None | Activity::Stepping => {
                 unreachable!("an outcome belongs to an activity")
             }
             Activity::Entering => self.login_outcome(outcome),
+            Activity::Calling => self.call_outcome(outcome, true),
+            Activity::Resuming => self.call_outcome(outcome, false),
             activity @ (Activity::Splitting
             | Activity::Preparing { .. }
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
@@ -417,6 +429,7 @@ impl PgSession {
     /// Issues a request, and waits for its outcome in `activity`.
     pub(super) fn ask(&mut self, request: Request, activity: Activity) {
         assert!(!self.awaiting, "one request at a time");
+        let Some((request, activity)) = self.serve_call(request, activity) else { return };
         self.awaiting = true;
         self.activity = activity;
         self.requests.push_back(request);
@@ -430,6 +443,9 @@ impl PgSession {
 
     /// Issues a request that has no outcome.
     pub(super) fn notify(&mut self, request: Request) {
+        if matches!(request, Request::Stop) {
+            self.calls.stop();
+        }
         self.requests.push_back(request);
     }
 
@@ -507,6 +523,8 @@ impl PgSession {
             self.activity,
             Activity::Running { .. }
                 | Activity::Stepping
+                | Activity::Calling
+                | Activity::Resuming
                 | Activity::Executing(_)
                 | Activity::Keeping { .. }
                 | Activity::CopyingIn

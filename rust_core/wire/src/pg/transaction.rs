@@ -43,7 +43,7 @@ pub(super) struct Transaction {
     /// Whether the driver knows of it.
     is_known: bool,
     /// The next one begins with its end, as it did itself (AND CHAIN).
-    chains: bool,
+    pub chains: bool,
     /// Whether the transaction was rolled back.
     is_undone: bool,
     /// The innermost is the last.
@@ -184,7 +184,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         is_last: bool,
     ) -> Request {
-        let goes_on = self.note_steps(&statement);
+        let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.note_clearing(&statement);
         if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
             && let Some((table, are_enabled)) = alter.switched_keys()
@@ -297,7 +297,7 @@ impl PgSession {
     pub(super) fn command_done(&mut self, tag: String, after: After) {
         match after {
             After::Pieces(rest) => self.piece_done(tag, rest),
-            After::Message | After::Sync => self.command_tag(&tag),
+            After::Message | After::Sync | After::Procedure => self.command_tag(&tag),
         }
     }
 
@@ -309,6 +309,7 @@ impl PgSession {
             After::Pieces(rest) => self.next_piece(rest),
             After::Message => {}
             After::Sync => self.ready(),
+            After::Procedure => self.continue_procedure(None),
         }
     }
 
@@ -316,6 +317,7 @@ impl PgSession {
         match after {
             After::Pieces(_) => self.fail_simple(error, 0),
             After::Message => self.fail_extended(error),
+            After::Procedure => self.continue_procedure(Some(error)),
             After::Sync => {
                 self.fail_extended(error);
                 self.ready();
@@ -383,15 +385,7 @@ impl PgSession {
             Verb::Savepoint(name) => self.savepoint(name).map(|()| ("SAVEPOINT", false)),
             Verb::Release(name) => {
                 let at = self.find_savepoint(name, "RELEASE SAVEPOINT")?;
-                let settings = self.transaction.leave_savepoints(at);
-                if let Some(around) = self.transaction.savepoints.last_mut()
-                    && around.settings.is_none()
-                {
-                    around.settings = settings;
-                }
-                self.settings.nest(at > 0);
-                self.portals.values_mut().for_each(|portal| portal.depth = portal.depth.min(at));
-                self.notify(Request::Release(at));
+                self.release_savepoint(at);
                 Ok(("RELEASE", false))
             }
             Verb::RollbackTo(name) => {
@@ -407,6 +401,24 @@ impl PgSession {
         if self.transaction.block != Block::Open {
             return Err(outside_block("SAVEPOINT"));
         }
+        self.add_savepoint(name)
+    }
+
+    /// Releases a savepoint and those nested in it.
+    pub(super) fn release_savepoint(&mut self, at: usize) {
+        let settings = self.transaction.leave_savepoints(at);
+        if let Some(around) = self.transaction.savepoints.last_mut()
+            && around.settings.is_none()
+        {
+            around.settings = settings;
+        }
+        self.settings.nest(at > 0);
+        self.portals.values_mut().for_each(|portal| portal.depth = portal.depth.min(at));
+        self.notify(Request::Release(at));
+    }
+
+    /// Creates a savepoint, also outside a block. That of a routine has no name.
+    pub(super) fn add_savepoint(&mut self, name: &str) -> Result<()> {
         if self.transaction.savepoints.len() == SAVEPOINTS_MAX {
             let message = format!("a transaction can have at most {SAVEPOINTS_MAX} savepoints");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
@@ -433,6 +445,12 @@ impl PgSession {
 
     /// Rolls back to a savepoint, keeping it and dropping those nested in it.
     fn back_to_savepoint(&mut self, at: usize) {
+        self.drop_portals_since(at);
+        self.undo_since(at);
+    }
+
+    /// Like `back_to_savepoint`, but all portals stay.
+    pub(super) fn undo_since(&mut self, at: usize) {
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.put_settings_back(*settings);
         }
@@ -441,7 +459,6 @@ impl PgSession {
         if let Some(settings) = savepoint.settings.take() {
             self.put_settings_back(*settings);
         }
-        self.drop_portals_since(at);
         self.notify(Request::RollbackTo(at));
     }
 
@@ -461,7 +478,7 @@ impl PgSession {
     }
 
     /// Rolls back the transaction's writes and settings.
-    fn roll_back(&mut self) {
+    pub(super) fn roll_back(&mut self) {
         self.transaction.is_undone = true;
         self.notifications.roll_back_to(0);
         if std::mem::take(&mut self.transaction.is_known) {
@@ -529,7 +546,7 @@ impl PgSession {
 
     /// Warns if a statement that needs a transaction block runs outside one.
     pub(super) fn warn_outside_block(&mut self, statement: &str) {
-        if self.transaction.block == Block::None {
+        if self.transaction.block == Block::None && !self.calls.is_running() {
             let message = format!("{statement} can only be used in transaction blocks");
             self.warn(sqlstate::NO_ACTIVE_SQL_TRANSACTION, &message);
         }

@@ -14,6 +14,7 @@ use phantom_types::{BATCH_ROWS, Batch, Datum};
 use crate::check::{check_row, generate};
 use crate::entries::{EarlierWrites, Entry, EntryWrites, Holder, Indexes, names_no_row};
 use crate::errors::{changed_twice, duplicate_key};
+use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
@@ -68,6 +69,8 @@ pub(crate) struct InsertParts {
     pub checks: Vec<Checked>,
     pub generated: Vec<(u16, Expr)>,
     pub earlier: EarlierWrites,
+    /// Whether changed rows are reported to the session.
+    pub is_watched: bool,
     /// RETURNING, over all columns of the table in order.
     pub returning: Vec<Program>,
 }
@@ -161,6 +164,7 @@ impl InsertRows {
             self.entries.arrive(at, entry, key.as_slice().into());
         }
         self.write(key, &values, Seen::Nothing, cx)?;
+        self.report(None, &values, cx)?;
         Ok(Some(values))
     }
 
@@ -327,7 +331,15 @@ impl InsertRows {
             seen = Seen::Nothing;
         }
         self.write(new_key, &new, seen, cx)?;
+        self.report(Some(&old), &new, cx)?;
         Ok(Some(new))
+    }
+
+    fn report(&self, old: Option<&[Datum]>, new: &[Datum], cx: &StepContext<'_>) -> Result<()> {
+        if !self.parts.is_watched {
+            return Ok(());
+        }
+        cx.eval.draws.report(event((self.parts.table.oid, &self.layout), old, Some(new))?)
     }
 
     /// Replaces a row's index entries with those of its new values.

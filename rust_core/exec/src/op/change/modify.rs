@@ -15,6 +15,7 @@ use phantom_types::{Batch, Column, Datum};
 use crate::check::check_row;
 use crate::entries::{EarlierWrites, Entry, EntryWrites, Indexes};
 use crate::errors::duplicate_key;
+use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
@@ -64,6 +65,8 @@ pub(crate) struct ModifyParts {
     /// The generated columns that change (0-based), over the input with the new row.
     pub generated: Vec<(usize, Program)>,
     pub earlier: EarlierWrites,
+    /// Whether changed rows are reported to the session.
+    pub is_watched: bool,
     /// The CHECK constraints.
     pub checks: Vec<Checked>,
     /// RETURNING, over the input with the new row in the place of the old one.
@@ -125,6 +128,8 @@ impl Modify {
     /// Changes the rows of a batch, and returns the batch for RETURNING.
     fn change(&mut self, mut batch: Batch, cx: &mut StepContext<'_>) -> Result<Batch> {
         let mut entries = self.entries_of(&batch, cx)?.into_iter();
+        let watched = if self.parts.is_watched { batch.rows() } else { 0 };
+        let old: Vec<Vec<Datum>> = (0..watched).map(|row| self.values(&batch, row)).collect();
         if let Change::Update(assignments) = &mut self.parts.change {
             batch = updated(batch, assignments, &self.parts.columns, cx)?;
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
@@ -144,7 +149,13 @@ impl Modify {
             }
             let seen = Seen::Version(Timestamp(version.cast_unsigned()));
             kept.push(row as u32);
-            if matches!(self.parts.change, Change::Delete) {
+            let is_delete = matches!(self.parts.change, Change::Delete);
+            if let Some(old) = old.get(row) {
+                let new = (!is_delete).then(|| self.values(&batch, row));
+                let table = (self.parts.table.oid, &self.layout);
+                cx.eval.draws.report(event(table, Some(old), new.as_deref())?)?;
+            }
+            if is_delete {
                 self.written_bytes += RowWrite::OWN_BYTES + key.len();
                 self.hold(key.len() + WRITE_BYTES, cx)?;
                 self.writes.insert(key, (None, seen));

@@ -37,7 +37,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema`, `call` or `prefixes`.
+    /// `plan`, `schema`, `call`, `prefixes` or `compile`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,
@@ -51,12 +51,14 @@ pub enum Answer {
     Change(OwnObjects, Vec<Error>),
     /// The rows that a function returns, and notices for the client.
     Called(calls::TextRows, Vec<Error>),
+    /// The program of a DO.
+    Compiled(String),
     /// The request was refused.
     Failed(Error),
 }
 
 /// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error] |
-/// [7, [[text | null..]..], [error..]]
+/// [7, [[text | null..]..], [error..]] | [8, program]
 ///
 /// # Errors
 /// If the bytes are malformed.
@@ -73,6 +75,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
             Answer::Change(objects, decode_notices(&mut input)?)
         }
         7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
+        8 => Answer::Compiled(input.str()?.to_owned()),
         2 => Answer::Failed(decode_error(&mut input)?),
         other => {
             return Err(minicbor::decode::Error::message(format!("an answer of kind {other}")));

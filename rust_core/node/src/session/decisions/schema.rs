@@ -110,7 +110,7 @@ impl Sessions {
             let rebound = running.rebound;
             let values = Vec::new();
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
-            self.prepare_again(id);
+            self.prepare_again(services, id);
             return;
         }
         let role = role_of(&catalog, session.pg.settings().role());

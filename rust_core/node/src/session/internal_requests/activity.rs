@@ -142,6 +142,9 @@ impl Sessions {
     ) -> i64 {
         match fact {
             Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
+            Fact::TriggerDepth => {
+                self.live.get(&id).map_or(0, |it| it.pg.trigger_depth().cast_signed() as i64)
+            }
             Fact::Start => self.started.unwrap_or(services.wall_us),
             Fact::Token => self.live.get(&id).map_or(0, |it| it.seen().0.cast_signed()),
             Fact::IsStandby => self.is_standby.into(),

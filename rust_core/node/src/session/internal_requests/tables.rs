@@ -161,6 +161,6 @@ impl Sessions {
         }
         let (parameters, rebound, values) = (Arc::from([]), running.rebound, Vec::new());
         session.again = Some(Again { statement, parameters, is_part: true, rebound, values });
-        self.prepare_again(id);
+        self.prepare_again(services, id);
     }
 }

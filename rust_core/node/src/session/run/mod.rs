@@ -61,25 +61,11 @@ impl Sessions {
         if self.statistics.is_on() && !session.from.is_empty() {
             session.timing.track(&statement);
         }
-        let mut runs = statement.clone();
-        let mut failed = None;
-        if statement.asks_settings() {
-            let eval = session.pg.eval();
-            let mut transaction = None;
-            let mut grant = |request: SessionRequest<'_>| match request {
-                SessionRequest::Know(Fact::Transaction) => Ok(transaction
-                    .get_or_insert_with(|| self.transaction_number(services, id, is_part))
-                    .to_string()),
-                SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
-                SessionRequest::ExportSnapshot => self.export_snapshot(services, id),
-                SessionRequest::ImportSnapshot(name) => self.import_snapshot(services, id, name),
-                request => self.live.get_mut(&id).expect("it has just asked").pg.grant(request),
+        let (mut runs, failed) =
+            match self.with_settings(services, id, (&statement, &parameters), is_part) {
+                Ok(runs) => (runs, None),
+                Err(error) => (statement.clone(), Some(error)),
             };
-            match statement.with_settings(&parameters, &eval, &mut grant) {
-                Ok(settled) => runs = Arc::new(settled),
-                Err(error) => failed = Some(error),
-            }
-        }
         let session = self.live.get_mut(&id).expect("it has just asked");
         if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
             runs = Arc::new(switched);
@@ -104,7 +90,7 @@ impl Sessions {
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
             session.timing.wait(services.now, Some(Wait::Text));
-            return self.prepare_again(id);
+            return self.prepare_again(services, id);
         }
         match &runs.body {
             Body::Query(_) if self.has_internal_requests(id, &runs) => {
@@ -112,6 +98,7 @@ impl Sessions {
             }
 
             Body::Query(planned) => self.begin_query(services, id, planned, &parameters),
+            Body::Staged(_) => self.return_staged(id, runs.clone(), &parameters),
             Body::Schema(_) => self.begin_change(services, id),
             Body::Lock(lock) => self.begin_locking(services, id, lock),
             // The statement's object has disappeared since the session requested the run.
@@ -125,6 +112,31 @@ impl Sessions {
         }
     }
 
+    /// The statement with the calls that depend on its session replaced by their values.
+    fn with_settings(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        (statement, parameters): (&Arc<Prepared>, &[Datum]),
+        is_part: bool,
+    ) -> Result<Arc<Prepared>, Error> {
+        if !statement.asks_settings() {
+            return Ok(Arc::clone(statement));
+        }
+        let eval = self.live.get(&id).expect("it has just asked").pg.eval();
+        let mut transaction = None;
+        let mut grant = |request: SessionRequest<'_>| match request {
+            SessionRequest::Know(Fact::Transaction) => Ok(transaction
+                .get_or_insert_with(|| self.transaction_number(services, id, is_part))
+                .to_string()),
+            SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
+            SessionRequest::ExportSnapshot => self.export_snapshot(services, id),
+            SessionRequest::ImportSnapshot(name) => self.import_snapshot(services, id, name),
+            request => self.live.get_mut(&id).expect("it has just asked").pg.grant(request),
+        };
+        statement.with_settings(parameters, &eval, &mut grant).map(Arc::new)
+    }
+
     /// Makes `running` the session's current statement and sets its timeout. Returns its number.
     pub(super) fn run_next(
         &mut self,
@@ -133,7 +145,7 @@ impl Sessions {
         running: Running,
     ) -> u64 {
         let session = self.live.get_mut(&id).expect("it has just asked");
-        let timeout = session.pg.settings().statement_timeout_ms();
+        let timeout = session.pg.statement_timeout_ms();
         debug_assert!(
             session.running.as_ref().is_none_or(|running| !running.stage.has_request()),
             "what ran before was stopped, or its flow would never end"
@@ -437,6 +449,11 @@ impl Sessions {
                 if !self.on_prefixes_applied(services, id, &notices) {
                     self.on_call_answered(services, id, &rows, &notices);
                 }
+            }
+            Answer::Compiled(program) => self.resume(id, Outcome::Compiled(program)),
+            // No statement runs while a DO is compiled.
+            Answer::Failed(error) if session.running.is_none() => {
+                self.resume(id, Outcome::Failed(error));
             }
             Answer::Failed(error) => self.fail_running(services, id, error),
         }

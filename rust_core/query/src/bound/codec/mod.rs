@@ -23,6 +23,7 @@
 //! expr      [tag, type, typmod, ..]          null stands for what is absent
 //! ```
 
+mod pure;
 mod reader;
 mod writer;
 

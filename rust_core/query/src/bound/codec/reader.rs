@@ -25,7 +25,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     pub fn query(&mut self) -> Read<Query> {
         let fields = self.count()?;
-        if !(12..=24).contains(&fields) {
+        if !(12..=25).contains(&fields) {
             return Err(wrong(format!("a query of {fields} fields")));
         }
         let format = self.input.u32()?;
@@ -61,7 +61,8 @@ impl Reader<'_> {
         let target = if fields > 21 { self.input.u16()? } else { 0 };
         let with_ties = fields > 22 && self.input.bool()?;
         let generated = if fields > 23 { self.assignments()? } else { Vec::new() };
-        let query = Query { with, windows, distinct_on, locks, checks, indexes, ..query };
+        let watched = if fields > 24 { self.numbers()? } else { Vec::new() };
+        let query = Query { with, windows, distinct_on, locks, checks, indexes, watched, ..query };
         Ok(Query { target, with_ties, generated, dependents, switched, analysis, ..query })
     }
 
@@ -416,6 +417,14 @@ impl Reader<'_> {
         })
     }
 
+    fn call(&mut self) -> Read<ExprKind> {
+        let (oid, arguments) = (self.input.u32()?, self.list(Self::expr)?);
+        match crate::bound::Pure::volatility_of(oid) {
+            Some(volatility) => super::pure::of_call(volatility, arguments, self.depth),
+            None => Ok(ExprKind::Call(oid, arguments)),
+        }
+    }
+
     fn expr_kind(&mut self, tag: u8, ty: TypeId, fields: usize) -> Read<ExprKind> {
         let kind = match (tag, fields) {
             (tag::CONST, 4) => ExprKind::Const(self.value(ty)?),
@@ -425,7 +434,7 @@ impl Reader<'_> {
             }
             (tag::GROUP_KEY, 4) => ExprKind::GroupKey(self.input.u16()?),
             (tag::AGGREGATE_REF, 4) => ExprKind::AggregateRef(self.input.u16()?),
-            (tag::CALL, 5) => ExprKind::Call(self.input.u32()?, self.list(Self::expr)?),
+            (tag::CALL, 5) => self.call()?,
             (tag::CAST_BY_TEXT, 4) => ExprKind::CastByText(self.boxed()?),
             (tag::RELABEL, 4) => ExprKind::Relabel(self.boxed()?),
             (tag::AND, 4) => ExprKind::And(self.list(Self::expr)?),

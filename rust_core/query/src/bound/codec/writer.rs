@@ -33,6 +33,7 @@ impl Writer {
             query.target == 0,
             !query.with_ties,
             query.generated.is_empty(),
+            query.watched.is_empty(),
         ];
         let fields = 12 + last.iter().rposition(|is_empty| !is_empty).map_or(0, |at| at as u64 + 1);
         self.out.array(fields)?.u32(FORMAT)?;
@@ -116,7 +117,10 @@ impl Writer {
         if fields > 22 {
             self.out.bool(query.with_ties)?;
         }
-        if fields > 23 { self.assignments(&query.generated) } else { Ok(()) }
+        if fields > 23 {
+            self.assignments(&query.generated)?;
+        }
+        if fields > 24 { self.numbers(&query.watched) } else { Ok(()) }
     }
 
     fn analysis(&mut self, analysis: &Analysis) -> Written {
@@ -350,7 +354,7 @@ impl Writer {
         Ok(self)
     }
 
-    fn expr(&mut self, expr: &Expr) -> Written {
+    pub fn expr(&mut self, expr: &Expr) -> Written {
         match &expr.kind {
             ExprKind::Const(value) => self.open(tag::CONST, expr, 1)?.constant(value),
             ExprKind::Param(index) => self.open(tag::PARAM, expr, 1)?.out.u16(*index).map(|_| ()),
@@ -364,6 +368,9 @@ impl Writer {
             ExprKind::Call(procedure, of) => {
                 self.open(tag::CALL, expr, 2)?.out.u32(*procedure)?;
                 self.list(of, Self::expr)
+            }
+            ExprKind::Pure(body, of) => {
+                self.expr(&Expr { kind: super::pure::as_call(body, of), ..*expr })
             }
             ExprKind::CastByText(of) => self.open(tag::CAST_BY_TEXT, expr, 1)?.expr(of),
             ExprKind::Relabel(of) => self.open(tag::RELABEL, expr, 1)?.expr(of),

@@ -56,7 +56,7 @@ impl Binder<'_> {
     /// `0A000` for an expression that is unsupported in a default, `42804` for a value of the wrong
     /// type.
     pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
-        let bound = self.default_value(value, column)?;
+        let bound = self.for_printing(|binder| binder.default_value(value, column))?;
         if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
             // NULL overrides the default of a domain.
             return Ok(column.domain.map(|_| "NULL".to_owned()));
@@ -68,11 +68,16 @@ impl Binder<'_> {
         {
             return Ok(Some(shown(constant, false, &|_| String::new())));
         }
-        if bound.any(&mut |expr| expr.ty.enumeration().is_some() || is_domain_cast(expr)) {
-            // Types and labels can be renamed, so store them by number.
+        let is_named = |expr: &Expr| {
+            expr.ty.enumeration().is_some()
+                || is_domain_cast(expr)
+                || matches!(expr.kind, ExprKind::Pure(..))
+        };
+        if bound.any(&mut |expr| is_named(expr)) {
+            // Types, labels and routines can be renamed, so store them by number.
             let text = shown(&bound, false, &|_| String::new());
             if self.default_of_text(&text, column).is_err() {
-                let what = "a DEFAULT with a user-defined type that cannot be read again";
+                let what = "a DEFAULT with a user-defined type or routine that cannot be read again";
                 return Err(self.unsupported(location_of(value), what));
             }
             return Ok(Some(text));

@@ -271,7 +271,8 @@ impl Binder<'_> {
         table: &Arc<Table>,
         trigger: &Trigger,
     ) -> Result<Formula> {
-        let (bound, location) = (self.over_old_and_new(node, table)?, location_of(node));
+        let (bound, location) =
+            (self.for_printing(|binder| binder.over_old_and_new(node, table))?, location_of(node));
         if bound.has_subquery() {
             return Err(
                 self.located(location, refused("cannot use subquery in trigger WHEN condition"))

@@ -264,6 +264,8 @@ impl Binder<'_> {
             let Some(Node::List(list)) = inner(Some(list)) else {
                 return Err(Error::unsupported(words::of(inner(Some(list)))));
             };
+            let expanded = self.with_rows_expanded(list);
+            let list = expanded.as_ref().unwrap_or(list);
             let location = list.items.first().and_then(|n| inner(Some(n))).map_or(-1, location_of);
             if *width.get_or_insert(list.items.len()) != list.items.len() {
                 let message = "VALUES lists must all be the same length";

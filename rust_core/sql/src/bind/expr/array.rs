@@ -19,6 +19,11 @@ const SLICE: u32 = 9023;
 /// The most dimensions of an array.
 const DIMENSIONS_MAX: usize = 6;
 
+/// An array of a type, from elements of its element type.
+pub(in crate::bind) fn of_elements(ty: TypeId, of: Vec<Expr>) -> Expr {
+    Expr { kind: ExprKind::Call(OF_ELEMENTS, of), ty, typmod: NO_TYPMOD }
+}
+
 impl Binder<'_> {
     /// Binds `ARRAY[a, b]`. If a cast follows, `wanted` has its type and modifier, and each element
     /// is cast.

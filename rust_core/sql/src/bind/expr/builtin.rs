@@ -5,7 +5,7 @@ use phantom_types::{Datum, TypeId};
 
 /// A procedure's argument types for a call with this many arguments. A variadic one repeats its
 /// last type.
-pub(super) fn signature(procedure: &Procedure, arguments: usize) -> Vec<TypeId> {
+pub(in crate::bind) fn signature(procedure: &Procedure, arguments: usize) -> Vec<TypeId> {
     let mut types = procedure.args.to_vec();
     if let Some(repeated) = procedure.variadic
         && arguments >= types.len()

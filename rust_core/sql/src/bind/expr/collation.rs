@@ -342,7 +342,8 @@ pub(in crate::bind) fn strip(query: &mut Query) {
     query.for_each_query_mut(&mut strip);
 }
 
-fn strip_from(expr: &mut Expr) {
+/// Removes COLLATE from one expression.
+pub(in crate::bind) fn strip_from(expr: &mut Expr) {
     while let ExprKind::Collate(_, of) = &mut expr.kind {
         let stand_in = Expr { kind: ExprKind::Previous, ty: of.ty, typmod: of.typmod };
         *expr = std::mem::replace(of, stand_in);

@@ -81,7 +81,7 @@ impl Binder<'_> {
         let Some(field) = string_of(field) else { return Ok(None) };
         match inner(of.arg.as_deref()) {
             Some(Node::FuncCall(call)) => {
-                let Some(fields) = fields_of(call) else { return Ok(None) };
+                let Some(fields) = fields_of(call) else { return self.field_of_call(call, field) };
                 let Some(at) = fields.iter().position(|name| *name == field) else {
                     let message =
                         format!("could not identify column \"{field}\" in record data type");
@@ -89,6 +89,7 @@ impl Binder<'_> {
                 };
                 self.listed_call(call, Some(at)).map(Some)
             }
+            Some(Node::ParamRef(_)) => self.field_of_row(of, field),
             Some(Node::ColumnRef(column)) => {
                 if let Some(value) = self.field_of_row(of, field)? {
                     return Ok(Some(value));

@@ -151,6 +151,7 @@ impl Folder<'_> {
                 }
                 Ok(())
             }
+            ExprKind::Pure(..) => self.pure(expr),
             ExprKind::CastByText(_) => self.cast(expr),
             ExprKind::Relabel(of)
             | ExprKind::Collate(_, of)
@@ -198,6 +199,17 @@ impl Folder<'_> {
                 if all { self.evaluate(expr) } else { Ok(()) }
             }
         }
+    }
+
+    /// Replaces the call of a routine that is one expression with that expression.
+    fn pure(&self, expr: &mut Expr) -> Result<()> {
+        let ExprKind::Pure(pure, arguments) = &mut expr.kind else { return Ok(()) };
+        self.fold_all(arguments)?;
+        let Some(value) = crate::bind::routines::pure::unwrapped(pure, arguments) else {
+            return Ok(());
+        };
+        expr.kind = value.kind;
+        self.fold(expr)
     }
 
     fn cast(&self, expr: &mut Expr) -> Result<()> {

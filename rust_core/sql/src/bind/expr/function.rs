@@ -35,6 +35,9 @@ fn is_plain(call: &protobuf::FuncCall) -> bool {
 impl Binder<'_> {
     /// Binds `name(..)`.
     pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
+        if let Some(resolved) = self.routine_call(call, None)? {
+            return self.value_of_call(call, resolved, None);
+        }
         let words = strings_of(&call.funcname);
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
@@ -83,16 +86,7 @@ impl Binder<'_> {
             // A missing function is reported first: it may be an aggregate that is unsupported
             // here.
             self.call_by_name(&words, arguments, call.location)?;
-            let clause = if call.agg_star {
-                format!("{name}(*) specified, but {name} is not an aggregate function")
-            } else if call.agg_distinct {
-                format!("DISTINCT specified, but {name} is not an aggregate function")
-            } else if call.agg_filter.is_some() {
-                format!("FILTER specified, but {name} is not an aggregate function")
-            } else {
-                format!("ORDER BY specified, but {name} is not an aggregate function")
-            };
-            return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, clause));
+            return Err(self.check_clauses(call).expect_err("it has such a clause"));
         }
         if name == "current_schema" && arguments.is_empty() {
             return Ok(self.current_schema());
@@ -139,8 +133,7 @@ impl Binder<'_> {
         Ok(arguments)
     }
 
-    /// The error for a function in another schema. There are no user-defined functions, and those
-    /// of `information_schema` are unsupported.
+    /// The error for a function in another schema. Those of `information_schema` are unsupported.
     fn no_function_in(
         &mut self,
         schema: &str,

@@ -1,7 +1,7 @@
 //! Expressions: one function for each form of the grammar.
 
 mod aggregate;
-mod array;
+pub(super) mod array;
 pub(super) mod builtin;
 pub(super) mod coerce;
 pub(super) mod collation;
@@ -94,12 +94,17 @@ impl Binder<'_> {
     }
 
     /// Whether the expression being bound is stored with a table and may read only one of its rows.
-    fn is_kept(&self) -> bool {
+    pub(super) fn is_kept(&self) -> bool {
         let clause = self.no_aggregates_in;
         clause.is_some_and(|it| {
             [check::WHERE, index::EXPRESSIONS, index::PREDICATES, super::ddl::generated::CLAUSE]
                 .contains(&it)
         })
+    }
+
+    /// Whether the expression being bound is the default of a column.
+    pub(super) fn is_default(&self) -> bool {
+        self.no_aggregates_in == Some("DEFAULT expressions")
     }
 
     /// Binds an operand that the grammar always supplies.
@@ -149,6 +154,9 @@ impl Binder<'_> {
     }
 
     fn parameter(&mut self, shown: i32, location: i32) -> Result<Expr> {
+        if let Some(variable) = self.positional_variable(shown) {
+            return self.at(location, variable);
+        }
         let number = usize::try_from(shown).unwrap_or(0);
         if number == 0 || number > phantom_query::bound::PARAMETERS_MAX {
             let message = format!("there is no parameter ${shown}");

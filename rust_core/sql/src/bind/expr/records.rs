@@ -14,8 +14,10 @@ use super::coerce::Context;
 use super::location_of;
 use crate::bind::ddl::citus::name_of;
 use crate::bind::query::rows::{column, set_named};
+use crate::bind::routines::Resolved;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, strings_of};
+use crate::routine::field;
 
 /// The JSON type to which a function converts row arguments, if it does.
 fn made_of_rows(function: &str) -> Option<TypeId> {
@@ -112,12 +114,30 @@ impl Binder<'_> {
         function: &Node,
         definitions: &[protobuf::Node],
     ) -> Result<(Rows, Vec<RangeColumn>)> {
-        let mut call = match function {
-            Node::FuncCall(call) if set_named(call).is_some_and(|row| row.columns.is_empty()) => {
-                self.set_call(call)?.0
+        let unsupported = || Error::unsupported("a list of column definitions in FROM");
+        let Node::FuncCall(function) = function else { return Err(unsupported()) };
+        let is_built_in = set_named(function).is_some_and(|row| row.columns.is_empty());
+        let built_in = is_built_in.then(|| self.set_call(function)).transpose()?;
+        let columns = self.defined_columns(definitions)?;
+        let call = if let Some((mut call, _)) = built_in {
+            for RangeColumn { name, ty, typmod, .. } in &columns {
+                call.arguments.push(Expr::constant(Datum::text(name), TypeId::TEXT));
+                call.arguments.push(Expr::constant(Datum::Int4(*typmod), TypeId::INT4));
+                call.types.push(*ty);
             }
-            _ => return Err(Error::unsupported("a list of column definitions in FROM")),
+            call
+        } else {
+            let fields = columns.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();
+            let Some(Resolved::Rows { call, .. }) = self.routine_call(function, Some(fields))?
+            else {
+                return Err(unsupported());
+            };
+            call
         };
+        Ok((Rows::Calls { of: vec![call], counted: false }, columns))
+    }
+
+    fn defined_columns(&mut self, definitions: &[protobuf::Node]) -> Result<Vec<RangeColumn>> {
         if definitions.len() > COLUMNS_MAX {
             let message = format!("column definition lists can have at most {COLUMNS_MAX} entries");
             return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
@@ -139,11 +159,8 @@ impl Binder<'_> {
                 let message = format!("column name \"{name}\" specified more than once");
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
             }
-            call.arguments.push(Expr::constant(Datum::text(name), TypeId::TEXT));
-            call.arguments.push(Expr::constant(Datum::Int4(typmod), TypeId::INT4));
-            call.types.push(ty);
             columns.push(column(name, ty, typmod));
         }
-        Ok((Rows::Calls { of: vec![call], counted: false }, columns))
+        Ok(columns)
     }
 }

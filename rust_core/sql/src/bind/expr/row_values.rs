@@ -19,7 +19,7 @@ fn fields_of(node: Option<&Node>) -> Option<&[protobuf::Node]> {
 
 impl Binder<'_> {
     /// Binds the fields of a row constructor; `None` for other expressions.
-    pub(super) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
+    pub(in crate::bind) fn row_value(&mut self, node: Option<&Node>) -> Result<Option<Vec<Expr>>> {
         let Some(fields) = fields_of(node) else { return Ok(None) };
         let mut values = Vec::with_capacity(fields.len());
         for field in fields {

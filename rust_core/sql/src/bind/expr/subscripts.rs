@@ -86,7 +86,7 @@ impl Binder<'_> {
     }
 
     /// `old` with the part that `target` names replaced.
-    fn with_part(
+    pub(in crate::bind) fn with_part(
         &mut self,
         old: Expr,
         target: &protobuf::ResTarget,

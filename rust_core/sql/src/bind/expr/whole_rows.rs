@@ -29,8 +29,12 @@ fn truth() -> Expr {
 
 impl Binder<'_> {
     /// The FROM item that a whole-row reference names. A column of that name takes precedence.
-    pub(super) fn whole_row(&self, node: Option<&Node>) -> Option<&Item> {
-        let Node::ColumnRef(reference) = node? else { return None };
+    pub(in crate::bind) fn whole_row(&self, node: Option<&Node>) -> Option<&Item> {
+        let reference = match node? {
+            Node::ColumnRef(reference) => reference,
+            Node::ParamRef(it) => return self.variables()?.scope.item(&format!("${}", it.number)),
+            _ => return None,
+        };
         let words = strings_of(&reference.fields);
         let has_star = words.len() < reference.fields.len();
         let item = match words[..] {
@@ -49,7 +53,11 @@ impl Binder<'_> {
     }
 
     /// The columns of an item whose whole row is used.
-    pub(super) fn columns_of_row(&mut self, item: &Item, location: i32) -> Result<Vec<Visible>> {
+    pub(in crate::bind) fn columns_of_row(
+        &mut self,
+        item: &Item,
+        location: i32,
+    ) -> Result<Vec<Visible>> {
         let mut columns = Vec::with_capacity(item.columns.len());
         for column in item.columns.iter().filter(|column| !column.name.starts_with(DROPPED)) {
             if row_of(&column.name).is_some() {
@@ -69,7 +77,7 @@ impl Binder<'_> {
     }
 
     /// For a whole-row reference, a value that is NULL exactly when the row is.
-    pub(super) fn presence_of_row(&self, node: Option<&Node>) -> Result<Option<Expr>> {
+    pub(in crate::bind) fn presence_of_row(&self, node: Option<&Node>) -> Result<Option<Expr>> {
         let presence =
             self.whole_row(node).map(|item| item.unless_lacking(truth(), "the whole row"));
         self.at(node.map_or(-1, location_of), presence.transpose())
@@ -90,7 +98,7 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    pub(super) fn is_row(&self, node: Option<&Node>) -> bool {
+    pub(in crate::bind) fn is_row(&self, node: Option<&Node>) -> bool {
         matches!(node, Some(Node::RowExpr(_))) || self.whole_row(node).is_some()
     }
 

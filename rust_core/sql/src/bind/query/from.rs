@@ -42,6 +42,8 @@ impl Binder<'_> {
             Some(Node::RangeVar(range)) => {
                 if let Some(common) = self.range_common(range)? {
                     common
+                } else if let Some(changed) = self.range_transition(range)? {
+                    changed
                 } else if let Some(shown) = self.range_settings(range)? {
                     shown
                 } else if let Some(sequence) = self.range_sequence(range)? {

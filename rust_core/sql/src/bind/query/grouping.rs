@@ -73,6 +73,7 @@ impl Binder<'_> {
             | ExprKind::GroupKey(_)
             | ExprKind::Previous) => kind,
             ExprKind::Call(procedure, of) => ExprKind::Call(procedure, each(of)?),
+            ExprKind::Pure(pure, of) => ExprKind::Pure(pure, each(of)?),
             ExprKind::And(of) => ExprKind::And(each(of)?),
             ExprKind::Or(of) => ExprKind::Or(each(of)?),
             ExprKind::Coalesce(of) => ExprKind::Coalesce(each(of)?),

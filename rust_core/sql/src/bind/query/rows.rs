@@ -22,6 +22,8 @@ use crate::bind::expr::location_of;
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::polymorphic::resolve;
 use crate::bind::names::column_name;
+use crate::bind::routines::Resolved;
+use crate::bind::routines::stage::has_call;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, foreign, inner, strings_of};
 
@@ -179,14 +181,25 @@ impl Binder<'_> {
     /// The rows and columns of functions in FROM. A column that is named after its function has an
     /// empty name here.
     fn rows_of(&mut self, functions: &[&Node], counted: bool) -> Result<(Rows, Vec<RangeColumn>)> {
+        let resolved = match functions {
+            [Node::FuncCall(call)] => self.routine_call(call, None)?,
+            _ => None,
+        };
+        if let Some(Resolved::Rows { call, mut columns, .. }) = resolved {
+            columns.extend(counted.then(|| column("ordinality", TypeId::INT8, NO_TYPMOD)));
+            return Ok((Rows::Calls { of: vec![call], counted }, columns));
+        }
         if let [node] = functions
             && !is_set(node)
             && !counted
         {
-            let value = self.expr(node)?;
+            let value = match resolved {
+                Some(Resolved::Value(value)) => value,
+                _ => self.expr(node)?,
+            };
             let value = self.settle(value, location_of(node))?;
             let columns = vec![column("", value.ty, value.typmod)];
-            if !value.reads_columns() && !value.has_subquery() {
+            if !value.reads_columns() && !value.has_subquery() && !has_call(&value) {
                 return Ok((Rows::Values(vec![vec![value]]), columns));
             }
             let target = Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) };
@@ -271,6 +284,16 @@ impl Binder<'_> {
         call: &protobuf::FuncCall,
         field: Option<usize>,
     ) -> Result<Expr> {
+        self.check_set_allowed(call)?;
+        let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
+        if field.is_none() && names.len() != 1 {
+            return Err(self.unsupported(call.location, "a row value"));
+        }
+        self.list_call(call, call_of, field.unwrap_or(0))
+    }
+
+    /// Refuses a set-returning function outside a select list.
+    pub(in crate::bind) fn check_set_allowed(&self, call: &protobuf::FuncCall) -> Result<()> {
         if self.inside_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
@@ -279,11 +302,16 @@ impl Binder<'_> {
             let message = format!("set-returning functions are not allowed in {clause}");
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
-        let (call_of, names) = self.without_sets("each other", |binder| binder.set_call(call))?;
-        if field.is_none() && names.len() != 1 {
-            return Err(self.unsupported(call.location, "a row value"));
-        }
-        let field = field.unwrap_or(0);
+        Ok(())
+    }
+
+    /// Adds a bound call to those of the select list, and returns one of its columns.
+    pub(in crate::bind) fn list_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+        call_of: SetCall,
+        field: usize,
+    ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
         if self.listed.is_none() {
             let relation = DERIVED + self.next_derived;

@@ -187,6 +187,13 @@ impl Binder<'_> {
                 self.star(column, &mut targets)?;
                 continue;
             }
+            if let Some(fields) = self.expanded_row(value) {
+                for field in fields.iter().filter_map(|field| inner(Some(field))) {
+                    let (expr, name) = (self.expr(field)?, column_name(field));
+                    targets.push(Target { origin: self.origin(&expr), expr, name, hidden: false });
+                }
+                continue;
+            }
             if let Some(fields) = self.starred_fields(value)? {
                 targets.extend(fields.into_iter().map(|Visible { name, value }| Target {
                     origin: self.origin(&value),

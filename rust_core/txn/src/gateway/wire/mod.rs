@@ -40,7 +40,8 @@
 //!               [7, flow, count, read at, rows]            finished, and the transaction stays open;
 //!                                                          followed by the grant and the [timestamp..]
 //!                                                          of its intents, if there are any
-//!               [8, flow, [[sequence, value]..], [[sequence, value, is called]..]]   values drawn and set
+//!               [8, flow, [[sequence, value]..], [[sequence, value, is called]..]]   values drawn and set;
+//!                                                          then notifications and `events`, if any
 //!               [9, flow, grant]                           the transaction is registered
 //!               [10, flow, reply]                          see `shards`
 //!               [12, flow, count]                          rows that were scanned
@@ -51,6 +52,7 @@
 //! Values travel in PostgreSQL's binary format. Tags are never reused.
 
 pub mod envelope;
+mod events;
 mod part;
 mod shards;
 #[cfg(test)]
@@ -235,11 +237,10 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
                 write_stamps(intents.iter().map(|at| at.0), out)?;
             }
         }
-        Reply::Sequences(SideEffects { drawn, set, signals: _, notifications }) => {
-            out.array(4 + u64::from(!notifications.is_empty()))?
-                .u8(8)?
-                .u64(flow)?
-                .array(drawn.len() as u64)?;
+        Reply::Sequences(SideEffects { drawn, set, signals: _, notifications, events }) => {
+            let fields =
+                if events.is_empty() { 4 + u64::from(!notifications.is_empty()) } else { 6 };
+            out.array(fields)?.u8(8)?.u64(flow)?.array(drawn.len() as u64)?;
             for (sequence, value) in drawn {
                 out.array(2)?.u32(*sequence)?.i64(*value)?;
             }
@@ -247,8 +248,11 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
             for (sequence, value, is_called) in set {
                 out.array(3)?.u32(*sequence)?.i64(*value)?.bool(*is_called)?;
             }
-            if !notifications.is_empty() {
+            if fields > 4 {
                 write_notifications(notifications, out)?;
+            }
+            if fields > 5 {
+                events::write(events, out)?;
             }
         }
         Reply::Failed(error) => {
@@ -314,7 +318,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             let intents = intents.into_iter().map(Timestamp).collect();
             Reply::Kept(Box::new(Kept { count, read_ts, writes, grant, intents }))
         }
-        (8, 4 | 5) => {
+        (8, 4..=6) => {
             let drawn = list(&mut input, |input| {
                 expect_fields(input, 2)?;
                 Ok((input.u32()?, input.i64()?))
@@ -325,7 +329,8 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             })?;
             let notifications =
                 if fields > 4 { read_notifications(&mut input)? } else { Vec::new() };
-            Reply::Sequences(SideEffects { drawn, set, signals: Vec::new(), notifications })
+            let events = if fields > 5 { events::read(&mut input)? } else { Vec::new() };
+            Reply::Sequences(SideEffects { drawn, set, signals: Vec::new(), notifications, events })
         }
         (tag, _) => return Err(Wrong::message(format!("reply {tag} of {fields} fields"))),
     };

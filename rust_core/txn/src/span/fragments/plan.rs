@@ -202,6 +202,7 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let is_volatile = |oid: &u32| {
         let of_set = || catalog::set_procedure(*oid).map(|it| it.volatility);
         let volatility = catalog::procedure(*oid).map(|it| it.volatility).or_else(of_set);
+        let volatility = volatility.or_else(|| phantom_query::bound::Pure::volatility_of(*oid));
         volatility.is_none_or(|it| it == Volatility::Volatile)
     };
     let volatile = called.iter().copied().filter(is_volatile).collect();
@@ -249,6 +250,9 @@ fn functions_called(query: &Query, into: &mut Set<u32>) {
             | ExprKind::AnyOf { procedure: oid, .. } = expr.kind
             {
                 into.insert(oid);
+            }
+            if let ExprKind::Pure(pure, _) = &expr.kind {
+                into.insert(pure.oid());
             }
             false
         });

@@ -44,7 +44,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
 );
 
 /// Stable system procedures that read encodings or session state, not the catalog.
-const OF_NO_CATALOG: [u32; 10] = [1597, 2026, 2034, 2077, 2560, 2854, 2943, 3294, 9063, 9065];
+const OF_NO_CATALOG: [u32; 11] = [1597, 2026, 2034, 2077, 2560, 2854, 2943, 3163, 3294, 9063, 9065];
 
 /// Whether a procedure reads the catalog.
 pub fn asks_catalog(oid: u32) -> bool {

@@ -121,6 +121,7 @@ pub(super) const ROWS: &[Procedure] = &[
     volatile(3094, "pg_advisory_xact_lock_shared", &[T::INT4, T::INT4], T::VOID, system::INTERNAL_REQUEST),
     volatile(3095, "pg_try_advisory_xact_lock", &[T::INT4, T::INT4], T::BOOL, system::INTERNAL_REQUEST),
     volatile(3096, "pg_try_advisory_xact_lock_shared", &[T::INT4, T::INT4], T::BOOL, system::INTERNAL_REQUEST),
+    stable(3163, "pg_trigger_depth", &[], T::INT4, system::SETTING),
     stable(3294, "current_setting", &[T::TEXT, T::BOOL], T::TEXT, system::SETTING),
     stable(3352, "pg_get_partkeydef", &[T::OID], T::TEXT, system::NOTHING),
     stable(3403, "pg_statistics_obj_is_visible", &[T::OID], T::BOOL, system::NOTHING),

@@ -421,7 +421,7 @@ impl CatalogView {
     }
 
     /// The name of a role.
-    pub(crate) fn role_name(&self, oid: u32) -> Option<String> {
+    pub fn role_name(&self, oid: u32) -> Option<String> {
         self.relations.as_ref()?.role_name(oid)
     }
 

@@ -13,12 +13,13 @@ mod writer;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_routines::Course;
 use phantom_sql::copy::{Copy, CopyFormat, CopyWith, Forced, Header};
 use phantom_sql::needs;
 use phantom_sql::schema::foreign_keys;
 use phantom_sql::settings::{Constraints, Encoding};
-use phantom_sql::statement::Prepared;
-use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, TypeId, format};
+use phantom_sql::statement::{Body, Prepared};
+use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, RowEvent, TypeId, format};
 
 use super::activity::{Activity, After};
 use super::codec::{self, Frontend};
@@ -61,6 +62,12 @@ pub(super) struct Incoming {
     unchecked_keys: Set<u32>,
     /// All rows are inserted, and those keys are being checked.
     is_checking: bool,
+    /// The INSERT that has run last, until the triggers of the whole COPY have fired.
+    pub last_insert: Option<Arc<Prepared>>,
+    /// Whether those triggers have fired, or there are none.
+    has_fired: bool,
+    /// The inserted rows, if the table has AFTER triggers.
+    pub events: Vec<RowEvent>,
 }
 
 /// The state of a COPY TO STDOUT.
@@ -159,6 +166,9 @@ impl PgSession {
             failed: None,
             unchecked_keys: Set::new(),
             is_checking: false,
+            last_insert: None,
+            has_fired: false,
+            events: Vec::new(),
         }));
     }
 
@@ -247,22 +257,38 @@ impl PgSession {
             incoming.is_checking = true;
             let check = foreign_keys::due(&incoming.unchecked_keys);
             self.run_steps(&[check], Activity::CopyingIn);
+        } else if rows == 0 && incoming.is_all && !incoming.has_fired {
+            self.fire_after_copy();
         } else if rows == 0 && incoming.is_all {
             let incoming = self.incoming.take().expect("it is there");
             self.command_done(format!("COPY {}", incoming.copied), incoming.after);
         } else if incoming.is_full() || incoming.is_all {
             match incoming.insert.clone() {
                 Some((of, insert)) if of == rows => self.insert_copied(insert),
-                _ => {
-                    let text = incoming.copy.insert_text(rows).into();
-                    let types = columns_of(&incoming.copy).iter().map(|(_, ty)| ty.0);
-                    let types: Vec<u32> = types.collect();
-                    let parameter_types = types.repeat(rows);
-                    self.ask(Request::Prepare { text, parameter_types }, Activity::CopyingIn);
-                }
+                _ => self.prepare_insert(rows),
             }
         }
         Ok(())
+    }
+
+    fn prepare_insert(&mut self, rows: usize) {
+        let copy = &self.incoming.as_ref().expect("the caller looked").copy;
+        let types: Vec<u32> = columns_of(copy).iter().map(|(_, ty)| ty.0).collect();
+        let (text, parameter_types) = (copy.insert_text(rows).into(), types.repeat(rows));
+        self.ask(Request::Prepare { text, parameter_types }, Activity::CopyingIn);
+    }
+
+    /// Fires the AFTER triggers of all rows and of the statement. A COPY without rows binds an INSERT to find them.
+    fn fire_after_copy(&mut self) {
+        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let Some(insert) = incoming.last_insert.take() else { return self.prepare_insert(1) };
+        incoming.has_fired = true;
+        if !matches!(insert.body, Body::Staged(_)) {
+            return self.go_on_copying();
+        }
+        let course = Course::End { is_first: incoming.inserted.1 == 0 };
+        self.calls.copy = Some((course, std::mem::take(&mut incoming.events)));
+        self.begin_call(insert, Vec::new(), Activity::CopyingIn);
     }
 
     /// Reads rows until the batch is full, or no complete row is left.
@@ -290,6 +316,8 @@ impl PgSession {
             incoming.unchecked_keys.extend(&keys);
             self.settings.leave_untouched(keys);
         }
+        self.calls.copy = Some((Course::Batch { is_first: incoming.inserted.1 == 0 }, Vec::new()));
+        incoming.last_insert = Some(Arc::clone(&insert));
         incoming.bytes = 0;
         incoming.inserted = (incoming.inserted.1 + 1, incoming.reader.lines());
         let next = Vec::with_capacity(incoming.values.len());
@@ -301,6 +329,7 @@ impl PgSession {
     /// Handles the outcome of preparing or running an INSERT, or of the foreign key check.
     pub(super) fn copying_in_outcome(&mut self, outcome: Outcome) {
         self.settings.leave_untouched(Vec::new());
+        self.calls.copy = None;
         let Some(incoming) = self.incoming.as_mut() else { return };
         match outcome {
             Outcome::Done { .. } if incoming.is_checking => {
@@ -308,6 +337,10 @@ impl PgSession {
                 self.go_on_copying();
             }
             Outcome::Failed(error) if incoming.is_checking => self.fail_copy(&error),
+            Outcome::Prepared(insert, _) if incoming.rows() == 0 => {
+                incoming.last_insert = Some(insert);
+                self.fire_after_copy();
+            }
             Outcome::Prepared(insert, _) => {
                 incoming.insert = Some((incoming.rows(), insert.clone()));
                 self.insert_copied(insert);
@@ -317,7 +350,10 @@ impl PgSession {
                 self.go_on_copying();
             }
             // A data or constraint error, for which the exact row is unknown.
-            Outcome::Failed(error) if matches!(&error.sqlstate.as_str()[..2], "22" | "23") => {
+            Outcome::Failed(error)
+                if matches!(&error.sqlstate.as_str()[..2], "22" | "23")
+                    && error.context.is_empty() =>
+            {
                 let (first, last) = incoming.inserted;
                 let error = incoming.blame(error, &format!("one of lines {first} to {last}"));
                 self.fail_copy(&error);

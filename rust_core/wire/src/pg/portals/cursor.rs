@@ -31,9 +31,12 @@ impl PgSession {
     /// Whether a statement needs exclusive use of the driver.
     fn needs_driver(&self, statement: &Prepared) -> bool {
         match &statement.body {
-            Body::Query(_) | Body::Schema(_) | Body::Copy(_) | Body::Declare(_) | Body::Lock(_) => {
-                true
-            }
+            Body::Query(_)
+            | Body::Staged(_)
+            | Body::Schema(_)
+            | Body::Copy(_)
+            | Body::Declare(_)
+            | Body::Lock(_) => true,
             // FETCH starts a portal that was bound but has not run yet, or locks the next rows.
             Body::Utility(Utility::Fetch(FetchRows { cursor, .. })) => {
                 self.portals.get(cursor).is_some_and(|portal| portal.starts_query())

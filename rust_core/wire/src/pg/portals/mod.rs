@@ -123,7 +123,8 @@ impl Portal {
 
     /// Whether it is a query that writes nothing, as a cursor must be.
     fn reads_rows(&self) -> bool {
-        matches!(&self.statement.body, Body::Query(planned) if !planned.query.is_write())
+        matches!(&self.statement.body, Body::Query(_) | Body::Staged(_))
+            && !self.statement.is_write()
     }
 
     /// Whether fetching from it may start a query.
@@ -206,9 +207,11 @@ impl PgSession {
         found
     }
 
-    /// The size of all rows buffered for portals, in bytes.
+    /// The size of all rows buffered for portals and routines, in bytes.
     pub fn kept_bytes(&self) -> usize {
         let bytes = |rest: &Rest| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
-        self.portals.values().filter_map(|portal| portal.rest.as_ref()).map(bytes).sum()
+        let of_portals: usize =
+            self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
+        of_portals + self.calls.size_bytes()
     }
 }

@@ -25,6 +25,7 @@ impl PgSession {
             }
             Activity::Executing(fetch) => self.rest_of(&fetch.portal).put_first(row),
             Activity::Keeping { portal, .. } => self.rest_of(portal).put_first(row),
+            Activity::Calling => self.calls.add_row(&row),
             other => unreachable!("{other:?} runs no call"),
         }
     }

@@ -10,9 +10,12 @@ mod due;
 
 use std::collections::VecDeque;
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
+use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{SchemaChange, Step};
 use phantom_sql::statement::{Body, Prepared};
+use phantom_types::Datum;
 
 use super::activity::Activity;
 use super::message::{Outcome, Request};
@@ -31,9 +34,31 @@ pub(super) struct Steps {
     is_call: bool,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
+    /// In a routine: the origins and the values of the variables that the steps can read.
+    variables: Option<(Arc<NestedUse>, Vec<Datum>)>,
 }
 
 impl Steps {
+    /// The request that binds a step.
+    fn binding(&self, text: Arc<str>) -> Request {
+        match self.variables.as_ref().and_then(|(nested, _)| nested.environment.clone()) {
+            Some(environment) => {
+                Request::Bind(Arc::new(Binding::Sql(text, Usage::Statement, environment)))
+            }
+            None => Request::Prepare { text, parameter_types: Vec::new() },
+        }
+    }
+
+    /// The values of the variables that a step reads.
+    fn parameters_of(&self, step: &Prepared) -> Vec<Datum> {
+        let (Some((all, values)), Some(own)) = (&self.variables, &step.nested) else {
+            return Vec::new();
+        };
+        let value =
+            |source| all.sources.iter().position(|it| it == source).map(|at| values[at].clone());
+        own.sources.iter().filter_map(value).collect()
+    }
+
     /// The error for a failed step. A duplicate key is reworded in terms of the schema change.
     fn failure(&self, error: &Error) -> Error {
         let step = self.left.front();
@@ -68,13 +93,14 @@ impl PgSession {
             of: Activity::None,
             notices: Vec::new(),
             reads_newest: false,
+            variables: None,
         };
         self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
 
     /// Records the steps of a statement that is about to run; returns whether more work follows it.
-    pub(super) fn note_steps(&mut self, statement: &Prepared) -> bool {
+    pub(super) fn note_steps(&mut self, statement: &Prepared, parameters: &[Datum]) -> bool {
         if self.steps.is_some() {
             // The statement is itself a step. ANALYZE commits each table on its own.
             return !statement.is_analysis();
@@ -85,7 +111,15 @@ impl PgSession {
         let is_call = statement.returns_rows();
         let has_some = matches!(change, SchemaChange::Distribution(_)) || !left.is_empty();
         let reads_newest = change.reads_newest_rows();
-        let steps = Steps { left, is_call, of: Activity::None, notices: Vec::new(), reads_newest };
+        let variables = statement.nested.clone().map(|it| (it, parameters.to_vec()));
+        let steps = Steps {
+            left,
+            is_call,
+            of: Activity::None,
+            notices: Vec::new(),
+            reads_newest,
+            variables,
+        };
         self.steps = has_some.then(|| Box::new(steps));
         has_some
     }
@@ -100,6 +134,12 @@ impl PgSession {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
         self.settings.begin_step(&[], false);
         let is_step = matches!(activity, Activity::Stepping);
+        let outcome = match outcome {
+            Outcome::Bound(Bound::Statement(statement)) if is_step => {
+                Outcome::Prepared(statement, 0)
+            }
+            outcome => outcome,
+        };
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
             Outcome::Done { rows, notices } => {
@@ -114,10 +154,9 @@ impl PgSession {
                     }
                     return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
                 };
-                let text = next.text.as_str().into();
+                let request = steps.binding(next.text.as_str().into());
                 self.settings.begin_step(&next.untouched, next.is_copy);
                 self.steps = Some(steps);
-                let request = Request::Prepare { text, parameter_types: Vec::new() };
                 self.ask(request, Activity::Stepping);
                 return None;
             }
@@ -127,9 +166,12 @@ impl PgSession {
             Outcome::Prepared(statement, _) => {
                 let step = steps.left.front().expect("the statement is that of a step");
                 self.settings.begin_step(&step.untouched, step.is_copy);
+                let parameters = steps.parameters_of(&statement);
                 self.steps = Some(steps);
-                let is_last = statement.is_analysis() && self.transaction.block == Block::None;
-                let request = self.run_request(statement, Vec::new(), is_last);
+                let is_last = statement.is_analysis()
+                    && self.transaction.block == Block::None
+                    && !self.calls.is_running();
+                let request = self.run_request(statement, parameters, is_last);
                 self.ask(request, Activity::Stepping);
                 return None;
             }

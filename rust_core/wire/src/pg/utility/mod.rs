@@ -164,6 +164,7 @@ impl PgSession {
     /// undo this. Also queues the statement's notifications, which a rollback does discard.
     pub fn note_sequences(&mut self, side_effects: &SideEffects) {
         self.notifications.add_all(&side_effects.notifications);
+        self.calls.events.extend_from_slice(&side_effects.events);
         let (values, last) = &mut self.drawn;
         for (sequence, value) in &side_effects.drawn {
             values.insert(*sequence, *value);

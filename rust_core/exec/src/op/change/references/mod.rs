@@ -25,6 +25,7 @@ use super::lock::LockedRows;
 use crate::check::{check_row, generate};
 use crate::entries::Holder;
 use crate::errors::{concurrent_update, duplicate_key};
+use crate::events::event;
 use crate::foreign::{
     Concerns, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
 };
@@ -88,6 +89,8 @@ pub(crate) struct References {
     dependents: Map<u32, Dependent>,
     /// The foreign keys that are deferred to the commit.
     deferred: Set<u32>,
+    /// See `Query::watched`.
+    watched: Vec<u32>,
     locked: LockedRows,
     count: u64,
     written: Map<u32, Rows>,
@@ -129,6 +132,7 @@ impl References {
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
             deferred: deferred.map(|key| key.oid).collect(),
+            watched: query.watched.clone(),
             locked,
             count: 0,
             written: Map::new(),
@@ -419,7 +423,31 @@ impl References {
                 Some(new)
             }
         };
+        if self.watched.contains(&foreign_key.oid) {
+            return self.delegate(
+                (search.child, foreign_key.oid),
+                (&key, seen),
+                (&old, new.as_deref()),
+                cx,
+            );
+        }
         self.change((search.child, key), seen, (old, new), cx)
+    }
+
+    /// Reports a referential action instead of applying it, because the row has BEFORE triggers. The session finds
+    /// the rows again at its snapshot, which must therefore have this one.
+    fn delegate(
+        &mut self,
+        (table, foreign_key): (u32, u32),
+        (key, seen): (&Key, Seen),
+        (old, new): (&[Datum], Option<&[Datum]>),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let rows = self.rows(table)?;
+        if let Seen::Version(version) = seen {
+            cx.check_seen(&rows.table, key, version)?;
+        }
+        cx.eval.draws.report(event((foreign_key, &rows.layout), Some(old), new)?)
     }
 
     /// Queues a check that a row which has lost its parent has another one at the end.
@@ -456,7 +484,11 @@ impl References {
             generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
             check_row(&table, rules.map_or(&[][..], |of| &of.checks), new, cx.eval)?;
         }
+        let is_watched = self.watched.contains(&oid);
         let rows = self.rows(oid)?;
+        if is_watched {
+            cx.eval.draws.report(event((oid, &rows.layout), Some(&old), new.as_deref())?)?;
+        }
         let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
         if let Some(new) = &new {
             rows.layout.encode(new, &mut bytes)?;

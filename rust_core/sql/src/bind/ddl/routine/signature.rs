@@ -200,7 +200,7 @@ impl Binder<'_> {
     /// The stored text of a parameter's default.
     fn parameter_default(&mut self, node: &Node, declared: Declared) -> Result<String> {
         let (location, asked) = (location_of(node), std::mem::take(&mut self.asks_session));
-        let mut value = self.over_row(node, DEFAULTS)?;
+        let mut value = self.for_printing(|binder| binder.over_row(node, DEFAULTS))?;
         if value.has_subquery() {
             let message = "cannot use subquery in DEFAULT expression";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));

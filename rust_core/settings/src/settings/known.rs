@@ -286,7 +286,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     reported("server_version", Kind::Fixed, ""),
     setting("server_version_num", Kind::Fixed, "150014"),
     hidden(reported("session_authorization", Kind::Role, "")),
-    setting("session_replication_role", Kind::Word(&["origin"]), "origin"),
+    setting("session_replication_role", Kind::Word(&["origin", "replica", "local"]), "origin"),
     hidden(setting("ssl_renegotiation_limit", Kind::Integer(0, 0, Unit::Kilobytes), "0")),
     reported("standard_conforming_strings", Kind::Word(&["on"]), "on"),
     setting("statement_timeout", Kind::Integer(0, INT_MAX, Unit::Milliseconds), "0"),

@@ -277,7 +277,6 @@ fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> 
         | "default_tablespace"
         | "temp_tablespaces" => true,
         "password_encryption" => lower == "md5",
-        "session_replication_role" => matches!(lower.as_str(), "replica" | "local"),
         _ => false,
     };
     if is_absent {

@@ -3,6 +3,8 @@
 //!
 //! It recurses as deep as the expression is, which `bound::depth` bounds.
 
+mod pure;
+
 use std::cell::Cell;
 use std::cmp::Ordering;
 
@@ -10,7 +12,8 @@ use phantom_base::{Error, Result};
 use phantom_types::catalog::{self, Procedure};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 
-use crate::bound::{Expr, ExprKind, Test};
+use crate::bound::{Expr, ExprKind, Pure, Test};
+pub use pure::{call_pure, catches};
 
 /// The row that columns are read from.
 pub trait Columns {
@@ -71,6 +74,16 @@ pub fn any_of(
     Ok(if unknown { None } else { Some(all) })
 }
 
+/// The result of IS NULL, IS TRUE and their like.
+#[inline]
+fn passes(test: Test, value: &Datum) -> bool {
+    match test {
+        Test::Null | Test::Unknown => value.is_null(),
+        Test::True => value.as_bool() == Some(true),
+        Test::False => value.as_bool() == Some(false),
+    }
+}
+
 /// The inputs of an evaluation other than the row.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
@@ -115,6 +128,7 @@ impl Scope<'_> {
                 self.eval.meter.keep(held, value.heap_bytes())?;
                 Ok(value)
             }
+            ExprKind::Pure(pure, arguments) => self.pure(pure, arguments, row),
             ExprKind::CastByText(value) => self.cast_by_text(value, expr, row),
             ExprKind::Relabel(value) | ExprKind::Collate(_, value) => self.value(value, row),
             ExprKind::And(of) => self.connective(of, row, false),
@@ -123,14 +137,7 @@ impl Scope<'_> {
                 None => Datum::Null,
                 Some(value) => Datum::Bool(!value),
             }),
-            ExprKind::Is(test, of) => {
-                let value = self.value(of, row)?;
-                Ok(Datum::Bool(match test {
-                    Test::Null | Test::Unknown => value.is_null(),
-                    Test::True => value.as_bool() == Some(true),
-                    Test::False => value.as_bool() == Some(false),
-                }))
-            }
+            ExprKind::Is(test, of) => Ok(Datum::Bool(passes(*test, &self.value(of, row)?))),
             ExprKind::Distinct(equal, left, right) => {
                 let (left, right) = (self.value(left, row)?, self.value(right, row)?);
                 self.distinct(*equal, left, right)
@@ -165,6 +172,16 @@ impl Scope<'_> {
                 .and_then(Cell::take)
                 .ok_or_else(|| Error::internal("the value of a step is read where it is not")),
         }
+    }
+
+    #[inline(never)]
+    fn pure<C: Columns + ?Sized>(&self, pure: &Pure, arguments: &[Expr], row: &C) -> Result<Datum> {
+        let held = self.eval.meter.held();
+        let values: Result<_> =
+            arguments.iter().map(|argument| self.value(argument, row)).collect();
+        let value = call_pure(pure, values?, self.eval)?;
+        self.eval.meter.keep(held, value.heap_bytes())?;
+        Ok(value)
     }
 
     fn coalesce<C: Columns + ?Sized>(&self, of: &[Expr], row: &C) -> Result<Datum> {

@@ -1,0 +1,58 @@
+//! Serves the requests of routines: binding their texts, and compiling a DO in the control plane.
+//!
+//! The session's own interpreter runs a staged statement. Its nested statements arrive here as ordinary ones.
+
+use phantom_base::sync::Arc;
+use phantom_replication::features::ROUTINES;
+use phantom_replication::require_features;
+use phantom_sql::routine::stale;
+use phantom_sql::statement::Prepared;
+use phantom_types::Datum;
+use phantom_wire::pg::Outcome;
+
+use super::plans::is_current;
+use super::{SessionId, Sessions, TxnServices};
+
+impl Sessions {
+    /// Asks the control plane to compile the body of a DO.
+    pub(super) fn compile(&mut self, services: &TxnServices<'_>, id: SessionId, source: &str) {
+        match require_features(ROUTINES, services.leaders.common_features()) {
+            Ok(()) => self.ask(id, "compile", source.as_bytes().to_vec()),
+            Err(refused) => self.resume(id, Outcome::Failed(refused.to_client_error())),
+        }
+    }
+
+    /// Returns a staged statement to its session, which must run it itself.
+    pub(super) fn return_staged(
+        &mut self,
+        id: SessionId,
+        statement: Arc<Prepared>,
+        parameters: &[Datum],
+    ) {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        if let Some(deadline) = session.running.take().and_then(|running| running.deadline) {
+            self.deadlines.remove(&(deadline, id));
+        }
+        self.resume(id, Outcome::Staged(statement, parameters.to_vec()));
+    }
+
+    /// Continues a nested statement that would have to be bound again: runs it if it is still current, and otherwise
+    /// reports that it is stale. Returns false for any other statement.
+    pub(super) fn run_nested_again(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        may_be_current: bool,
+    ) -> bool {
+        let session = self.live.get_mut(&id).expect("its statement runs");
+        let Some(again) = session.again.take_if(|again| again.statement.nested.is_some()) else {
+            return false;
+        };
+        if may_be_current && is_current(&again.statement, &self.catalog_of(id)) {
+            self.begin(services, id, again);
+        } else {
+            self.fail_running(services, id, stale());
+        }
+        true
+    }
+}

@@ -1,0 +1,130 @@
+//! A call of a pure routine is encoded as a call of `Pure::oid`. Its first argument is a `bytea` constant with the body:
+//!
+//! ```text
+//! body  [routine, is variadic, is strict, ignores session, slots, [op..]]
+//! op    [0, slot, expr] | [1, expr, when, to] | [2, array, index, slot, to] | [3, expr] | [4, sqlstate, expr, expr, expr]
+//!       | [5, sqlstate, sqlerrm, [[condition, to]..]] | [6] | [7, slot]
+//! ```
+
+use minicbor::decode::Error as Wrong;
+use minicbor::{Decoder, Encoder};
+use phantom_base::SqlState;
+use phantom_base::sync::Arc;
+use phantom_types::catalog::Volatility;
+use phantom_types::{Datum, TypeId};
+
+use super::reader::Reader;
+use super::writer::Writer;
+use crate::bound::{Expr, ExprKind, Pure, PureOp};
+
+type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
+
+/// The plain call that stands for a call of a pure routine.
+pub(super) fn as_call(pure: &Pure, arguments: &[Expr]) -> ExprKind {
+    let mut writer = Writer { out: Encoder::new(Vec::new()), value: Vec::new() };
+    let mut write = || -> Written {
+        let Pure { routine, is_variadic, is_strict, ignores_session, slots, code, .. } = pure;
+        writer.out.array(6)?.u32(*routine)?.bool(*is_variadic)?;
+        writer.out.bool(*is_strict)?.bool(*ignores_session)?.u16(*slots)?;
+        writer.out.array(code.len() as u64)?;
+        code.iter().try_for_each(|op| write_op(op, &mut writer))
+    };
+    write().expect("a Vec takes every write");
+    let body = Expr::constant(Datum::Bytes(writer.out.into_writer().into()), TypeId::BYTEA);
+    ExprKind::Call(pure.oid(), [&[body], arguments].concat())
+}
+
+fn write_op(op: &PureOp, writer: &mut Writer) -> Written {
+    let out = &mut writer.out;
+    match op {
+        PureOp::Set { slot, value } => {
+            out.array(3)?.u8(0)?.u16(*slot)?;
+            writer.expr(value)
+        }
+        PureOp::Branch { condition, when, to } => {
+            out.array(4)?.u8(1)?;
+            writer.expr(condition)?;
+            writer.out.bool(*when)?.u32(*to).map(drop)
+        }
+        PureOp::Element { array, index, slot, to } => {
+            out.array(5)?.u8(2)?.u16(*array)?.u16(*index)?.u16(*slot)?.u32(*to).map(drop)
+        }
+        PureOp::Return(value) => {
+            out.array(2)?.u8(3)?;
+            writer.expr(value)
+        }
+        PureOp::Raise(code, texts) => {
+            out.array(5)?.u8(4)?.str(code.as_str())?;
+            texts.iter().try_for_each(|text| writer.expr(text))
+        }
+        PureOp::Try { sqlstate, sqlerrm, handlers } => {
+            out.array(4)?.u8(5)?.u16(*sqlstate)?.u16(*sqlerrm)?.encode(handlers).map(drop)
+        }
+        PureOp::EndTry => out.array(1)?.u8(6).map(drop),
+        PureOp::Reraise(slot) => out.array(2)?.u8(7)?.u16(*slot).map(drop),
+    }
+}
+
+/// The inverse of `as_call`. `depth` is the nesting of the call.
+pub(super) fn of_call(
+    volatility: Volatility,
+    mut arguments: Vec<Expr>,
+    depth: usize,
+) -> Result<ExprKind, Wrong> {
+    let Some(ExprKind::Const(Datum::Bytes(body))) =
+        (!arguments.is_empty()).then(|| arguments.remove(0).kind)
+    else {
+        return Err(Wrong::message("a pure call without a body"));
+    };
+    // The interpreter's frames are larger than those of an operator.
+    let mut reader = Reader { input: Decoder::new(&body), depth: depth + 8 };
+    reader.input.array()?;
+    let input = &mut reader.input;
+    let (routine, is_variadic) = (input.u32()?, input.bool()?);
+    let (is_strict, ignores_session, slots) = (input.bool()?, input.bool()?, input.u16()?);
+    let count = input.array()?.unwrap_or(0);
+    let code = (0..count).map(|_| read_op(&mut reader)).collect::<Result<_, _>>()?;
+    Ok(ExprKind::Pure(
+        Arc::new(Pure {
+            routine,
+            is_variadic,
+            volatility,
+            is_strict,
+            ignores_session,
+            slots,
+            code,
+        }),
+        arguments,
+    ))
+}
+
+fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, Wrong> {
+    let input = &mut reader.input;
+    input.array()?;
+    Ok(match input.u8()? {
+        0 => PureOp::Set { slot: input.u16()?, value: reader.expr()? },
+        1 => PureOp::Branch {
+            condition: reader.expr()?,
+            when: reader.input.bool()?,
+            to: reader.input.u32()?,
+        },
+        2 => PureOp::Element {
+            array: input.u16()?,
+            index: input.u16()?,
+            slot: input.u16()?,
+            to: input.u32()?,
+        },
+        3 => PureOp::Return(reader.expr()?),
+        4 => {
+            let code = SqlState::parse(input.str()?)
+                .ok_or_else(|| Wrong::message("an invalid SQLSTATE"))?;
+            PureOp::Raise(code, Box::new([reader.expr()?, reader.expr()?, reader.expr()?]))
+        }
+        5 => {
+            PureOp::Try { sqlstate: input.u16()?, sqlerrm: input.u16()?, handlers: input.decode()? }
+        }
+        6 => PureOp::EndTry,
+        7 => PureOp::Reraise(input.u16()?),
+        other => return Err(Wrong::message(format!("an instruction of kind {other}"))),
+    })
+}

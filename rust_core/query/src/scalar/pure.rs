@@ -1,0 +1,154 @@
+//! Runs a pure routine. Each instruction charges the meter, so a loop can be cancelled.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_types::{Datum, Draws, EvalContext, SessionFormat};
+
+use super::{NoColumns, Scope};
+use crate::bound::{Expr, Pure, PureOp};
+
+/// The cost of an instruction, in steps of the meter.
+const INSTRUCTION_STEPS: usize = 50;
+
+/// Whether the condition of a handler matches an error: a SQLSTATE, a class that ends with 000, or `others`.
+pub fn catches(condition: &str, error: &Error) -> bool {
+    let code = error.sqlstate.as_str();
+    match condition.strip_suffix("000") {
+        // The exceptions are `assert_failure` and `query_canceled`.
+        _ if condition == "others" => !matches!(code, "P0004" | "57014"),
+        Some(class) => code.starts_with(class),
+        None => code == condition,
+    }
+}
+
+/// Calls a pure routine.
+///
+/// # Errors
+/// Those that its body raises or meets, and does not handle.
+pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> Result<Datum> {
+    if pure.is_strict && arguments.iter().any(Datum::is_null) {
+        return Ok(Datum::Null);
+    }
+    arguments.resize(usize::from(pure.slots), Datum::Null);
+    let mut call = Call { pure, slots: arguments, blocks: Vec::new(), caught: Map::new() };
+    if !pure.ignores_session {
+        return call.run(eval);
+    }
+    let fixed = EvalContext {
+        transaction_time: 0,
+        statement_time: 0,
+        format: Arc::new(SessionFormat {
+            names: eval.format.names.clone(),
+            ..SessionFormat::default()
+        }),
+        database: Arc::clone(&eval.database),
+        server_version: Arc::clone(&eval.server_version),
+        meter: eval.meter.clone(),
+        draws: Draws::default(),
+    };
+    let value = call.run(&fixed);
+    if fixed.meter.ran_out() {
+        // The caller's own meter must know, so that a brief evaluation is repeated elsewhere.
+        drop(eval.meter.afford(usize::MAX));
+    }
+    value
+}
+
+/// The state of one call.
+struct Call<'p> {
+    pure: &'p Pure,
+    slots: Vec<Datum>,
+    /// The `Try` instructions whose blocks are running, innermost last.
+    blocks: Vec<&'p PureOp>,
+    /// The errors that handlers have caught, by the slot of their SQLSTATE.
+    caught: Map<u16, Error>,
+}
+
+enum Next {
+    At(usize),
+    Return(Datum),
+}
+
+fn malformed() -> Error {
+    Error::internal("a pure routine is malformed")
+}
+
+impl<'p> Call<'p> {
+    fn run(&mut self, eval: &EvalContext) -> Result<Datum> {
+        let (mut at, held) = (0, eval.meter.held());
+        loop {
+            eval.meter.spend(INSTRUCTION_STEPS)?;
+            eval.meter.keep(held, self.slots.iter().map(Datum::heap_bytes).sum())?;
+            at = match self.step(self.pure.code.get(at).ok_or_else(malformed)?, at, eval) {
+                Ok(Next::At(next)) => next,
+                Ok(Next::Return(value)) => return Ok(value),
+                // The result must not depend on the budget of one evaluation.
+                Err(error) if eval.meter.ran_out() || eval.meter.spend(0).is_err() => {
+                    return Err(error);
+                }
+                Err(error) if error.sqlstate == sqlstate::INTERNAL_ERROR => return Err(error),
+                Err(error) => self.catch(error)?,
+            };
+        }
+    }
+
+    fn set(&mut self, slot: u16, value: Datum) -> Result<()> {
+        *self.slots.get_mut(usize::from(slot)).ok_or_else(malformed)? = value;
+        Ok(())
+    }
+
+    fn step(&mut self, op: &'p PureOp, at: usize, eval: &EvalContext) -> Result<Next> {
+        let value = |expr: &Expr| Scope::new(&self.slots, eval).value(expr, &NoColumns);
+        match op {
+            PureOp::Set { slot, value: new } => self.set(*slot, value(new)?)?,
+            PureOp::Branch { condition, when, to }
+                if (value(condition)?.as_bool() == Some(true)) == *when =>
+            {
+                return Ok(Next::At(*to as usize));
+            }
+            PureOp::Branch { .. } => {}
+            PureOp::Element { array, index, slot, to } => {
+                let [array, index] = [array, index].map(|slot| self.slots.get(usize::from(*slot)));
+                let index = index.and_then(Datum::as_i64).and_then(|it| usize::try_from(it).ok());
+                let (Some(Datum::Array(array)), Some(index)) = (array, index) else {
+                    return Err(malformed());
+                };
+                if index >= array.len() {
+                    return Ok(Next::At(*to as usize));
+                }
+                self.set(*slot, array.elements().datum(index))?;
+            }
+            PureOp::Return(result) => return value(result).map(Next::Return),
+            PureOp::Raise(code, texts) => {
+                let text = |at: usize| match value(&texts[at])? {
+                    Datum::Text(text) => Ok(text.to_string()),
+                    _ => Err(Error::new(
+                        sqlstate::NULL_VALUE_NOT_ALLOWED,
+                        "RAISE statement option cannot be null",
+                    )),
+                };
+                return Err(Error::new(*code, text(0)?).with_detail(text(1)?).with_hint(text(2)?));
+            }
+            PureOp::Try { .. } => self.blocks.push(op),
+            PureOp::EndTry => drop(self.blocks.pop()),
+            PureOp::Reraise(slot) => {
+                return Err(self.caught.get(slot).cloned().ok_or_else(malformed)?);
+            }
+        }
+        Ok(Next::At(at + 1))
+    }
+
+    /// Leaves blocks until one has a handler for the error. Returns the position of that.
+    fn catch(&mut self, error: Error) -> Result<usize> {
+        while let Some(PureOp::Try { sqlstate, sqlerrm, handlers }) = self.blocks.pop() {
+            if let Some((_, to)) = handlers.iter().find(|(condition, _)| catches(condition, &error))
+            {
+                self.set(*sqlstate, Datum::text(error.sqlstate.as_str()))?;
+                self.set(*sqlerrm, Datum::text(&error.message))?;
+                self.caught.insert(*sqlstate, error);
+                return Ok(*to as usize);
+            }
+        }
+        Err(error)
+    }
+}

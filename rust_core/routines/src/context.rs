@@ -1,0 +1,260 @@
+//! The state that all frames share during one turn: the session, the code that is bound, and the budget.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result};
+use phantom_query::bound::Expr;
+use phantom_query::scalar::{NoColumns, Scope};
+use phantom_sql::routine::staged::{Firing, Watched};
+use phantom_sql::routine::{Binding, Callee, Fields, Shape};
+use phantom_sql::statement::{Body, Prepared};
+use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
+
+use crate::host::{Action, Host};
+use crate::routine::Code;
+use crate::rows::Rows;
+
+/// The limit on the entries of each map of the cache. A full one is emptied.
+const ENTRIES_MAX: usize = 2_048;
+/// The operations that a machine runs before other sessions get their turn: about half a millisecond.
+const OPERATIONS_A_TURN: usize = 4_096;
+
+/// Identifies the catalog version and the settings that binding depends on.
+pub(crate) type Stamp = u64;
+
+/// A bound text of a routine.
+#[derive(Debug)]
+pub(crate) struct Plan {
+    pub statement: Arc<Prepared>,
+    /// The columns of its result.
+    pub fields: Fields,
+    pub stamp: Stamp,
+    /// The shapes that it assumes for the variables that have no declared type.
+    pub assumed: Vec<(usize, Shape)>,
+    pub is_inline: bool,
+}
+
+/// The routines, plans and casts that a session has bound. It is emptied when the catalog changes.
+#[derive(Debug, Default)]
+pub struct Cache {
+    catalog_version: u64,
+    pub(crate) routines: Map<(Stamp, u128), Arc<Code>>,
+    /// By the key of the callee, and the number of the text in it.
+    pub(crate) plans: Map<(Stamp, u128, usize), Arc<Plan>>,
+    pub(crate) casts: Map<(TypeId, TypeId, i32), Arc<Expr>>,
+}
+
+impl Cache {
+    /// Drops the entries of older catalogs, and of maps that are full.
+    fn tidy(&mut self, catalog_version: u64) {
+        if self.catalog_version != catalog_version {
+            *self = Self { catalog_version, ..Self::default() };
+        }
+        if self.routines.len().max(self.plans.len()) > ENTRIES_MAX {
+            self.routines.clear();
+            self.plans.clear();
+        }
+    }
+}
+
+/// The reason why a frame does not continue.
+pub(crate) enum Stop {
+    /// It waits for the session.
+    Ask(Action),
+    /// It waits for a routine, in a new frame.
+    Call(Box<Invocation>),
+    /// It waits for a statement, and needs at most so many rows.
+    Run(Arc<Prepared>, Vec<Datum>, usize),
+    /// It waits for the lines of the call stack.
+    Trace,
+    /// It has ended.
+    Return(Rows),
+    /// It has failed.
+    Fail(Error),
+    /// It raises an error again, whose context is complete.
+    Reraise(Error),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Fail(error)
+    }
+}
+
+/// The result of an operation that may have to wait. It is repeated after the wait.
+pub(crate) type Step<T = ()> = std::result::Result<T, Stop>;
+
+/// The answer that a frame has waited for.
+pub(crate) enum Reply {
+    None,
+    Bound(phantom_sql::routine::Bound),
+    Compiled(String),
+    /// Rows, and the changed rows that a statement has reported.
+    Rows(Rows, Vec<RowEvent>),
+    Trace(String),
+}
+
+/// A call of a routine.
+pub(crate) struct Invocation {
+    pub callee: Arc<Callee>,
+    /// See `Callee::parameters`.
+    pub arguments: Vec<Datum>,
+    pub trigger: Option<TriggerData>,
+}
+
+/// The inputs of a trigger function, or of a WHEN.
+pub(crate) struct TriggerData {
+    /// The variables whose names begin with `tg_`.
+    pub variables: Vec<(&'static str, Datum)>,
+    pub old: Option<Vec<Datum>>,
+    pub new: Option<Vec<Datum>>,
+    /// The transition tables: name, columns, and packed rows.
+    pub tables: Vec<(String, Fields, Datum)>,
+}
+
+impl TriggerData {
+    /// The inputs for a row, or for a statement if it has neither an old nor a new one.
+    pub fn of(
+        firing: &Firing,
+        watched: &Watched,
+        old: Option<Vec<Datum>>,
+        new: Option<Vec<Datum>>,
+    ) -> Self {
+        const NAMES: [&str; 10] = [
+            "tg_name",
+            "tg_when",
+            "tg_level",
+            "tg_op",
+            "tg_relid",
+            "tg_relname",
+            "tg_table_name",
+            "tg_table_schema",
+            "tg_nargs",
+            "tg_argv",
+        ];
+        let variables =
+            NAMES.into_iter().filter_map(|name| Some((name, firing.variable(name, watched)?)));
+        Self { variables: variables.collect(), old, new, tables: Vec::new() }
+    }
+
+    /// Calls a trigger's function or its WHEN with these inputs.
+    pub fn call(self, callee: &Arc<Callee>) -> Stop {
+        Stop::Call(Box::new(Invocation {
+            callee: Arc::clone(callee),
+            arguments: Vec::new(),
+            trigger: Some(self),
+        }))
+    }
+}
+
+/// One turn of a machine.
+pub(crate) struct Context<'a> {
+    pub host: &'a mut dyn Host,
+    pub cache: &'a mut Cache,
+    pub eval: EvalContext,
+    pub stamp: Stamp,
+    /// Whether the top frame may end the transaction.
+    pub may_commit: bool,
+    /// Whether the top frame runs inside a block with handlers of an outer frame.
+    pub is_protected: bool,
+    operations: usize,
+    /// The parameters of an inline evaluation, kept for their allocation.
+    pub scratch: Vec<Datum>,
+}
+
+impl<'a> Context<'a> {
+    pub fn new(host: &'a mut dyn Host, cache: &'a mut Cache) -> Self {
+        cache.tidy(host.catalog_version());
+        let (eval, stamp) = (EvalContext { meter: Meter::brief(), ..host.eval() }, stamp_of(host));
+        let (operations, scratch) = (OPERATIONS_A_TURN, Vec::new());
+        Self {
+            host,
+            cache,
+            eval,
+            stamp,
+            may_commit: false,
+            is_protected: false,
+            operations,
+            scratch,
+        }
+    }
+
+    /// Takes note that the session's settings have changed.
+    pub fn refresh(&mut self) {
+        self.eval.format = Arc::clone(self.host.settings().format());
+        self.stamp = stamp_of(self.host);
+    }
+
+    /// Counts an operation, and ends the turn after the last one.
+    #[inline]
+    pub fn tick(&mut self) -> Step {
+        self.operations = self.operations.checked_sub(1).ok_or(Stop::Ask(Action::Yield))?;
+        Ok(())
+    }
+
+    /// Evaluates a statement for which `Prepared::is_inline` holds, and passes each value of its row to `keep`.
+    /// Returns whether it has a row, or `None` if the work is too much for this thread.
+    #[inline]
+    pub fn evaluate(
+        &mut self,
+        statement: &Prepared,
+        parameters: &[Datum],
+        keep: &mut impl FnMut(Datum),
+    ) -> Result<Option<bool>> {
+        let Body::Query(planned) = &statement.body else {
+            unreachable!("an inline statement is a query")
+        };
+        let (query, scope) = (&planned.query, Scope::new(parameters, &self.eval));
+        let mut run = || -> Result<bool> {
+            if let Some(filter) = &query.filter
+                && !scope.is_true(filter, &NoColumns)?
+            {
+                return Ok(false);
+            }
+            for target in &query.targets {
+                keep(scope.value(&target.expr, &NoColumns)?);
+            }
+            Ok(true)
+        };
+        let found = run();
+        self.eval.meter.settle(0);
+        if self.eval.meter.ran_out() {
+            self.eval.meter = Meter::brief();
+            return Ok(None);
+        }
+        found.map(Some)
+    }
+
+    /// Converts a value as an assignment in PL/pgSQL does.
+    #[inline]
+    pub fn convert(
+        &mut self,
+        value: Datum,
+        from: TypeId,
+        (ty, typmod): (TypeId, i32),
+    ) -> Step<Datum> {
+        if from == ty && typmod < 0 {
+            return Ok(value);
+        }
+        let Some(cast) = self.cache.casts.get(&(from, ty, typmod)) else {
+            return Err(Stop::Ask(Action::Bind(Arc::new(Binding::Cast(from, (ty, typmod))))));
+        };
+        // A cast takes time in proportion to its value, which is in memory already.
+        let brief = std::mem::take(&mut self.eval.meter);
+        let converted = Scope::new(&[value], &self.eval).value(cast, &NoColumns);
+        self.eval.meter = brief;
+        Ok(converted?)
+    }
+
+    /// A value as text.
+    pub fn text_of(&self, value: &Datum) -> String {
+        let mut text = String::new();
+        phantom_types::format::write_text(value, &self.eval.format, &mut text);
+        text
+    }
+}
+
+fn stamp_of(host: &dyn Host) -> Stamp {
+    let settings = host.settings();
+    let key = settings.plan_key() + settings.names_rest_on();
+    xxhash_rust::xxh3::xxh3_64_with_seed(key.as_bytes(), host.catalog_version())
+}

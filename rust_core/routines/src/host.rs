@@ -1,0 +1,77 @@
+//! The interface between the machine and its session.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_sql::routine::{Binding, Bound};
+use phantom_sql::settings::{Replaced, Settings};
+use phantom_sql::statement::Prepared;
+use phantom_types::{Datum, EvalContext, RowEvent};
+
+use crate::machine::Finished;
+use crate::rows::Rows;
+
+/// The operations of a session that complete at once.
+pub trait Host {
+    /// The session's settings.
+    fn settings(&self) -> &Settings;
+    /// The context for evaluating expressions.
+    fn eval(&self) -> EvalContext;
+    /// The version of the catalog that the session sees.
+    fn catalog_version(&self) -> u64;
+    /// Sends a notice to the client.
+    fn notice(&mut self, notice: Error);
+    /// Creates a savepoint.
+    fn savepoint(&mut self) -> Result<()>;
+    /// Ends the innermost savepoint. Unless it `keeps` the changes since, they are rolled back.
+    fn end_savepoint(&mut self, keeps: bool);
+    /// See `Settings::enter_routine`.
+    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
+    /// See `Settings::leave_routine`.
+    fn leave(&mut self, replaced: Replaced);
+}
+
+/// The next step that the machine needs. The session answers with an `Input`, or with `Input::Failed`.
+#[derive(Debug)]
+pub enum Action {
+    /// Ask the binder; answered with `Input::Bound`.
+    Bind(Arc<Binding>),
+    /// Compile the body of a DO; answered with `Input::Compiled`.
+    Compile(Arc<str>),
+    /// Bind the client's statement again; answered with `Input::Bound`.
+    Renew(Arc<Prepared>),
+    /// Run a statement in the session's transaction; answered with `Input::Ran`.
+    Run {
+        /// The statement, which is not staged.
+        statement: Arc<Prepared>,
+        /// Its parameters.
+        parameters: Vec<Datum>,
+        /// The number of rows after which a query without effects may be stopped.
+        rows_max: usize,
+    },
+    /// End the transaction and begin the next; answered with `Input::Go`.
+    EndTransaction {
+        /// COMMIT, not ROLLBACK.
+        commits: bool,
+        /// AND CHAIN.
+        chain: bool,
+    },
+    /// Let other sessions run; answered with `Input::Go`.
+    Yield,
+    /// The statement has ended. All savepoints and settings of its routines are gone.
+    Done(Result<Finished>),
+}
+
+/// The answer to an `Action`.
+#[derive(Debug)]
+pub enum Input {
+    /// The machine may begin or continue.
+    Go,
+    /// The binder's answer.
+    Bound(Bound),
+    /// The program of a DO.
+    Compiled(String),
+    /// The result of a statement, and the changed rows that it has reported.
+    Ran(Rows, Vec<RowEvent>),
+    /// The action has failed, or the statement is cancelled.
+    Failed(Error),
+}

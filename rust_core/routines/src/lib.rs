@@ -1,0 +1,26 @@
+//! The interpreter of routines and triggers: a state machine that runs inside a session, without I/O.
+//!
+//! A `Machine` runs one staged statement. It keeps a stack of *frames*, for the statement, the routines that it calls,
+//! their statements, and so on. It asks its session for one thing at a time, as an `Action`. Nested statements are
+//! ordinary requests of the session, so they get its routing, retries and privilege checks.
+//!
+//! ```text
+//! machine    the stack, and the way of an error through it    statement  the frame of a staged statement
+//! host       the session, as the machine sees it              triggers   the AFTER and statement triggers to fire
+//! context    bound code, and the budget of a turn             routine    the frame of a routine
+//! rows       rows that a frame holds
+//! ```
+
+mod context;
+mod host;
+mod machine;
+mod routine;
+mod rows;
+mod statement;
+mod triggers;
+
+pub use context::Cache;
+pub use host::{Action, Host, Input};
+pub use machine::{Finished, Machine};
+pub use rows::Rows;
+pub use statement::Course;

@@ -1,0 +1,284 @@
+//! The stack of frames. It runs the top one, and passes results and errors down.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, sqlstate};
+use phantom_sql::routine::{Binding, Bound};
+use phantom_sql::statement::{Body, Prepared};
+use phantom_types::{Datum, RowEvent};
+
+use crate::context::{Cache, Context, Reply, Stop};
+use crate::host::{Action, Host, Input};
+use crate::routine::RoutineFrame;
+use crate::rows::Rows;
+use crate::statement::{Course, StatementFrame};
+
+/// The limit on routines that run inside each other.
+const DEPTH_MAX: usize = 1_000;
+/// The limit on how often the client's statement is bound again after schema changes.
+const RENEWALS_MAX: u32 = 8;
+
+/// The result of a staged statement.
+#[derive(Debug)]
+pub struct Finished {
+    /// Its rows and their count.
+    pub rows: Rows,
+    /// The changed rows whose AFTER triggers are still to fire, for a batch of a COPY.
+    pub events: Vec<RowEvent>,
+}
+
+enum Frame {
+    Statement(Box<StatementFrame>),
+    Routine(Box<RoutineFrame>),
+}
+
+/// The request that the session is serving, as far as the machine handles the answer itself.
+enum Waiting {
+    Frame,
+    Cast(Arc<Binding>),
+    Renewal,
+}
+
+/// Runs one staged statement.
+pub struct Machine {
+    /// The client's statement, with its parameters.
+    statement: (Arc<Prepared>, Vec<Datum>),
+    course: Course,
+    frames: Vec<Frame>,
+    waiting: Waiting,
+    /// Whether the statement stands alone, outside any transaction block.
+    is_alone: bool,
+    /// The number of statements with effects that have begun.
+    effects: u64,
+    renewals: u32,
+    /// The number of routine frames.
+    depth: usize,
+    /// The memory of all frames but the top one, in bytes.
+    below: Vec<usize>,
+}
+
+impl Machine {
+    /// Creates a machine for a staged statement. `events` are those that earlier batches of a COPY have left.
+    pub fn new(
+        statement: Arc<Prepared>,
+        parameters: Vec<Datum>,
+        (course, events): (Course, Vec<RowEvent>),
+        is_alone: bool,
+    ) -> Self {
+        let frame = StatementFrame::new(&statement, parameters.clone(), (course, events), 0);
+        Self {
+            statement: (statement, parameters),
+            course,
+            frames: vec![Frame::Statement(Box::new(frame))],
+            waiting: Waiting::Frame,
+            is_alone,
+            effects: 0,
+            renewals: 0,
+            depth: 0,
+            below: Vec::new(),
+        }
+    }
+
+    /// The number of trigger functions that are running.
+    pub fn trigger_depth(&self) -> usize {
+        self.frames.iter().filter(|it| matches!(it, Frame::Routine(it) if it.is_trigger())).count()
+    }
+
+    /// The memory that the frames hold, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        let top = match self.frames.last() {
+            Some(Frame::Statement(frame)) => frame.size_bytes(),
+            Some(Frame::Routine(frame)) => frame.size_bytes(),
+            None => 0,
+        };
+        top + self.below.last().copied().unwrap_or(0)
+    }
+
+    /// Continues with the answer to the last action, until the next one.
+    pub fn resume(&mut self, input: Input, host: &mut dyn Host, cache: &mut Cache) -> Action {
+        let mut cx = Context::new(host, cache);
+        let mut reply = match (std::mem::replace(&mut self.waiting, Waiting::Frame), input) {
+            (_, Input::Failed(error)) => Err(Stop::Fail(error)),
+            (Waiting::Cast(binding), Input::Bound(Bound::Cast(cast))) => {
+                if let Binding::Cast(from, (ty, typmod)) = *binding {
+                    cx.cache.casts.insert((from, ty, typmod), cast);
+                }
+                Ok(Reply::None)
+            }
+            (Waiting::Renewal, Input::Bound(Bound::Statement(statement))) => {
+                self.statement.0 = Arc::clone(&statement);
+                Err(Stop::Run(statement, self.statement.1.clone(), usize::MAX))
+            }
+            (_, Input::Go) => Ok(Reply::None),
+            (_, Input::Bound(bound)) => Ok(Reply::Bound(bound)),
+            (_, Input::Compiled(program)) => Ok(Reply::Compiled(program)),
+            (_, Input::Ran(rows, events)) => Ok(Reply::Rows(rows, events)),
+        };
+        loop {
+            let stop = match (reply, self.frames.last_mut()) {
+                (Err(stop), _) => stop,
+                (Ok(reply), Some(Frame::Statement(frame))) => frame.run(reply, &mut cx),
+                (Ok(reply), Some(Frame::Routine(_))) => self.run_routine(reply, &mut cx),
+                (Ok(Reply::Rows(rows, events)), None) => {
+                    return Action::Done(Ok(Finished { rows, events }));
+                }
+                (Ok(_), None) => unreachable!("without frames, only a statement runs"),
+            };
+            reply = match self.handle(stop, &mut cx) {
+                Ok(reply) => reply,
+                Err(action) => return action,
+            };
+        }
+    }
+
+    fn run_routine(&mut self, reply: Reply, cx: &mut Context<'_>) -> Stop {
+        let Some((Frame::Routine(frame), outer)) = self.frames.split_last_mut() else {
+            unreachable!("the caller matched it");
+        };
+        // Any other frame ends this search at once, so its cost does not grow with the depth of a recursion.
+        let calls = outer.iter().rev().take_while(|it| match it {
+            Frame::Statement(it) => it.is_call(),
+            Frame::Routine(it) => it.lets_callee_commit(),
+        });
+        cx.may_commit = self.is_alone && calls.count() == outer.len();
+        cx.is_protected = cx.may_commit
+            && outer.iter().any(|it| matches!(it, Frame::Routine(it) if it.is_protected()));
+        frame.run(reply, cx)
+    }
+
+    /// Acts on the reason why the top frame has stopped. Returns the next reply or stop, or an action.
+    fn handle(&mut self, stop: Stop, cx: &mut Context<'_>) -> Result<Result<Reply, Stop>, Action> {
+        Ok(Ok(match stop {
+            Stop::Ask(action) => {
+                if let Action::Bind(binding) = &action
+                    && matches!(**binding, Binding::Cast(..))
+                {
+                    self.waiting = Waiting::Cast(Arc::clone(binding));
+                }
+                self.effects += u64::from(matches!(action, Action::EndTransaction { .. }));
+                return Err(action);
+            }
+            Stop::Call(_) if self.depth >= DEPTH_MAX => {
+                let error =
+                    Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+                        .with_hint(format!("Routines can call each other {DEPTH_MAX} deep."));
+                return Ok(Err(Stop::Fail(error)));
+            }
+            Stop::Call(invocation) => {
+                self.depth += 1;
+                self.push(Frame::Routine(Box::new(RoutineFrame::new(*invocation))));
+                Reply::None
+            }
+            Stop::Run(statement, parameters, _) if matches!(statement.body, Body::Staged(_)) => {
+                let course = if self.frames.is_empty() { self.course } else { Course::Whole };
+                let frame =
+                    StatementFrame::new(&statement, parameters, (course, Vec::new()), self.effects);
+                self.push(Frame::Statement(Box::new(frame)));
+                Reply::None
+            }
+            Stop::Run(statement, parameters, rows_max) => {
+                self.effects += u64::from(has_effects(&statement));
+                return Err(Action::Run { statement, parameters, rows_max });
+            }
+            Stop::Trace => Reply::Trace(self.trace(false)),
+            Stop::Return(rows) => {
+                let events = self.pop(cx);
+                Reply::Rows(rows, events)
+            }
+            Stop::Fail(error) if phantom_sql::routine::is_stale(&error) => {
+                return self.bind_again(error, cx);
+            }
+            Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
+            Stop::Reraise(error) => return self.unwind(error, cx),
+        }))
+    }
+
+    fn push(&mut self, frame: Frame) {
+        if !self.frames.is_empty() {
+            self.below.push(self.size_bytes());
+        }
+        self.frames.push(frame);
+    }
+
+    /// Removes the top frame. Returns the events that it leaves.
+    fn pop(&mut self, cx: &mut Context<'_>) -> Vec<RowEvent> {
+        self.below.pop();
+        match self.frames.pop().expect("a frame has ended") {
+            Frame::Statement(frame) => frame.into_events(),
+            Frame::Routine(frame) => {
+                self.depth -= 1;
+                frame.leave(cx);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Binds a statement again whose tables have changed, unless some of it has taken effect.
+    fn bind_again(
+        &mut self,
+        error: Error,
+        cx: &mut Context<'_>,
+    ) -> Result<Result<Reply, Stop>, Action> {
+        let is_fresh = match self.frames.last() {
+            Some(Frame::Statement(frame)) => frame.can_restart(self.effects),
+            _ => true,
+        };
+        if is_fresh && matches!(self.frames.last(), Some(Frame::Statement(_))) {
+            self.pop(cx);
+        }
+        if let Some(Frame::Routine(frame)) = self.frames.last_mut()
+            && frame.forget_plan(cx)
+        {
+            return Ok(Ok(Reply::None));
+        }
+        if self.frames.is_empty() && self.renewals < RENEWALS_MAX {
+            self.renewals += 1;
+            self.waiting = Waiting::Renewal;
+            return Err(Action::Renew(Arc::clone(&self.statement.0)));
+        }
+        Ok(Err(Stop::Reraise(self.with_trace(error.with_routine("")))))
+    }
+
+    /// The lines of the call stack, innermost first.
+    fn trace(&self, has_failed: bool) -> String {
+        let last = self.frames.len().saturating_sub(1);
+        let lines = self.frames.iter().enumerate().rev().flat_map(|(at, frame)| match frame {
+            Frame::Routine(frame) => frame.trace(has_failed || at < last),
+            Frame::Statement(_) => Vec::new(),
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    fn with_trace(&self, error: Error) -> Error {
+        let trace = self.trace(true);
+        let lines: Vec<&str> =
+            [error.context.as_str(), &trace].into_iter().filter(|it| !it.is_empty()).collect();
+        let context = lines.join("\n");
+        error.with_position(0).with_context(context)
+    }
+
+    /// Removes frames until one catches the error.
+    fn unwind(
+        &mut self,
+        error: Error,
+        cx: &mut Context<'_>,
+    ) -> Result<Result<Reply, Stop>, Action> {
+        while let Some(frame) = self.frames.last_mut() {
+            if let Frame::Routine(frame) = frame
+                && frame.catch(&error, cx)
+            {
+                return Ok(Ok(Reply::None));
+            }
+            self.pop(cx);
+        }
+        Err(Action::Done(Err(error)))
+    }
+}
+
+/// Whether a statement changes anything that running it again would change twice.
+pub(crate) fn has_effects(statement: &Prepared) -> bool {
+    statement.query().is_none_or(|planned| {
+        planned.query.is_write()
+            || planned.has_internal_requests
+            || planned.sequences.is_empty() && planned.query.draws()
+    })
+}

@@ -1,0 +1,506 @@
+//! Runs the instructions of a routine.
+//!
+//! An instruction first evaluates its operands, and then acts. Either phase may have to wait. The second changes
+//! nothing before its last wait, so it is simply repeated.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, sqlstate};
+use phantom_sql::routine::program::{Instruction, Op, Query, Raise, Target};
+use phantom_sql::routine::{self, Shape};
+use phantom_sql::statement;
+use phantom_types::{Datum, TypeId};
+
+use super::code::{Code, query_of};
+use super::errors::{self, matches};
+use super::loops::{Cursor, Loop, rows_of};
+use super::operands::{Answer, Operands};
+use super::result;
+use super::variables::{Value, Variables};
+use crate::context::{Context, Invocation, Reply, Step, Stop};
+use crate::host::Action;
+use crate::rows::Rows;
+
+/// The state of one call of a loaded routine.
+pub(super) struct Body {
+    code: Arc<Code>,
+    at: usize,
+    variables: Variables,
+    operands: Operands,
+    loops: Map<usize, Loop>,
+    cursors: Map<usize, Cursor>,
+    /// The positions of the `Try` instructions whose blocks are running, innermost last.
+    blocks: Vec<usize>,
+    /// The errors that handlers have caught, by the numbers of their blocks.
+    caught: Map<usize, Error>,
+    row_count: u64,
+    result: Rows,
+    /// Whether the running instruction has asked the session to end the transaction.
+    is_ending: bool,
+}
+
+/// Splits a call's arguments among its input parameters.
+fn arguments_of(invocation: &Invocation) -> impl Iterator<Item = Value> {
+    let declared = invocation.callee.routine().into_iter().flat_map(|it| &it.parameters);
+    let inputs = declared.zip(&invocation.callee.parameters).filter(|(it, _)| it.mode.is_input());
+    let mut values = invocation.arguments.iter().cloned();
+    inputs.map(move |(_, shape)| match shape {
+        Shape::Scalar(ty, _) => Value::Scalar(values.next().unwrap_or(Datum::Null), *ty),
+        Shape::Row(fields) => {
+            let is_present = values.next().is_some_and(|it| !it.is_null());
+            let row = values.by_ref().take(fields.len()).collect();
+            Value::Row(Arc::clone(fields), is_present.then_some(row))
+        }
+        Shape::Unassigned => Value::Unassigned,
+    })
+}
+
+pub(super) fn has_null_argument(invocation: &Invocation) -> bool {
+    arguments_of(invocation).any(|value| value.is_null())
+}
+
+impl Body {
+    pub fn new(code: Arc<Code>, invocation: Invocation) -> Self {
+        let loaded = &code.loaded;
+        let mut variables = Variables::new(Arc::clone(loaded));
+        loaded
+            .inputs
+            .iter()
+            .zip(arguments_of(&invocation))
+            .for_each(|(slot, it)| variables.values[*slot] = it);
+        code.found.into_iter().for_each(|slot| variables.set(slot, Datum::Bool(false)));
+        let mut tables = Vec::new();
+        if let Some(trigger) = invocation.trigger {
+            for (name, value) in trigger.variables {
+                loaded
+                    .program
+                    .special(name)
+                    .into_iter()
+                    .zip([value])
+                    .for_each(|(slot, it)| variables.set(slot, it));
+            }
+            for (name, row) in [("old", trigger.old), ("new", trigger.new)] {
+                if let Some(Value::Row(_, values)) =
+                    loaded.program.special(name).map(|it| &mut variables.values[it])
+                {
+                    *values = row;
+                }
+            }
+            tables = trigger.tables;
+        }
+        Self {
+            operands: Operands::new(&code, tables),
+            code,
+            at: 0,
+            variables,
+            loops: Map::new(),
+            cursors: Map::new(),
+            blocks: Vec::new(),
+            caught: Map::new(),
+            row_count: 0,
+            result: Rows::default(),
+            is_ending: false,
+        }
+    }
+
+    /// Whether a procedure that its current instruction calls may end the transaction.
+    pub fn may_commit(&self) -> bool {
+        let op = self.code.loaded.program.code.get(self.at).map(|it| &it.op);
+        let is_dynamic = matches!(op, Some(Op::Run { query: Query::Dynamic { .. }, .. }));
+        !self.code.loaded.is_sql && !is_dynamic
+    }
+
+    pub fn is_protected(&self) -> bool {
+        !self.blocks.is_empty()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        let variables = self.variables.values.iter().map(Value::size_bytes);
+        let loops = self.loops.values().map(Loop::size_bytes);
+        let cursors = self.cursors.values().map(|it| it.answer.rows.size_bytes());
+        self.result.size_bytes() + variables.chain(loops).chain(cursors).sum::<usize>()
+    }
+
+    pub fn trace(&self, is_waiting: bool) -> Vec<String> {
+        let loaded = &self.code.loaded;
+        let Some(Instruction { line, what, op }) = loaded.program.code.get(self.at) else {
+            return Vec::new();
+        };
+        let (name, running) =
+            (&loaded.name, self.operands.running_line(&self.code.operands[self.at]));
+        let own = match op {
+            _ if name.is_empty() => return Vec::new(),
+            _ if loaded.is_sql => return vec![format!("SQL function \"{name}\" statement {line}")],
+            Op::NoReturn => format!("PL/pgSQL function {name}"),
+            Op::Init { .. } => format!(
+                "PL/pgSQL function {name} line {line} during statement block local variable initialization"
+            ),
+            _ => format!("PL/pgSQL function {name} line {line} at {what}"),
+        };
+        running.filter(|_| is_waiting).into_iter().chain([own]).collect()
+    }
+
+    pub fn forget_plan(&mut self, cx: &mut Context<'_>) -> bool {
+        self.operands.forget_plan(cx)
+    }
+
+    pub fn catch(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
+        let code = Arc::clone(&self.code);
+        while let Some(block) = self.blocks.pop() {
+            cx.host.end_savepoint(false);
+            cx.refresh();
+            let Op::Try { error: number, sqlstate, sqlerrm, handlers } =
+                &code.loaded.program.code[block].op
+            else {
+                unreachable!("only `Try` begins a block");
+            };
+            let Some(handler) =
+                handlers.iter().find(|it| it.conditions.iter().any(|it| matches(it, error)))
+            else {
+                continue;
+            };
+            self.variables.set(*sqlstate, Datum::text(error.sqlstate.as_str()));
+            self.variables.set(*sqlerrm, Datum::text(&error.message));
+            self.caught.insert(*number, error.clone());
+            (self.at, self.is_ending) = (handler.to, false);
+            self.operands.clear();
+            return true;
+        }
+        false
+    }
+
+    /// Releases the savepoints of the blocks that a RETURN has left.
+    pub fn release(self, cx: &mut Context<'_>) {
+        self.blocks.iter().for_each(|_| cx.host.end_savepoint(true));
+    }
+
+    pub fn run(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Stop {
+        let code = Arc::clone(&self.code);
+        loop {
+            match self.step(&code, &mut reply, cx) {
+                Ok(jump) => self.at = jump.unwrap_or(self.at + 1),
+                Err(stop) => return stop,
+            }
+            self.operands.clear();
+            if let Err(stop) = cx.tick() {
+                return stop;
+            }
+        }
+    }
+
+    /// Runs one instruction. Returns the target of a jump.
+    #[inline]
+    fn step(
+        &mut self,
+        code: &Code,
+        reply: &mut Reply,
+        cx: &mut Context<'_>,
+    ) -> Step<Option<usize>> {
+        let instruction = code.loaded.program.code.get(self.at);
+        let op = &instruction.ok_or_else(|| Error::internal("a routine's program has no end"))?.op;
+        while let Some(operand) = code.operands[self.at].get(self.operands.values.len())
+            && self.operands.answer.is_none()
+        {
+            if let (Op::Assert { .. }, [condition]) = (op, self.operands.values.as_slice())
+                && condition.to(TypeId::BOOL, cx)?.as_bool() == Some(true)
+            {
+                return Ok(None);
+            }
+            self.operands.evaluate((code, operand), &self.variables, reply, cx)?;
+        }
+        match op {
+            Op::Assign { target, .. } => {
+                self.variables.assign(target, &self.operands.values[0], cx)?;
+            }
+            Op::Jump { to } => return Ok(Some(*to)),
+            Op::Branch { when, to, .. } => {
+                let is_true = self.operands.values[0].to(TypeId::BOOL, cx)?.as_bool() == Some(true);
+                return Ok((is_true == *when).then_some(*to));
+            }
+            Op::LoopNext { number, targets, exit } => {
+                let running = self
+                    .loops
+                    .get_mut(number)
+                    .ok_or_else(|| Error::internal("a loop has not begun"))?;
+                return Ok((!running.advance(targets, &mut self.variables, cx)?).then_some(*exit));
+            }
+            op => {
+                if let Some((Query::Dynamic { .. }, rows_max)) = query_of(op, &code.loaded) {
+                    self.operands.execute(rows_max, reply, cx)?;
+                }
+                self.act(op, std::mem::replace(reply, Reply::None), cx)?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Completes an instruction that does not jump.
+    fn act(&mut self, op: &Op, reply: Reply, cx: &mut Context<'_>) -> Step {
+        let values = &self.operands.values;
+        match op {
+            Op::Init { slot, .. } => self.variables.initialize(*slot, values.first(), cx)?,
+            Op::LoopStart { number, over } => {
+                self.loops.insert(*number, Loop::new(over, values, &mut self.operands.answer, cx)?);
+            }
+            Op::LoopEnd { number } => {
+                let has_run = self.loops.remove(number).is_some_and(|it| it.has_run);
+                self.set_found(has_run);
+            }
+            Op::Run { .. } => self.complete_statement(op, cx)?,
+            Op::Return { .. } | Op::ReturnNext { .. } | Op::ReturnQuery { .. } => {
+                self.give_result(op, cx)?;
+            }
+            Op::NoReturn => {
+                let is_trigger = matches!(self.code.loaded.callee.code, routine::Code::Trigger(..));
+                let what = if is_trigger { "trigger procedure" } else { "function" };
+                return Err(Error::new(
+                    errors::NO_RETURN,
+                    format!("control reached end of {what} without RETURN"),
+                )
+                .into());
+            }
+            Op::Raise(raise) => self.raise(raise, cx)?,
+            Op::Reraise { error } => {
+                let message =
+                    "RAISE without parameters cannot be used outside an exception handler";
+                let caught = error.and_then(|it| self.caught.get(&it)).cloned();
+                return Err(caught.map_or_else(
+                    || Error::new(errors::NO_ACTIVE_HANDLER, message).into(),
+                    Stop::Reraise,
+                ));
+            }
+            Op::Assert { .. } if values[0].to(TypeId::BOOL, cx)?.as_bool() != Some(true) => {
+                let message = values.get(1).and_then(|it| it.shown(cx));
+                return Err(Error::new(
+                    errors::ASSERT_FAILURE,
+                    message.as_deref().unwrap_or("assertion failed"),
+                )
+                .into());
+            }
+            Op::Try { .. } => {
+                cx.host.savepoint()?;
+                self.blocks.push(self.at);
+            }
+            Op::EndTry => self.blocks.pop().into_iter().for_each(|_| cx.host.end_savepoint(true)),
+            Op::Diagnostics { target, item, error } => {
+                let value = match (error.and_then(|it| self.caught.get(&it)), reply) {
+                    (Some(error), _) => Value::text(errors::stacked(item, error)),
+                    _ if item == "row_count" => {
+                        Value::Scalar(Datum::Int8(self.row_count.cast_signed()), TypeId::INT8)
+                    }
+                    (_, Reply::Trace(trace)) => Value::text(&trace),
+                    _ => return Err(Stop::Trace),
+                };
+                self.variables.assign(target, &value, cx)?;
+            }
+            Op::Open { .. } | Op::Fetch { .. } | Op::Close { .. } => self.use_cursor(op, cx)?,
+            Op::EndTransaction { commits, chain } => self.end_transaction(*commits, *chain, cx)?,
+            Op::Assert { .. }
+            | Op::Assign { .. }
+            | Op::Jump { .. }
+            | Op::Branch { .. }
+            | Op::LoopNext { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn set_found(&mut self, is_found: bool) {
+        self.code
+            .found
+            .into_iter()
+            .for_each(|slot| self.variables.set(slot, Datum::Bool(is_found)));
+    }
+
+    fn raise(&self, raise: &Raise, cx: &mut Context<'_>) -> Step {
+        let texts = self.operands.values.iter().map(|value| value.shown(cx)).collect();
+        match errors::raised(raise, texts)? {
+            Some(error) if raise.level == "exception" => return Err(error.into()),
+            Some(notice) => cx.host.notice(notice),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Handles the result of a statement: INTO, the outputs of a CALL, `found` and the row count.
+    fn complete_statement(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
+        let Op::Run { query, into, strict, discards, outputs, named_outputs } = op else {
+            unreachable!("the caller matched it");
+        };
+        let is_static = matches!(query, Query::Static { .. });
+        let Some(Answer { plan, rows }) = &self.operands.answer else { return Ok(()) };
+        let (statement, count) = (&plan.statement, rows.count);
+        let call = match &statement.body {
+            statement::Body::Staged(staged) if staged.verb == routine::staged::Verb::Call => {
+                Some(staged)
+            }
+            _ => None,
+        };
+        let refused = |message: &str| Error::new(sqlstate::SYNTAX_ERROR, message);
+        match (into, call) {
+            (Some(_), _) if !statement.returns_rows() => {
+                return Err(refused("INTO used with a command that cannot return data").into());
+            }
+            (Some(targets), _) => {
+                check_one_row(rows.len(), *strict, is_static && statement.is_write())?;
+                self.variables.assign_row(targets, (&plan.fields, rows.get(0)), cx)?;
+            }
+            (None, Some(call)) if is_static => {
+                let target = |(field, at): (&statement::ResultColumn, &Option<usize>)| {
+                    let target =
+                        named_outputs.get(&field.name).or_else(|| outputs.get((*at)?)?.as_ref());
+                    let what = "is an output parameter but corresponding argument is not writable";
+                    target.cloned().ok_or_else(|| {
+                        refused(&format!("procedure parameter \"{}\" {what}", field.name))
+                    })
+                };
+                let targets: Vec<Target> =
+                    plan.fields.iter().zip(&call.outputs).map(target).collect::<Result<_, _>>()?;
+                self.variables.assign_row(&targets, (&plan.fields, rows.get(0)), cx)?;
+            }
+            _ if is_static && !discards && statement.returns_rows() => {
+                let hint = "If you want to discard the results of a SELECT, use PERFORM instead.";
+                let error = refused("query has no destination for result data");
+                return Err(if statement.is_write() { error } else { error.with_hint(hint) }.into());
+            }
+            _ => {}
+        }
+        let is_query = call.is_none()
+            && (statement.query().is_some()
+                || statement.returns_rows()
+                || is_staged_write(statement));
+        self.row_count = match into {
+            _ if call.is_some() => 0,
+            Some(_) if is_static && !statement.is_write() => count.min(1),
+            _ => count,
+        };
+        if is_static && is_query {
+            self.set_found(count > 0);
+        }
+        Ok(())
+    }
+
+    /// Runs RETURN, RETURN NEXT or RETURN QUERY.
+    fn give_result(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
+        let loaded = Arc::clone(&self.code.loaded);
+        let is_set = loaded.callee.returns_set();
+        if let Op::ReturnQuery { .. } = op {
+            let mut answer = rows_of(&mut self.operands.answer)?;
+            let count = answer.rows.count;
+            let appended = result::append(&loaded, &mut answer, &mut self.result, cx);
+            self.operands.answer = Some(answer);
+            appended?;
+            self.row_count = count;
+            self.set_found(count > 0);
+            return Ok(());
+        }
+        let is_next = matches!(op, Op::ReturnNext { .. });
+        if is_set && !is_next {
+            return Err(Stop::Return(std::mem::take(&mut self.result)));
+        }
+        // A body in SQL has left the rows of its last statement.
+        let row = match loaded.is_sql.then(|| self.result.pop()).flatten() {
+            Some(first) => Some(first),
+            None => {
+                result::row_of(&loaded, self.operands.values.first(), &self.variables.values, cx)?
+            }
+        };
+        if is_next {
+            self.result.push(row.unwrap_or_else(|| vec![Datum::Null; loaded.callee.columns.len()]));
+            return Ok(());
+        }
+        Err(Stop::Return(row.map_or_else(|| result::nothing(&loaded), Rows::of)))
+    }
+
+    /// Runs OPEN, FETCH, MOVE or CLOSE.
+    fn use_cursor(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
+        let (Op::Open { slot, .. } | Op::Fetch { slot, .. } | Op::Close { slot }) = op else {
+            unreachable!("the caller matched it");
+        };
+        let name = self.variables.values[*slot].shown(cx);
+        match (op, self.cursors.get_mut(slot), name) {
+            (Op::Open { .. }, Some(_), Some(name)) => {
+                return Err(Error::new(
+                    sqlstate::DUPLICATE_CURSOR,
+                    format!("cursor \"{name}\" already in use"),
+                )
+                .into());
+            }
+            (Op::Open { .. }, _, name) => {
+                self.cursors.insert(
+                    *slot,
+                    Cursor { answer: rows_of(&mut self.operands.answer)?, position: 0 },
+                );
+                let name =
+                    name.unwrap_or_else(|| format!("<unnamed portal {}>", self.cursors.len()));
+                self.variables.set(*slot, Datum::text(&name));
+            }
+            (_, _, None) => {
+                let message = format!("cursor variable \"{}\" is null", self.variables.name(*slot));
+                return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message).into());
+            }
+            (_, None, Some(name)) => {
+                return Err(Error::new(
+                    sqlstate::INVALID_CURSOR_NAME,
+                    format!("cursor \"{name}\" does not exist"),
+                )
+                .into());
+            }
+            (Op::Fetch { targets, direction, .. }, Some(cursor), _) => {
+                let count = self
+                    .operands
+                    .values
+                    .first()
+                    .map_or(Ok(Datum::Int8(1)), |it| it.to(TypeId::INT8, cx))?;
+                let message = "relative or absolute cursor position is null";
+                let count = count
+                    .as_i64()
+                    .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
+                let (position, count) = cursor.moved(direction, count);
+                self.variables.assign_row(
+                    targets,
+                    (&cursor.answer.plan.fields, cursor.row(position)),
+                    cx,
+                )?;
+                (cursor.position, self.row_count) = (position, count);
+                self.set_found(count > 0);
+            }
+            _ => drop(self.cursors.remove(slot)),
+        }
+        Ok(())
+    }
+
+    fn end_transaction(&mut self, commits: bool, chain: bool, cx: &Context<'_>) -> Step {
+        if std::mem::take(&mut self.is_ending) {
+            self.cursors.clear();
+            return Ok(());
+        }
+        let message = if !cx.may_commit {
+            "invalid transaction termination".to_owned()
+        } else if cx.is_protected || self.is_protected() {
+            format!(
+                "cannot {} while a subtransaction is active",
+                if commits { "commit" } else { "roll back" }
+            )
+        } else {
+            self.is_ending = true;
+            return Err(Stop::Ask(Action::EndTransaction { commits, chain }));
+        };
+        Err(Error::new(errors::INVALID_TRANSACTION_TERMINATION, message).into())
+    }
+}
+
+fn is_staged_write(statement: &statement::Prepared) -> bool {
+    use routine::staged::{Event, Verb};
+    matches!(&statement.body, statement::Body::Staged(it) if matches!(it.verb, Verb::Write(event) if event != Event::Truncate))
+}
+
+/// Checks the number of rows for INTO. A write must not return several, even without STRICT.
+fn check_one_row(rows: usize, is_strict: bool, is_write: bool) -> Result<(), Error> {
+    if rows == 0 && is_strict {
+        return Err(Error::new(errors::NO_DATA_FOUND, "query returned no rows"));
+    }
+    if rows > 1 && (is_strict || is_write) {
+        return Err(Error::new(errors::TOO_MANY_ROWS, "query returned more than one row")
+            .with_hint("Make sure the query returns a single row, or use LIMIT 1."));
+    }
+    Ok(())
+}

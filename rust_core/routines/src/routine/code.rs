@@ -1,0 +1,111 @@
+//! A loaded routine, with the texts that each instruction evaluates before it acts.
+
+use phantom_base::sync::Arc;
+use phantom_sql::routine::program::{Op, Over, Query, Sql, Target};
+use phantom_sql::routine::{Loaded, Usage};
+use phantom_types::always_quoted;
+
+/// A text of a routine.
+#[derive(Debug)]
+pub(super) struct Operand {
+    /// Its number in the routine.
+    pub number: usize,
+    pub text: Arc<str>,
+    pub scope: Option<usize>,
+    pub usage: Usage,
+    /// The number of rows that suffice.
+    pub rows_max: usize,
+}
+
+/// A routine that is ready to run.
+#[derive(Debug)]
+pub(crate) struct Code {
+    pub(super) loaded: Arc<Loaded>,
+    /// The operands of each instruction, in the order of their evaluation.
+    pub(super) operands: Vec<Vec<Operand>>,
+    /// The number of all operands.
+    pub(super) count: usize,
+    /// The slot of `found`.
+    pub(super) found: Option<usize>,
+}
+
+/// The statement of an instruction, if it has one, with the number of its rows that suffice.
+pub(super) fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
+    match op {
+        // A second row is read only to refuse it.
+        Op::Run { query, into: Some(_), .. } => Some((query, 2)),
+        Op::ReturnQuery { query } if !loaded.callee.returns_set() => Some((query, 1)),
+        Op::Run { query, .. }
+        | Op::ReturnQuery { query }
+        | Op::Open { query, .. }
+        | Op::LoopStart { over: Over::Query { query }, .. } => Some((query, usize::MAX)),
+        _ => None,
+    }
+}
+
+/// The expressions of an instruction.
+fn expressions_of<'o>(op: &'o Op, loaded: &Loaded) -> Vec<&'o Sql> {
+    match (op, query_of(op, loaded)) {
+        (_, Some((Query::Dynamic { text, using }, _))) => [text].into_iter().chain(using).collect(),
+        (
+            Op::Init { value, .. }
+            | Op::Return { value }
+            | Op::ReturnNext { value }
+            | Op::Fetch { count: value, .. },
+            _,
+        ) => value.iter().collect(),
+        (
+            Op::Assign { value, .. }
+            | Op::Branch { condition: value, .. }
+            | Op::LoopStart { over: Over::Array { array: value, .. }, .. },
+            _,
+        ) => vec![value],
+        (Op::LoopStart { over: Over::Range { from, to, by, .. }, .. }, _) => {
+            [from, to].into_iter().chain(by).collect()
+        }
+        (Op::Raise(raise), _) => {
+            raise.arguments.iter().chain(raise.options.iter().map(|it| &it.value)).collect()
+        }
+        (Op::Assert { condition, message }, _) => [condition].into_iter().chain(message).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The text of `Usage::Element` for an assignment.
+fn element_text(target: &Target, value: &Sql, loaded: &Loaded) -> String {
+    let name = target.field.as_ref().unwrap_or(&loaded.program.variables[target.slot].name);
+    let subscripts: Vec<&str> = target.subscripts.iter().map(|it| it.text.as_str()).collect();
+    // A text may end with a comment.
+    format!("{}[{}\n] = ({}\n)", always_quoted(name), subscripts.join("\n]["), value.text)
+}
+
+impl Code {
+    pub(super) fn new(loaded: Arc<Loaded>) -> Self {
+        let mut count = 0;
+        let mut operand = |text: &str, scope, usage, rows_max| {
+            count += 1;
+            Operand { number: count - 1, text: text.into(), scope, usage, rows_max }
+        };
+        let mut operands = Vec::with_capacity(loaded.program.code.len());
+        for op in loaded.program.code.iter().map(|it| &it.op) {
+            operands.push(match (op, query_of(op, &loaded)) {
+                (Op::Assign { target, value }, _) if !target.subscripts.is_empty() => {
+                    let usage = Usage::Element(target.slot, target.field.clone());
+                    vec![operand(&element_text(target, value, &loaded), value.scope, usage, 1)]
+                }
+                (_, Some((Query::Static { sql }, rows_max))) => {
+                    let discards = matches!(op, Op::Run { discards: true, .. });
+                    let usage = if discards { Usage::Perform } else { Usage::Statement };
+                    vec![operand(&sql.text, sql.scope, usage, rows_max)]
+                }
+                _ => {
+                    let expressions = expressions_of(op, &loaded).into_iter();
+                    expressions
+                        .map(|sql| operand(&sql.text, sql.scope, Usage::Expression, 2))
+                        .collect()
+                }
+            });
+        }
+        Self { found: loaded.program.special("found"), loaded, operands, count }
+    }
+}

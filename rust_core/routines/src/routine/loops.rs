@@ -1,0 +1,190 @@
+//! The state of FOR loops and of cursors. Both hold all rows of their query.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::routine::program::{Over, Target};
+use phantom_types::{Array, Datum, TypeId};
+
+use super::operands::Answer;
+use super::variables::{Value, Variables};
+use crate::context::{Context, Step};
+
+/// A running FOR loop.
+pub(super) struct Loop {
+    values: Values,
+    /// Whether its body has run.
+    pub has_run: bool,
+}
+
+enum Values {
+    Range {
+        next: i64,
+        last: i64,
+        step: i64,
+    },
+    Rows(Answer),
+    /// The elements from position `next` on, in slices of `slice` dimensions.
+    Array {
+        array: Arc<Array>,
+        next: usize,
+        slice: usize,
+    },
+}
+
+impl Loop {
+    /// Begins a loop over the values of its expressions, or over the rows of its query.
+    pub fn new(
+        over: &Over,
+        values: &[Value],
+        answer: &mut Option<Answer>,
+        cx: &mut Context<'_>,
+    ) -> Step<Self> {
+        let values = match over {
+            Over::Range { reverse, .. } => {
+                let mut bound = |at: usize, what: &str| -> Step<i64> {
+                    let Some(value) = values.get(at) else { return Ok(1) };
+                    let message = || format!("{what} of FOR loop cannot be null");
+                    Ok(value
+                        .to(TypeId::INT4, cx)?
+                        .as_i64()
+                        .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message()))?)
+                };
+                let (next, last, step) =
+                    (bound(0, "lower bound")?, bound(1, "upper bound")?, bound(2, "BY value")?);
+                if step <= 0 {
+                    let message = "BY value of FOR loop must be greater than zero";
+                    return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).into());
+                }
+                Values::Range { next, last, step: if *reverse { -step } else { step } }
+            }
+            Over::Query { .. } => Values::Rows(rows_of(answer)?),
+            Over::Array { slice, .. } => {
+                Values::Array { array: array_of(&values[0], *slice)?, next: 0, slice: *slice }
+            }
+        };
+        Ok(Self { values, has_run: false })
+    }
+
+    /// Assigns the next value, and returns whether there was one.
+    #[inline]
+    pub fn advance(
+        &mut self,
+        targets: &[Target],
+        variables: &mut Variables,
+        cx: &mut Context<'_>,
+    ) -> Step<bool> {
+        match &mut self.values {
+            Values::Range { next, last, step } => {
+                if if *step > 0 { next > last } else { next < last } {
+                    return Ok(false);
+                }
+                variables.set(targets[0].slot, Datum::Int4(*next as i32));
+                *next += *step;
+            }
+            Values::Rows(Answer { plan, rows }) => {
+                let row = rows.get(0);
+                if row.is_some() || !self.has_run {
+                    variables.assign_row(targets, (&plan.fields, row), cx)?;
+                }
+                if rows.pop().is_none() {
+                    return Ok(false);
+                }
+            }
+            Values::Array { array, next, .. } if *next >= array.len() => return Ok(false),
+            Values::Array { array, next, slice } => {
+                let inner = array.dimensions()[array.dimensions().len() - *slice..].to_vec();
+                let length: usize =
+                    inner.iter().map(|it| it.length.unsigned_abs() as usize).product();
+                let value = if *slice == 0 {
+                    Value::Scalar(
+                        array.elements().datum(*next),
+                        array.ty().element().unwrap_or(TypeId::TEXT),
+                    )
+                } else {
+                    let part = Array::new(
+                        array.ty(),
+                        inner,
+                        array.elements().slice(*next..*next + length),
+                    )?;
+                    Value::Scalar(Datum::Array(part.into()), array.ty())
+                };
+                variables.assign(&targets[0], &value, cx)?;
+                *next += length;
+            }
+        }
+        self.has_run = true;
+        Ok(true)
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        if let Values::Rows(answer) = &self.values { answer.rows.size_bytes() } else { 0 }
+    }
+}
+
+/// Takes the result of a statement that must return rows.
+pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
+    let tag = answer.as_ref().map_or_else(String::new, |it| it.plan.statement.tag(0));
+    let verb = tag.trim_end_matches([' ', '0']);
+    let error = || {
+        Error::new(phantom_base::SqlState(*b"42P11"), format!("cannot open {verb} query as cursor"))
+    };
+    answer.take_if(|it| it.plan.statement.returns_rows()).ok_or_else(error)
+}
+
+fn array_of(value: &Value, slice: usize) -> Result<Arc<Array>> {
+    match value {
+        Value::Scalar(Datum::Array(array), _) if slice > array.dimensions().len() => {
+            let message = format!(
+                "slice dimension ({slice}) is out of the valid range 0..{}",
+                array.dimensions().len()
+            );
+            Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message))
+        }
+        Value::Scalar(Datum::Array(array), _) => Ok(Arc::clone(array)),
+        _ if value.is_null() => {
+            Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null"))
+        }
+        _ => {
+            let ty = if let Value::Scalar(_, ty) = value {
+                ty.sql_name().to_string()
+            } else {
+                "record".to_owned()
+            };
+            Err(Error::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("FOREACH expression must yield an array, not type {ty}"),
+            ))
+        }
+    }
+}
+
+/// An open cursor.
+pub(super) struct Cursor {
+    pub answer: Answer,
+    /// The number of the current row from 1 on; 0 is before the first row, and one more than the last is after it.
+    pub position: i64,
+}
+
+impl Cursor {
+    /// The position after a FETCH or MOVE, and the number of rows that it counts.
+    pub fn moved(&self, direction: &str, count: i64) -> (i64, u64) {
+        let rows = i64::try_from(self.answer.rows.len()).unwrap_or(i64::MAX);
+        let position = match direction {
+            "absolute" if count < 0 => (rows + 1).saturating_add(count),
+            "absolute" => count,
+            "backward" => self.position.saturating_sub(count),
+            _ => self.position.saturating_add(count),
+        };
+        let position = position.clamp(0, rows + 1);
+        let is_on_row = (1..=rows).contains(&position);
+        if !matches!(direction, "forward" | "backward") || count == 0 {
+            return (position, is_on_row.into());
+        }
+        (position, position.abs_diff(self.position).saturating_sub((!is_on_row).into()))
+    }
+
+    /// The row at a position.
+    pub fn row(&self, position: i64) -> Option<&[Datum]> {
+        self.answer.rows.get(usize::try_from(position - 1).ok()?)
+    }
+}

@@ -1,0 +1,129 @@
+//! The result of a routine: converts the values of RETURN, RETURN NEXT and RETURN QUERY to its columns.
+
+use phantom_base::{Error, sqlstate};
+use phantom_sql::routine::{Code, Loaded};
+use phantom_sql::statement::ResultColumn;
+use phantom_types::{Datum, TypeId};
+
+use super::errors::INVALID_FUNCTION_DEFINITION;
+use super::operands::Answer;
+use super::variables::{Value, converted};
+use crate::context::{Context, Step};
+use crate::rows::Rows;
+
+/// The row that a routine without a set returns for NULL. A trigger returns no row instead.
+pub(super) fn nothing(loaded: &Loaded) -> Rows {
+    let null = |column: &ResultColumn| {
+        if column.ty == TypeId::VOID && !loaded.is_sql { Datum::text("") } else { Datum::Null }
+    };
+    match loaded.callee.code {
+        Code::Trigger(..) => Rows::default(),
+        _ => Rows::of(loaded.callee.columns.iter().map(null).collect()),
+    }
+}
+
+/// The row that a value, or else the output parameters, give; `None` for a NULL row.
+pub(super) fn row_of(
+    loaded: &Loaded,
+    value: Option<&Value>,
+    variables: &[Value],
+    cx: &mut Context<'_>,
+) -> Step<Option<Vec<Datum>>> {
+    let callee = &loaded.callee;
+    let value = match (value, loaded.outputs.as_slice()) {
+        (Some(value), _) => value,
+        (None, []) => return Ok(None),
+        (None, [only]) if matches!(variables[*only], Value::Row(..)) => &variables[*only],
+        (None, outputs) => {
+            let both = outputs.iter().zip(callee.columns.iter());
+            return both
+                .map(|(slot, column)| variables[*slot].to(column.ty, cx))
+                .collect::<Step<_>>()
+                .map(Some);
+        }
+    };
+    match value {
+        _ if !callee.is_row => Ok(Some(vec![value.to(callee.columns[0].ty, cx)?])),
+        Value::Row(fields, Some(values)) => {
+            let message = match callee.code {
+                Code::Trigger(..) => {
+                    "returned row structure does not match the structure of the triggering table"
+                }
+                _ if callee.returns_set() => "wrong record type supplied in RETURN NEXT",
+                _ => "returned record type does not match expected record type",
+            };
+            check_structure(fields, &callee.columns, message, cx)?;
+            converted((fields, values), &callee.columns, cx).map(Some)
+        }
+        _ if value.is_null() => Ok(None),
+        _ => {
+            let message =
+                "cannot return non-composite value from function returning composite type";
+            Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).into())
+        }
+    }
+}
+
+/// Checks that rows have exactly the types of a result.
+fn check_structure(
+    given: &[ResultColumn],
+    wanted: &[ResultColumn],
+    message: &str,
+    cx: &Context<'_>,
+) -> Step {
+    let name = |ty: TypeId| cx.text_of(&Datum::Registered(TypeId::REGTYPE, ty.0));
+    let mut both = (1..).zip(given.iter().zip(wanted));
+    let detail = match both.find(|(_, (given, wanted))| given.ty != wanted.ty) {
+        Some((at, (given, wanted))) => {
+            format!(
+                "Returned type {} does not match expected type {} in column {at}.",
+                name(given.ty),
+                name(wanted.ty)
+            )
+        }
+        None if given.len() == wanted.len() => return Ok(()),
+        None => format!(
+            "Number of returned columns ({}) does not match expected column count ({}).",
+            given.len(),
+            wanted.len()
+        ),
+    };
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(detail).into())
+}
+
+/// Moves the rows of a query to the result.
+pub(super) fn append(
+    loaded: &Loaded,
+    answer: &mut Answer,
+    result: &mut Rows,
+    cx: &mut Context<'_>,
+) -> Step {
+    let (fields, columns) = (&answer.plan.fields, &loaded.callee.columns);
+    if !loaded.is_sql {
+        check_structure(
+            fields,
+            columns,
+            "structure of query does not match function result type",
+            cx,
+        )?;
+    } else if fields.len() != columns.len() {
+        let message = format!("return type mismatch in function {}", loaded.name);
+        let detail = format!(
+            "Final statement returns {} columns instead of {}.",
+            fields.len(),
+            columns.len()
+        );
+        return Err(Error::new(INVALID_FUNCTION_DEFINITION, message).with_detail(detail).into());
+    }
+    let is_same = |(a, b): (&ResultColumn, &ResultColumn)| {
+        a.ty == b.ty && (b.typmod < 0 || a.typmod == b.typmod)
+    };
+    if fields.iter().zip(columns.iter()).all(is_same) {
+        result.append(std::mem::take(&mut answer.rows));
+    }
+    while let Some(row) = answer.rows.get(0) {
+        result.push(converted((fields, row), columns, cx)?);
+        answer.rows.pop();
+    }
+    Ok(())
+}

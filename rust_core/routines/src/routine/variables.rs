@@ -1,0 +1,265 @@
+//! The values of a routine's variables, and assignments to them.
+//!
+//! An assignment converts all its values before it stores any. It can therefore wait for a cast, and be repeated.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, sqlstate};
+use phantom_sql::routine::program::Target;
+use phantom_sql::routine::{Fields, Loaded, Shape, no_field, not_assigned};
+use phantom_sql::statement::ResultColumn;
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use crate::context::{Context, Step};
+
+/// The value of a variable or of an expression.
+#[derive(Clone, Debug)]
+pub(super) enum Value {
+    Scalar(Datum, TypeId),
+    /// A row, or NULL as a row of these fields.
+    Row(Fields, Option<Vec<Datum>>),
+    /// A record that has no fields yet.
+    Unassigned,
+}
+
+impl Value {
+    /// NULL, in a declared type.
+    pub fn null(declared: Option<&Shape>) -> Self {
+        match declared {
+            Some(Shape::Scalar(ty, _)) => Self::Scalar(Datum::Null, *ty),
+            Some(Shape::Row(fields)) => Self::Row(Arc::clone(fields), None),
+            Some(Shape::Unassigned) | None => Self::Unassigned,
+        }
+    }
+
+    pub fn text(text: &str) -> Self {
+        Self::Scalar(Datum::text(text), TypeId::TEXT)
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Scalar(Datum::Null, _) | Self::Row(_, None) | Self::Unassigned)
+    }
+
+    pub fn shape(&self) -> Shape {
+        match self {
+            Self::Scalar(_, ty) => Shape::of(*ty),
+            Self::Row(fields, _) => Shape::Row(Arc::clone(fields)),
+            Self::Unassigned => Shape::Unassigned,
+        }
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Self::Scalar(value, _) => value.heap_bytes(),
+            Self::Row(_, values) => values.iter().flatten().map(Datum::heap_bytes).sum(),
+            Self::Unassigned => 0,
+        }
+    }
+
+    /// Its text form; `None` for NULL.
+    pub fn shown(&self, cx: &Context<'_>) -> Option<String> {
+        let field = |value: &Datum| {
+            let text = if value.is_null() { return String::new() } else { cx.text_of(value) };
+            if !text.is_empty()
+                && !text.contains(|it: char| "\"\\(),".contains(it) || it.is_ascii_whitespace())
+            {
+                return text;
+            }
+            format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""))
+        };
+        match self {
+            Self::Row(_, Some(values)) => {
+                Some(format!("({})", values.iter().map(field).collect::<Vec<_>>().join(",")))
+            }
+            Self::Scalar(value, _) if !value.is_null() => Some(cx.text_of(value)),
+            _ => None,
+        }
+    }
+
+    /// Converts it to a type with a modifier. A row goes by way of its text.
+    #[inline]
+    pub fn to_scalar(&self, to: (TypeId, i32), cx: &mut Context<'_>) -> Step<Datum> {
+        match self {
+            Self::Scalar(value, ty) => cx.convert(value.clone(), *ty, to),
+            row => cx.convert(
+                row.shown(cx).map_or(Datum::Null, |it| Datum::text(&it)),
+                TypeId::TEXT,
+                to,
+            ),
+        }
+    }
+
+    /// Converts it to a type without a modifier.
+    pub fn to(&self, ty: TypeId, cx: &mut Context<'_>) -> Step<Datum> {
+        self.to_scalar((ty, NO_TYPMOD), cx)
+    }
+
+    /// Converts it to a row of these fields; `None` for NULL.
+    pub fn to_row(
+        &self,
+        fields: &[ResultColumn],
+        cx: &mut Context<'_>,
+    ) -> Step<Option<Vec<Datum>>> {
+        match self {
+            Self::Row(own, Some(values)) => converted((own, values), fields, cx).map(Some),
+            _ if self.is_null() => Ok(None),
+            _ => {
+                let message = "cannot assign non-composite value to a row variable";
+                Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).into())
+            }
+        }
+    }
+}
+
+/// Converts a row to other fields, by position. Missing values become NULL, and extra ones are dropped.
+pub(super) fn converted(
+    (own, values): (&[ResultColumn], &[Datum]),
+    fields: &[ResultColumn],
+    cx: &mut Context<'_>,
+) -> Step<Vec<Datum>> {
+    let mut given = own.iter().zip(values);
+    let value = |field: &ResultColumn| match given.next() {
+        Some((own, value)) if (own.ty, own.typmod) == (field.ty, field.typmod) => Ok(value.clone()),
+        Some((own, value)) => cx.convert(value.clone(), own.ty, (field.ty, field.typmod)),
+        None => Ok(Datum::Null),
+    };
+    fields.iter().map(value).collect()
+}
+
+/// The variables of one call.
+pub(super) struct Variables {
+    loaded: Arc<Loaded>,
+    pub values: Vec<Value>,
+}
+
+/// A converted value with its destination: a slot, and the position of a field.
+pub(super) struct Assignment(usize, Option<usize>, Value);
+
+impl Variables {
+    /// All variables with the value NULL.
+    pub fn new(loaded: Arc<Loaded>) -> Self {
+        Self { values: loaded.declared.iter().map(|it| Value::null(it.as_ref())).collect(), loaded }
+    }
+
+    /// The type of each variable: the declared one, or else that of its value.
+    pub fn shapes(&self) -> Vec<Shape> {
+        let both = self.loaded.declared.iter().zip(&self.values);
+        both.map(|(declared, value)| declared.clone().unwrap_or_else(|| value.shape())).collect()
+    }
+
+    pub fn name(&self, slot: usize) -> &str {
+        &self.loaded.program.variables[slot].name
+    }
+
+    /// Whether a target takes a whole row.
+    pub fn is_row(&self, target: &Target) -> bool {
+        target.field.is_none()
+            && !matches!(self.loaded.declared[target.slot], Some(Shape::Scalar(..)))
+    }
+
+    /// Sets a variable that the interpreter maintains. The value has its declared type.
+    #[inline]
+    pub fn set(&mut self, slot: usize, value: Datum) {
+        if let Value::Scalar(old, _) = &mut self.values[slot] {
+            *old = value;
+        }
+    }
+
+    /// Converts a value for a variable or its field.
+    #[inline]
+    pub fn prepare(
+        &self,
+        (slot, field): (usize, Option<&str>),
+        value: &Value,
+        cx: &mut Context<'_>,
+    ) -> Step<Assignment> {
+        if let Some(name) = field {
+            let Value::Row(fields, _) = &self.values[slot] else {
+                return Err(not_assigned(self.name(slot)).into());
+            };
+            let at = fields
+                .iter()
+                .position(|it| it.name == name)
+                .ok_or_else(|| no_field(self.name(slot), name))?;
+            let value = value.to_scalar((fields[at].ty, fields[at].typmod), cx)?;
+            return Ok(Assignment(slot, Some(at), Value::Scalar(value, fields[at].ty)));
+        }
+        let variable = &self.loaded.program.variables[slot];
+        let new = match (&self.loaded.declared[slot], value) {
+            (Some(Shape::Scalar(ty, typmod)), _) => {
+                Value::Scalar(value.to_scalar((*ty, *typmod), cx)?, *ty)
+            }
+            (Some(Shape::Row(fields)), _) => {
+                Value::Row(Arc::clone(fields), value.to_row(fields, cx)?)
+            }
+            (_, Value::Scalar(datum, _))
+                if variable.kind != phantom_sql::routine::program::Kind::Inferred =>
+            {
+                if !datum.is_null() {
+                    let message = "cannot assign non-composite value to a record variable";
+                    return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).into());
+                }
+                Value::Unassigned
+            }
+            _ => value.clone(),
+        };
+        if variable.not_null && new.is_null() {
+            let message = format!(
+                "null value cannot be assigned to variable \"{}\" declared NOT NULL",
+                variable.name
+            );
+            return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message).into());
+        }
+        Ok(Assignment(slot, None, new))
+    }
+
+    #[inline]
+    pub fn store(&mut self, Assignment(slot, field, new): Assignment) {
+        match (&mut self.values[slot], field, new) {
+            (Value::Row(fields, values), Some(at), Value::Scalar(new, _)) => {
+                values.get_or_insert_with(|| vec![Datum::Null; fields.len()])[at] = new;
+            }
+            (old, _, new) => *old = new,
+        }
+    }
+
+    #[inline]
+    pub fn assign(&mut self, target: &Target, value: &Value, cx: &mut Context<'_>) -> Step {
+        let assignment = self.prepare((target.slot, target.field.as_deref()), value, cx)?;
+        self.store(assignment);
+        Ok(())
+    }
+
+    /// Gives a variable its default, or NULL if it has none.
+    pub fn initialize(&mut self, slot: usize, value: Option<&Value>, cx: &mut Context<'_>) -> Step {
+        let null = || Assignment(slot, None, Value::null(self.loaded.declared[slot].as_ref()));
+        let assignment =
+            value.map_or_else(|| Ok(null()), |it| self.prepare((slot, None), it, cx))?;
+        self.store(assignment);
+        Ok(())
+    }
+
+    /// Assigns a row to one row variable, or to a list of targets. Without a row, they become NULL.
+    pub fn assign_row(
+        &mut self,
+        targets: &[Target],
+        (fields, row): (&Fields, Option<&[Datum]>),
+        cx: &mut Context<'_>,
+    ) -> Step {
+        if let [target] = targets
+            && self.is_row(target)
+        {
+            let values = row.map_or_else(|| vec![Datum::Null; fields.len()], <[Datum]>::to_vec);
+            return self.assign(target, &Value::Row(Arc::clone(fields), Some(values)), cx);
+        }
+        let mut assignments = Vec::with_capacity(targets.len());
+        for (at, target) in targets.iter().enumerate() {
+            let value = row.and_then(|row| row.get(at)).cloned().unwrap_or(Datum::Null);
+            let value = Value::Scalar(value, fields.get(at).map_or(TypeId::TEXT, |it| it.ty));
+            assignments.push(self.prepare((target.slot, target.field.as_deref()), &value, cx)?);
+        }
+        for assignment in assignments {
+            self.store(assignment);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,354 @@
+//! The frame of a staged statement: fires its statement triggers, runs its operations, and fires its AFTER triggers.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set, SqlState, sqlstate};
+use phantom_query::bound::SubqueryKind;
+use phantom_query::catalog::{Table, layout_of};
+use phantom_sql::routine::staged::{
+    Event, Op, Part, RESULT, Reduction, Slot, Staged, Verb, Watched, When,
+};
+use phantom_sql::statement::{Body, Prepared};
+use phantom_types::{Datum, RowEvent, codec, pack_rows};
+
+use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
+use crate::machine::has_effects;
+use crate::rows::Rows;
+use crate::triggers::{Queue, has_passed, perform_action};
+
+const TRIGGERED_DATA_CHANGE_VIOLATION: SqlState = SqlState(*b"27000");
+
+/// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Course {
+    /// All of it.
+    Whole,
+    /// A batch, whose AFTER triggers are left for the end.
+    Batch {
+        /// Whether the BEFORE STATEMENT triggers are still to fire.
+        is_first: bool,
+    },
+    /// The AFTER triggers of all batches.
+    End {
+        /// Whether there was no batch.
+        is_first: bool,
+    },
+}
+
+enum Phase {
+    Before(Queue),
+    Operations,
+    /// The position of the next event, and the referenced values whose actions are done.
+    Actions(usize, Set<Vec<u8>>),
+    After(Queue),
+}
+
+/// The progress of an `Op::Before`.
+#[derive(Default)]
+struct RowTriggers {
+    /// The number of triggers that have fired or were skipped.
+    done: usize,
+    /// Whether the next one waits for its WHEN, or for its function.
+    is_testing: bool,
+    is_running: bool,
+}
+
+/// A running staged statement.
+pub(crate) struct StatementFrame {
+    staged: Arc<Staged>,
+    course: Course,
+    phase: Phase,
+    at: usize,
+    slots: Vec<Datum>,
+    buffers: Vec<Rows>,
+    /// The number of rows that its own write has changed.
+    count: u64,
+    /// The changed rows that its parts have reported, and their size.
+    events: Vec<RowEvent>,
+    event_bytes: usize,
+    /// The row count of the last write, and the position of its first event.
+    last_write: (u64, usize),
+    row_triggers: RowTriggers,
+    /// The keys that `When::Repeated` has seen, by operation.
+    seen: Map<usize, Set<Vec<u8>>>,
+    /// The machine's count of effects when the frame began.
+    effects: u64,
+}
+
+impl StatementFrame {
+    pub fn new(
+        statement: &Prepared,
+        mut slots: Vec<Datum>,
+        (course, events): (Course, Vec<RowEvent>),
+        effects: u64,
+    ) -> Self {
+        let Body::Staged(staged) = &statement.body else {
+            unreachable!("the machine runs staged statements")
+        };
+        slots.resize(staged.slots, Datum::Null);
+        let is_first =
+            !matches!(course, Course::Batch { is_first: false } | Course::End { is_first: false });
+        Self {
+            staged: Arc::clone(staged),
+            course,
+            phase: Phase::Before(Queue::before(if is_first { &staged.watched } else { &[] })),
+            at: if matches!(course, Course::End { .. }) { staged.ops.len() } else { 0 },
+            slots,
+            buffers: std::iter::repeat_with(Rows::default).take(staged.buffers).collect(),
+            count: 0,
+            event_bytes: events.iter().map(RowEvent::size_bytes).sum(),
+            events,
+            last_write: (0, 0),
+            row_triggers: RowTriggers::default(),
+            seen: Map::new(),
+            effects,
+        }
+    }
+
+    /// Whether it is a CALL or a DO, whose routine may end the transaction.
+    pub fn is_call(&self) -> bool {
+        matches!(self.staged.verb, Verb::Call | Verb::Do)
+    }
+
+    /// Whether nothing has taken effect before the part that has just failed. `effects` is the machine's count.
+    pub fn can_restart(&self, effects: u64) -> bool {
+        let failed = match self.staged.ops.get(self.at) {
+            Some(Op::Run { part, .. } | Op::Compute { part, .. }) => has_effects(&part.statement),
+            _ => false,
+        };
+        self.effects + u64::from(failed) == effects
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.event_bytes + self.buffers.iter().map(Rows::size_bytes).sum::<usize>()
+    }
+
+    /// The events whose triggers have not fired.
+    pub fn into_events(self) -> Vec<RowEvent> {
+        if matches!(self.course, Course::Batch { .. }) { self.events } else { Vec::new() }
+    }
+
+    /// Continues until it must wait, or has ended.
+    pub fn run(&mut self, reply: Reply, cx: &mut Context<'_>) -> Stop {
+        match self.advance(reply, cx) {
+            Ok(()) => {
+                let mut rows = std::mem::take(&mut self.buffers[RESULT]);
+                if self.is_call() && self.staged.outputs.is_empty() {
+                    rows.clear();
+                }
+                let is_write = matches!(self.staged.verb, Verb::Write(_));
+                rows.count = if is_write { self.count } else { rows.len() as u64 };
+                Stop::Return(rows)
+            }
+            Err(stop) => stop,
+        }
+    }
+
+    fn advance(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Step {
+        let staged = Arc::clone(&self.staged);
+        if let Phase::Before(queue) = &mut self.phase {
+            queue.fire(&reply, &staged.watched, &[])?;
+            (self.phase, reply) = (Phase::Operations, Reply::None);
+        }
+        if let Phase::Operations = self.phase {
+            while let Some(op) = staged.ops.get(self.at) {
+                let reply = std::mem::replace(&mut reply, Reply::None);
+                if matches!(reply, Reply::None) {
+                    cx.tick()?;
+                }
+                self.at = self.operate(op, reply, cx)?.unwrap_or(self.at + 1);
+            }
+            if matches!(self.course, Course::Batch { .. })
+                || staged.watched.is_empty() && staged.actions.is_empty()
+            {
+                return Ok(());
+            }
+            self.phase = Phase::Actions(0, Set::new());
+        }
+        if let Phase::Actions(next, done) = &mut self.phase {
+            perform_action(&staged.actions, &self.events, (next, done))?;
+            (self.phase, reply) =
+                (Phase::After(Queue::after(&staged.watched, &self.events)), Reply::None);
+        }
+        let Phase::After(queue) = &mut self.phase else {
+            unreachable!("the other phases are over")
+        };
+        queue.fire(&reply, &staged.watched, &self.events)
+    }
+
+    /// Runs an operation, or completes it with the reply that it has waited for. Returns the target of a jump.
+    fn operate(&mut self, op: &Op, reply: Reply, cx: &mut Context<'_>) -> Step<Option<usize>> {
+        match op {
+            Op::Run { part, into, counts } => {
+                let rows = self.rows_of(part, reply, cx)?;
+                self.count += if *counts { rows.count } else { 0 };
+                self.buffers[*into].append(rows);
+            }
+            Op::Compute { part, first } => {
+                let row = self.rows_of(part, reply, cx)?.pop();
+                self.store(
+                    *first,
+                    row.ok_or_else(|| Error::internal("an expression has no value"))?,
+                );
+            }
+            Op::Call { callee, arguments, into } => {
+                let Reply::Rows(rows, _) = reply else {
+                    let (callee, arguments) = (Arc::clone(callee), self.values(arguments));
+                    return Err(Stop::Call(Box::new(Invocation {
+                        callee,
+                        arguments,
+                        trigger: None,
+                    })));
+                };
+                self.buffers[*into].append(rows);
+            }
+            Op::Reduce { from, how, slot } => {
+                self.slots[usize::from(*slot)] = reduced(&self.buffers[*from], how)?;
+                self.buffers[*from].clear();
+            }
+            Op::Clear(buffer) => self.buffers[*buffer].clear(),
+            Op::Pad { buffer, width } if self.buffers[*buffer].is_empty() => {
+                self.buffers[*buffer].push(vec![Datum::Null; *width]);
+            }
+            Op::Pad { .. } => {}
+            Op::Next { from, first, to } => match self.buffers[*from].pop() {
+                Some(row) => self.store(*first, row),
+                None => return Ok(Some(*to)),
+            },
+            Op::Jump { when, to } => return Ok(self.holds(when).then_some(*to)),
+            Op::Before { watched, old, new, to } => {
+                let staged = Arc::clone(&self.staged);
+                let is_kept = self.fire_before(&staged.watched[*watched], (*old, *new), reply)?;
+                self.row_triggers = RowTriggers::default();
+                return Ok((!is_kept).then_some(*to));
+            }
+            Op::Verify { table, old, event } => self.verify(table, *old, *event)?,
+        }
+        Ok(None)
+    }
+
+    fn values(&self, slots: &[Slot]) -> Vec<Datum> {
+        slots.iter().map(|slot| self.slots[usize::from(*slot)].clone()).collect()
+    }
+
+    fn store(&mut self, first: Slot, row: Vec<Datum>) {
+        self.slots[usize::from(first)..]
+            .iter_mut()
+            .zip(row)
+            .for_each(|(slot, value)| *slot = value);
+    }
+
+    /// The rows of a part: those of the reply, or else computed here if that is possible.
+    fn rows_of(&mut self, part: &Part, reply: Reply, cx: &mut Context<'_>) -> Step<Rows> {
+        if let Reply::Rows(rows, events) = reply {
+            if part.statement.is_write() {
+                self.last_write = (rows.count, self.events.len());
+                self.event_bytes += events.iter().map(RowEvent::size_bytes).sum::<usize>();
+                self.events.extend(events);
+            }
+            return Ok(rows);
+        }
+        let (parameters, mut row) = (self.values(&part.inputs), Vec::new());
+        if part.is_inline
+            && let Some(is_found) =
+                cx.evaluate(&part.statement, &parameters, &mut |value| row.push(value))?
+        {
+            return Ok(if is_found { Rows::of(row) } else { Rows::default() });
+        }
+        Err(Stop::Run(Arc::clone(&part.statement), parameters, usize::MAX))
+    }
+
+    fn holds(&mut self, when: &When) -> bool {
+        let value = |slot: &Slot| &self.slots[usize::from(*slot)];
+        match when {
+            When::Always => true,
+            When::Is(slot, truth) => value(slot).as_bool() == Some(*truth),
+            When::NotTrue(slot) => value(slot).as_bool() != Some(true),
+            When::NotNull(slot) => !value(slot).is_null(),
+            When::Wrote => self.last_write.0 > 0,
+            When::Full(buffer, slot) => value(slot).as_i64().is_some_and(|limit| {
+                usize::try_from(limit).unwrap_or(0) <= self.buffers[*buffer].len()
+            }),
+            When::Repeated(slots) => {
+                let mut key = Vec::new();
+                for slot in slots {
+                    codec::key::encode_column(value(slot), &mut key);
+                }
+                !self.seen.entry(self.at).or_default().insert(key)
+            }
+        }
+    }
+
+    /// Fires the next BEFORE ROW trigger. Once all have fired, returns whether the row is to be written.
+    fn fire_before(
+        &mut self,
+        watched: &Watched,
+        (old, new): (Option<Slot>, Option<Slot>),
+        reply: Reply,
+    ) -> Step<bool> {
+        let places =
+            |first: Slot| watched.fields.iter().map(move |it| usize::from(first + it.attnum - 1));
+        let is_tested = std::mem::take(&mut self.row_triggers.is_testing) && has_passed(&reply);
+        let was_called = matches!(reply, Reply::Rows(..)) && !is_tested;
+        if let Reply::Rows(mut rows, _) = reply
+            && std::mem::take(&mut self.row_triggers.is_running)
+        {
+            let Some(row) = rows.pop() else { return Ok(false) };
+            new.into_iter()
+                .flat_map(places)
+                .zip(row)
+                .for_each(|(at, value)| self.slots[at] = value);
+        }
+        self.row_triggers.done += usize::from(was_called);
+        let Some(firing) = watched.before_rows().nth(self.row_triggers.done) else {
+            return Ok(true);
+        };
+        let row = |first: Slot| places(first).map(|at| self.slots[at].clone()).collect();
+        let data = TriggerData::of(firing, watched, old.map(row), new.map(row));
+        let condition = firing.condition.as_ref().filter(|_| !is_tested);
+        (self.row_triggers.is_testing, self.row_triggers.is_running) =
+            (condition.is_some(), condition.is_none());
+        Err(data.call(condition.unwrap_or(&firing.callee)))
+    }
+
+    /// See `Op::Verify`.
+    fn verify(&self, table: &Table, old: Slot, event: Event) -> Result<()> {
+        let layout = layout_of(table);
+        let found = self.events[self.last_write.1..].iter().find(|it| it.table == table.oid);
+        if let Some(row) = found.and_then(|it| it.old.as_ref()) {
+            let (mut expected, mut stored) = (Vec::new(), Vec::new());
+            layout.encode(&self.slots[usize::from(old)..][..table.columns.len()], &mut expected)?;
+            layout.encode(&layout.open(row)?.values(layout.defaults())?, &mut stored)?;
+            if expected == stored {
+                return Ok(());
+            }
+        }
+        let verb = if event == Event::Delete { "deleted" } else { "updated" };
+        let message = format!(
+            "tuple to be {verb} was already modified by an operation triggered by the current command"
+        );
+        Err(Error::new(TRIGGERED_DATA_CHANGE_VIOLATION, message).with_hint(
+            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+        ))
+    }
+}
+
+fn reduced(rows: &Rows, how: &Reduction) -> Result<Datum> {
+    let values = || rows.iter().map(|row| row.first().unwrap_or(&Datum::Null));
+    let quantified = |decides: bool| match values().any(|it| it.as_bool() == Some(decides)) {
+        false if values().any(Datum::is_null) => Datum::Null,
+        is_decided => Datum::Bool(is_decided == decides),
+    };
+    Ok(match how {
+        Reduction::Packed(types) => pack_rows(types, rows.iter())?,
+        Reduction::Subquery(SubqueryKind::Exists) => Datum::Bool(!rows.is_empty()),
+        Reduction::Subquery(SubqueryKind::Any) => quantified(true),
+        Reduction::Subquery(SubqueryKind::All) => quantified(false),
+        Reduction::Subquery(SubqueryKind::Scalar) if rows.len() > 1 => {
+            let message = "more than one row returned by a subquery used as an expression";
+            return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message));
+        }
+        Reduction::Subquery(SubqueryKind::Scalar) => {
+            values().next().cloned().unwrap_or(Datum::Null)
+        }
+    })
+}

@@ -1,0 +1,201 @@
+//! The triggers that fire before and after a whole statement, in PostgreSQL's order.
+//!
+//! After a statement, the row triggers of its own tables fire in the order of the rows, and then their statement
+//! triggers. Tables that foreign keys have changed follow.
+
+use std::collections::VecDeque;
+
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::catalog::{Timing, layout_of};
+use phantom_sql::routine::staged::{Event, Firing, KeyAction, Watched};
+use phantom_types::codec::row::RowLayout;
+use phantom_types::{Datum, RowEvent, TypeId, codec, pack_rows};
+
+use crate::context::{Reply, Step, TriggerData};
+
+/// One firing of a trigger: positions in the watched changes, in their firings, and in the events.
+#[derive(Clone, Copy)]
+struct Job {
+    watched: usize,
+    firing: usize,
+    event: Option<usize>,
+}
+
+/// The triggers that are still to fire.
+#[derive(Default)]
+pub(crate) struct Queue {
+    jobs: VecDeque<Job>,
+    /// Whether the first job waits for its WHEN.
+    is_testing: bool,
+    layouts: Vec<RowLayout>,
+    /// The packed transition tables, by watched change and by whether they hold the new rows.
+    tables: Map<(usize, bool), Datum>,
+}
+
+/// Whether an event is a change of this kind.
+fn is_of(event: &RowEvent, watched: &Watched) -> bool {
+    let kind = match (&event.old, &event.new) {
+        (None, _) => Event::Insert,
+        (_, None) => Event::Delete,
+        _ => Event::Update,
+    };
+    event.table == watched.table.oid && kind == watched.event
+}
+
+/// Whether a WHEN has returned true.
+pub(crate) fn has_passed(reply: &Reply) -> bool {
+    matches!(reply, Reply::Rows(rows, _) if rows.get(0).is_some_and(|row| row[0].as_bool() == Some(true)))
+}
+
+/// Calls the next action of a foreign key that the events from `next` on report. Succeeds once there is none.
+pub(crate) fn perform_action(
+    all: &[KeyAction],
+    events: &[RowEvent],
+    (next, done): (&mut usize, &mut Set<Vec<u8>>),
+) -> Step {
+    while let Some(event) = events.get(*next).filter(|_| !all.is_empty()) {
+        *next += 1;
+        let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
+        let layout = layout_of(&action.table);
+        let columns = |row: &Vec<u8>| layout.open(row)?.values(layout.defaults());
+        let (old, new) = (
+            event.old.as_ref().map(columns).transpose()?,
+            event.new.as_ref().map(columns).transpose()?,
+        );
+        let mut referenced = action.key.to_be_bytes().to_vec();
+        for (row, attnum) in
+            old.iter().flat_map(|row| action.columns.iter().map(move |it| (row, it)))
+        {
+            codec::key::encode_column(&row[usize::from(*attnum) - 1], &mut referenced);
+        }
+        if done.insert(referenced) {
+            let fields = |row: Vec<Datum>| {
+                row.into_iter()
+                    .zip(&action.table.columns)
+                    .filter(|(_, it)| !it.is_dropped)
+                    .map(|(value, _)| value)
+                    .collect()
+            };
+            let callee = if new.is_some() { &action.update } else { &action.delete };
+            let data = TriggerData {
+                variables: Vec::new(),
+                old: old.map(fields),
+                new: new.map(fields),
+                tables: Vec::new(),
+            };
+            return Err(data.call(callee));
+        }
+    }
+    Ok(())
+}
+
+impl Queue {
+    /// The BEFORE STATEMENT triggers.
+    pub fn before(all: &[Watched]) -> Self {
+        let mut queue = Self::default();
+        for (at, watched) in all.iter().enumerate().filter(|(_, it)| !it.is_cascade) {
+            queue.add((at, watched), Timing::Before, None);
+        }
+        queue
+    }
+
+    /// The AFTER triggers for these changed rows.
+    pub fn after(all: &[Watched], events: &[RowEvent]) -> Self {
+        let mut queue = Self {
+            layouts: all.iter().map(|it| layout_of(&it.table)).collect(),
+            ..Self::default()
+        };
+        for is_cascade in [false, true] {
+            let is_due = |it: &Watched| {
+                it.is_cascade == is_cascade
+                    && (!is_cascade || events.iter().any(|of| is_of(of, it)))
+            };
+            let mut due: Vec<(usize, &Watched)> =
+                all.iter().enumerate().filter(|(_, it)| is_due(it)).collect();
+            for watched in due.iter().filter(|_| is_cascade) {
+                queue.add(*watched, Timing::Before, None);
+            }
+            for (number, event) in events.iter().enumerate() {
+                for watched in due.iter().filter(|(_, it)| is_of(event, it)) {
+                    queue.add(*watched, Timing::After, Some(number));
+                }
+            }
+            // An upsert fires the triggers of UPDATE before those of INSERT.
+            due.sort_by_key(|(_, it)| it.event == Event::Insert);
+            for watched in due {
+                queue.add(watched, Timing::After, None);
+            }
+        }
+        queue
+    }
+
+    fn add(&mut self, (watched, of): (usize, &Watched), timing: Timing, event: Option<usize>) {
+        let is_due = |it: &Firing| {
+            it.trigger.timing == timing && it.trigger.is_for_each_row == event.is_some()
+        };
+        let firings = of.firings.iter().enumerate().filter(|(_, it)| is_due(it));
+        self.jobs.extend(firings.map(|(firing, _)| Job { watched, firing, event }));
+    }
+
+    /// Calls the next trigger or its WHEN. Succeeds once all have fired. `reply` is that of the last call.
+    pub fn fire(&mut self, reply: &Reply, all: &[Watched], events: &[RowEvent]) -> Step {
+        let mut is_tested = std::mem::take(&mut self.is_testing);
+        if is_tested && !has_passed(reply) {
+            self.jobs.pop_front();
+            is_tested = false;
+        }
+        let Some(job) = self.jobs.front().copied() else { return Ok(()) };
+        let (watched, event) = (&all[job.watched], job.event.map(|at| &events[at]));
+        let firing = &watched.firings[job.firing];
+        let row = |row: Option<&Vec<u8>>| {
+            row.map(|it| self.values((job.watched, watched), it)).transpose()
+        };
+        let (old, new) = (
+            row(event.and_then(|it| it.old.as_ref()))?,
+            row(event.and_then(|it| it.new.as_ref()))?,
+        );
+        let mut data = TriggerData::of(firing, watched, old, new);
+        if let Some(condition) = firing.condition.as_ref().filter(|_| !is_tested) {
+            self.is_testing = true;
+            return Err(data.call(condition));
+        }
+        self.jobs.pop_front();
+        for (name, is_new) in
+            [(&firing.trigger.old_table, false), (&firing.trigger.new_table, true)]
+        {
+            if let Some(name) = name {
+                let rows = self.transition_table((job.watched, watched), is_new, events)?;
+                data.tables.push((name.clone(), watched.fields.clone(), rows));
+            }
+        }
+        Err(data.call(&firing.callee))
+    }
+
+    /// The fields of an encoded row.
+    fn values(&self, (at, watched): (usize, &Watched), row: &[u8]) -> Result<Vec<Datum>> {
+        let layout =
+            self.layouts.get(at).ok_or_else(|| Error::internal("a row before its statement"))?;
+        let mut columns = layout.open(row)?.values(layout.defaults())?;
+        let field =
+            |attnum: u16| std::mem::replace(&mut columns[usize::from(attnum) - 1], Datum::Null);
+        Ok(watched.fields.iter().map(|it| it.attnum).map(field).collect())
+    }
+
+    fn transition_table(
+        &mut self,
+        (at, watched): (usize, &Watched),
+        is_new: bool,
+        events: &[RowEvent],
+    ) -> Result<Datum> {
+        if let Some(rows) = self.tables.get(&(at, is_new)) {
+            return Ok(rows.clone());
+        }
+        let own = events.iter().filter(|event| is_of(event, watched));
+        let rows = own.filter_map(|it| if is_new { it.new.as_ref() } else { it.old.as_ref() });
+        let rows = rows.map(|row| self.values((at, watched), row)).collect::<Result<Vec<_>>>()?;
+        let types: Vec<TypeId> = watched.fields.iter().map(|it| it.ty).collect();
+        let packed = pack_rows(&types, rows.iter().map(Vec::as_slice))?;
+        self.tables.insert((at, is_new), packed.clone());
+        Ok(packed)
+    }
+}

@@ -1,0 +1,85 @@
+//! The settings of a running routine: SECURITY DEFINER and `SET` clauses, and the role for triggers.
+
+use phantom_base::{Error, Result, sqlstate};
+
+use super::Settings;
+
+/// The name of the setting that chooses which triggers fire.
+pub(super) const REPLICATION_ROLE: &str = "session_replication_role";
+
+/// The values to restore when a routine ends.
+#[derive(Clone, Debug, Default)]
+pub struct Replaced {
+    values: Vec<(String, Option<String>)>,
+    is_definer: bool,
+}
+
+impl Settings {
+    /// Switches to the role of a routine's `definer`, and applies its `SET` clauses.
+    ///
+    /// # Errors
+    /// As `set`. The settings are then unchanged.
+    pub fn enter_routine(
+        &mut self,
+        definer: Option<&str>,
+        clauses: &[(String, String)],
+    ) -> Result<Replaced> {
+        // The values that outlast the transaction must not include these.
+        if self.lasting.is_none() {
+            self.lasting = Some(self.values.clone());
+        }
+        let mut replaced = Replaced { values: Vec::new(), is_definer: definer.is_some() };
+        if let Some(role) = definer {
+            let before = self.values.insert("role".to_owned(), role.to_owned());
+            replaced.values.push(("role".to_owned(), before));
+            self.definers += 1;
+            self.read_path();
+        }
+        for (name, value) in clauses {
+            let lower = name.to_ascii_lowercase();
+            let before = self.values.get(&lower).cloned();
+            if let Err(error) = self.set_local(name, Some(value)) {
+                self.leave_routine(replaced);
+                return Err(error);
+            }
+            // A custom setting stays known once it was set.
+            replaced.values.push((lower, before.or_else(|| name.contains('.').then(String::new))));
+        }
+        Ok(replaced)
+    }
+
+    /// Restores what `enter_routine` has replaced.
+    pub fn leave_routine(&mut self, replaced: Replaced) {
+        self.definers -= u32::from(replaced.is_definer);
+        for (name, value) in replaced.values.into_iter().rev() {
+            match value {
+                Some(value) => self.values.insert(name, value),
+                None => self.values.remove(&name),
+            };
+        }
+        self.read_again();
+    }
+
+    /// Whether `session_replication_role` is `replica`. Ordinary triggers then do not fire.
+    pub fn is_replica(&self) -> bool {
+        self.values.get(REPLICATION_ROLE).is_some_and(|role| role == "replica")
+    }
+
+    /// Refuses a change of the role inside a SECURITY DEFINER routine.
+    pub(super) fn check_not_in_definer(&self, name: &str) -> Result<()> {
+        if self.definers == 0 {
+            return Ok(());
+        }
+        let message = format!("cannot set parameter \"{name}\" within security-definer function");
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+    }
+
+    /// Refuses a role other than a superuser that would switch triggers off.
+    pub(super) fn check_may_set_replication_role(&self, value: &str) -> Result<()> {
+        if value == "origin" || self.values.get("is_superuser").is_some_and(|it| it == "on") {
+            return Ok(());
+        }
+        let message = format!("permission denied to set parameter \"{REPLICATION_ROLE}\"");
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+    }
+}

@@ -1,0 +1,91 @@
+//! The last phase of binding: turns a bound statement into a prepared one, with all that it depends on.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result};
+use phantom_query::bound::{Query, depth};
+
+use super::expr::{collation, fold};
+use super::scope::Range;
+use super::{Binder, Bound, BoundStatement, names, temporary};
+use crate::needs;
+use crate::schema::SchemaChange;
+use crate::simplify::{forget_unnamed, simplify};
+use crate::statement::{Body, Planned, Prepared};
+
+impl Binder<'_> {
+    /// Completes a statement. Also returns its range table.
+    pub(super) fn finish(
+        mut self,
+        (body, columns): BoundStatement,
+    ) -> Result<(Prepared, Map<u16, Range>)> {
+        let context = self.context;
+        if let Bound::Query(query) = &body {
+            self.check_parameters(query)?;
+        }
+        let parameters = self.finish_parameters()?;
+        let (mut plan_error, mut needs) = (None, Vec::new());
+        let body = match body {
+            Bound::Query(mut query) => {
+                query.parameters.clone_from(&parameters);
+                collation::strip(&mut query);
+                forget_unnamed(&mut query);
+                needs = needs::of(&query, std::mem::take(&mut self.seen), context.catalog);
+                let body;
+                (body, plan_error) = self.query_body(*query)?;
+                // Inlined triggers may call functions.
+                needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
+                body
+            }
+            Bound::Other(body) => self.with_truncate_triggers(*body),
+        };
+        if let Body::Lock(lock) = &body {
+            needs = lock.needs();
+        }
+        names::refuse_system_writes(&body)?;
+        temporary::refuse_others(&body, context)?;
+        temporary::refuse_defaults(&body, &self.named, context)?;
+        let own = context.settings.temporary_schema();
+        let is_own = |change: &SchemaChange| change.names().iter().any(|(it, _)| **it == **own);
+        let of_session = matches!(&body, Body::Schema(change) if is_own(change));
+        if matches!(body, Body::Schema(_)) {
+            // The new relation's columns derive from the tables that were read, so it depends on them.
+            let read = self.relations.iter().map(|relation| relation.table);
+            self.rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
+        }
+        let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
+        let follows_catalog = self.lists_sequences || self.routines.is_used && is_query;
+        let prepared = Prepared {
+            is_single_use: self.is_single_use || of_session,
+            search_path: Arc::clone(context.settings.names_rest_on()),
+            looked_for: self.looked_for.take(),
+            named: self.named,
+            rests_on: self.rests_on,
+            types: self.types,
+            needs,
+            plan_error,
+            cluster_call: self.cluster_call,
+            catalog_version: follows_catalog.then(|| context.catalog.version()),
+            ..Prepared::new(self.text, body, parameters, columns)
+        };
+        let prepared = match self.declared {
+            Some(declared) => prepared.declared(declared),
+            None => prepared,
+        };
+        Ok((prepared, self.ranges))
+    }
+
+    /// Makes a query without calls of routines ready to run. Also returns the error of constant folding.
+    pub(super) fn planned(&mut self, mut query: Query) -> Result<(Planned, Option<Error>)> {
+        let plan_error = fold::fold_query(&mut query, self.context.eval).err();
+        simplify(&mut query);
+        depth::bound(&mut query)?;
+        query.indexes = self.index_formulas(&query.relations)?;
+        query.dependents = self.dependents(&query)?;
+        let tables = query.relations.iter().map(|relation| {
+            let table = self.context.catalog.table_by_oid(relation.table);
+            table.cloned().expect("the binder found it in this snapshot")
+        });
+        let tables = tables.collect();
+        Ok((Planned::new(query, tables), plan_error))
+    }
+}

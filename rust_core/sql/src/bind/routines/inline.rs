@@ -1,0 +1,366 @@
+//! Turns simple routines into expressions, so that they run wherever the query does.
+//!
+//! - A body in SQL that is one SELECT becomes its expression, or a scalar subquery.
+//! - A body in PL/pgSQL that only assigns, branches and returns is run symbolically. Each branch becomes a CASE.
+//!
+//! A value that is volatile must be computed once, so a body that reads one is not inlined. Nor is a body that
+//! fails to bind: the session then runs it, and reports the error only if it is reached.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, SubLinkType, a_const::Val};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::{Routine, Volatility};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use super::nested::only_value;
+use super::rows::RowValue;
+use super::stage::has_call;
+use super::variables::{Held, Variables, is_true};
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::{fold, is_null_test};
+use crate::bind::{Binder, inner};
+use crate::parse;
+use crate::routine::program::{Op, Query, Sql, Target};
+use crate::routine::{Callee, Loaded, Shape};
+use crate::statement::internal_requests::is_internal_request;
+use crate::statement::is_asked;
+
+/// The limits on one body: its length in bytes, the instructions on all its paths, and the nodes of an expression.
+const SOURCE_BYTES_MAX: usize = 4 << 10;
+const INSTRUCTIONS_MAX: usize = 128;
+const NODES_MAX: usize = 1_000;
+
+/// The reason to give up. Nobody sees it.
+fn too_complex() -> Error {
+    Error::unsupported("inlining this routine")
+}
+
+/// The value of a SELECT that has only that.
+pub(super) fn expression_of(select: &str) -> Result<Node> {
+    match parse::parse(select)?.as_slice() {
+        [parse::Statement { node: Node::SelectStmt(select), .. }] => {
+            only_value(select).cloned().ok_or_else(too_complex)
+        }
+        _ => Err(too_complex()),
+    }
+}
+
+/// Whether an expression can be evaluated any number of times, or not at all.
+pub(super) fn is_repeatable(expr: &Expr) -> bool {
+    !expr.draws() && !expr.has_subquery()
+}
+
+/// Whether an expression has a call that the session answers once before a statement, and whose answer may differ
+/// from row to row or inside a trigger.
+pub(super) fn needs_session(expr: &Expr) -> bool {
+    const CURRENT_SETTING: [u32; 2] = [2077, 3294];
+    expr.any(&mut |it| {
+        let is_setting =
+            matches!(&it.kind, ExprKind::Call(oid, _) if CURRENT_SETTING.contains(oid));
+        is_internal_request(it) || is_asked(it) && (!is_setting || it.reads_columns())
+    })
+}
+
+impl Binder<'_> {
+    /// The value of a call as an expression, if the callee is simple enough. With `has_its_path`, the
+    /// binder has applied its SET clauses.
+    pub(super) fn inlined(
+        &mut self,
+        callee: &Arc<Callee>,
+        arguments: &[Expr],
+        has_its_path: bool,
+    ) -> Option<Expr> {
+        let routine =
+            Arc::clone(callee.routine().filter(|it| has_its_path || it.settings.is_empty())?);
+        let is_scalar = |shape: &Shape| matches!(shape, Shape::Scalar(..));
+        let is_small = |it: &Expr| is_repeatable(it) && it.size() <= NODES_MAX;
+        let ty = callee.columns.first()?.ty;
+        if !callee.parameters.iter().all(is_scalar)
+            || !arguments.iter().all(is_small)
+            || ty == TypeId::VOID
+        {
+            return None;
+        }
+        let is_aggregated = arguments
+            .iter()
+            .any(|it| it.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))));
+        let is_restricted = self.is_kept()
+            || self.is_default()
+            || matches!(self.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
+        let may_read =
+            routine.volatility != Volatility::Volatile && !is_aggregated && !is_restricted;
+        let value = self.try_inlining(callee, |binder, loaded| {
+            let mut body = Symbolic::new(loaded);
+            for (slot, argument) in loaded.inputs.iter().zip(arguments) {
+                body.values[*slot] = Held::Scalar(argument.clone());
+            }
+            let value = if loaded.is_sql {
+                binder.sql_body(&body, ty)?
+            } else {
+                body.run(binder, 0)?.remove(0)
+            };
+            let is_allowed =
+                !has_call(&value) && !needs_session(&value) && (may_read || !value.has_subquery());
+            is_allowed.then_some(value).ok_or_else(too_complex)
+        })?;
+        Some(strict(&routine, arguments, value))
+    }
+
+    /// Loads a callee and runs `inline` on it, if the limits allow that. A failure leaves no trace.
+    pub(super) fn try_inlining<T>(
+        &mut self,
+        callee: &Arc<Callee>,
+        inline: impl FnOnce(&mut Self, &Loaded) -> Result<T>,
+    ) -> Option<T> {
+        let routine = callee.routine()?;
+        let routines = &mut self.routines;
+        let is_plain = !routine.is_security_definer;
+        let fits = routine.source.len() <= SOURCE_BYTES_MAX
+            && routines.may_enter(routine.oid)
+            && parse::check_depth_of([self.text, &routine.source].into_iter()).is_ok();
+        if !is_plain || !fits {
+            return None;
+        }
+        routines.inlining.push(routine.oid);
+        routines.inlined += 1;
+        let before = (self.relations.len(), self.seen.views.len(), self.copied, self.is_single_use);
+        let needed = self.seen.routines.clone();
+        let inlined = self.load(callee, None).and_then(|loaded| inline(self, &loaded)).ok();
+        self.routines.inlining.pop();
+        if inlined.is_none() {
+            self.relations.truncate(before.0);
+            self.seen.owners.retain(|relation, _| usize::from(*relation) < before.0);
+            self.seen.views.truncate(before.1);
+            self.seen.routines = needed;
+            (self.copied, self.is_single_use) = (before.2, before.3);
+        }
+        inlined
+    }
+
+    /// The value of a body in SQL that is one SELECT of one column.
+    fn sql_body(&mut self, body: &Symbolic<'_>, ty: TypeId) -> Result<Expr> {
+        let [first, _] = body.loaded.program.code.as_slice() else { return Err(too_complex()) };
+        let Op::ReturnQuery { query: Query::Static { sql } } = &first.op else {
+            return Err(too_complex());
+        };
+        let Some(Node::SelectStmt(mut select)) = parse::parse(&sql.text)?.pop().map(|it| it.node)
+        else {
+            return Err(too_complex());
+        };
+        let value = if let Some(value) = only_value(&select) {
+            value.clone()
+        } else {
+            // The function returns the first row.
+            let one = protobuf::AConst {
+                val: Some(Val::Ival(protobuf::Integer { ival: 1 })),
+                ..Default::default()
+            };
+            let is_one = |it: &Node| matches!(it, Node::AConst(it) if it.val == one.val);
+            if !select.locking_clause.is_empty()
+                || !inner(select.limit_count.as_deref()).is_none_or(is_one)
+            {
+                return Err(too_complex());
+            }
+            select.limit_count = Some(Box::new(protobuf::Node { node: Some(Node::AConst(one)) }));
+            select.limit_option = protobuf::LimitOption::Count.into();
+            Node::SubLink(Box::new(protobuf::SubLink {
+                sub_link_type: SubLinkType::ExprSublink.into(),
+                subselect: Some(Box::new(protobuf::Node { node: Some(Node::SelectStmt(select)) })),
+                ..Default::default()
+            }))
+        };
+        let value = self.isolated(Some(body.variables(sql)), |binder| binder.expr(&value))?;
+        let value = self.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)?;
+        // The result of a function has no modifier, and is no reference to a column.
+        Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })
+    }
+}
+
+/// Makes the value of a STRICT function NULL if an argument is.
+fn strict(routine: &Routine, arguments: &[Expr], value: Expr) -> Expr {
+    if !routine.is_strict || arguments.is_empty() {
+        return value;
+    }
+    let lacks =
+        Expr::condition(ExprKind::Or(arguments.iter().cloned().map(is_null_test).collect()));
+    either(lacks, Expr::null(value.ty), value)
+}
+
+/// `CASE WHEN condition THEN yes ELSE no END`, unless both are the same.
+pub(super) fn either(condition: Expr, yes: Expr, no: Expr) -> Expr {
+    if yes == no {
+        return yes;
+    }
+    let ty = yes.ty;
+    let kind = ExprKind::Case { whens: vec![(condition, yes)], otherwise: Some(Box::new(no)) };
+    Expr { kind, ty, typmod: NO_TYPMOD }
+}
+
+/// A body in PL/pgSQL whose variables hold expressions.
+#[derive(Clone)]
+pub(super) struct Symbolic<'l> {
+    loaded: &'l Loaded,
+    /// The value of each slot.
+    pub values: Vec<Held>,
+    /// The instructions that all paths together may still run.
+    budget: std::rc::Rc<std::cell::Cell<usize>>,
+}
+
+/// Stands for a value that must not be read again.
+const SPENT: ExprKind = ExprKind::Previous;
+
+impl<'l> Symbolic<'l> {
+    /// A body whose variables are all NULL.
+    pub fn new(loaded: &'l Loaded) -> Self {
+        let null = |shape: &Option<Shape>| match shape {
+            Some(Shape::Scalar(ty, _)) => Held::Scalar(Expr::null(*ty)),
+            Some(Shape::Row(fields)) => Held::Row(RowValue::null(fields)),
+            _ => Held::Unassigned,
+        };
+        let mut values: Vec<Held> = loaded.declared.iter().map(null).collect();
+        if let Some(found) = loaded.program.special("found") {
+            values[found] = Held::Scalar(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+        }
+        Self { loaded, values, budget: std::rc::Rc::new(INSTRUCTIONS_MAX.into()) }
+    }
+
+    fn variables(&self, sql: &Sql) -> Variables {
+        let readable = |value: &Expr| {
+            if is_repeatable(value) {
+                value.clone()
+            } else {
+                Expr { kind: SPENT, ty: value.ty, typmod: value.typmod }
+            }
+        };
+        let held = |held: &Held| match held {
+            Held::Scalar(value) => Held::Scalar(readable(value)),
+            Held::Row(row) => Held::Row(RowValue {
+                presence: row.presence.clone(),
+                values: row
+                    .values
+                    .iter()
+                    .map(|(name, value)| (name.clone(), readable(value)))
+                    .collect(),
+            }),
+            Held::Unassigned => Held::Unassigned,
+        };
+        let (program, values) = (&self.loaded.program, self.values.iter().map(held).collect());
+        Variables::new(
+            &program.visible(sql.scope),
+            values,
+            self.loaded.positional,
+            program.conflict,
+        )
+    }
+
+    /// Binds an expression, and converts it to a type unless `wanted` is `None`.
+    fn value(
+        &self,
+        binder: &mut Binder<'_>,
+        sql: &Sql,
+        wanted: Option<(TypeId, i32)>,
+    ) -> Result<Expr> {
+        let node = &expression_of(&format!("SELECT {}", sql.text))?;
+        let value = binder.isolated(Some(self.variables(sql)), |binder| binder.expr(node))?;
+        let value = match wanted {
+            Some((ty, typmod)) => binder.assigned_value(value, ty, typmod)?,
+            None => binder.settle(value, -1)?,
+        };
+        let is_unfit = value.any(&mut |it| it.kind == SPENT)
+            || value.has_subquery()
+            || has_call(&value)
+            || needs_session(&value);
+        (!is_unfit && value.size() <= NODES_MAX).then_some(value).ok_or_else(too_complex)
+    }
+
+    fn assign(
+        &mut self,
+        binder: &mut Binder<'_>,
+        target: &Target,
+        sql: Option<&Sql>,
+    ) -> Result<()> {
+        let Target { slot, field, subscripts } = target;
+        let (wanted, at) = match (&self.loaded.declared[*slot], field) {
+            (Some(Shape::Scalar(ty, typmod)), None) => (Some((*ty, *typmod)), None),
+            (Some(Shape::Row(fields)), Some(name)) => {
+                let at = fields.iter().position(|it| it.name == *name).ok_or_else(too_complex)?;
+                (Some((fields[at].ty, fields[at].typmod)), Some(at))
+            }
+            (None, None) if sql.is_some() => (None, None),
+            _ => return Err(too_complex()),
+        };
+        let value = match (sql, wanted) {
+            (Some(sql), _) => self.value(binder, sql, wanted)?,
+            (None, wanted) => Expr::null(wanted.ok_or_else(too_complex)?.0),
+        };
+        // A volatile value that is only kept in a variable would never be computed.
+        let is_kept = at.is_some() && Some(*slot) == self.loaded.program.special("new");
+        if !subscripts.is_empty()
+            || self.loaded.program.variables[*slot].not_null
+            || value.draws() && !is_kept
+        {
+            return Err(too_complex());
+        }
+        match (&mut self.values[*slot], at) {
+            (Held::Row(row), Some(at)) if row.is_present() => row.values[at].1 = value,
+            (held, None) => *held = Held::Scalar(value),
+            _ => return Err(too_complex()),
+        }
+        Ok(())
+    }
+
+    /// The value that RETURN gives, or the fields of a trigger's row.
+    fn returned(&self, binder: &mut Binder<'_>, sql: &Sql) -> Result<Vec<Expr>> {
+        let callee = &self.loaded.callee;
+        if let ([column], false) = (&*callee.columns, callee.is_row) {
+            return Ok(vec![self.value(binder, sql, Some((column.ty, NO_TYPMOD)))?]);
+        }
+        let name = sql.text.trim().to_ascii_lowercase();
+        let slot = self.loaded.program.visible(sql.scope).into_iter().find(|(it, _)| *it == name);
+        let is_special = |slot: &usize| Some(*slot) == self.loaded.program.special(&name);
+        match slot.and_then(|(_, slot)| slot).filter(is_special).map(|slot| &self.values[slot]) {
+            Some(Held::Row(row)) if row.is_present() => {
+                Ok(row.values.iter().map(|(_, it)| it.clone()).collect())
+            }
+            _ => Err(too_complex()),
+        }
+    }
+
+    /// Runs the body from an instruction on, and returns its result.
+    pub fn run(mut self, binder: &mut Binder<'_>, mut at: usize) -> Result<Vec<Expr>> {
+        loop {
+            self.budget.set(self.budget.get().checked_sub(1).ok_or_else(too_complex)?);
+            let instruction = self.loaded.program.code.get(at).ok_or_else(too_complex)?;
+            at += 1;
+            match &instruction.op {
+                Op::Init { slot, value } => {
+                    let target = Target { slot: *slot, field: None, subscripts: Vec::new() };
+                    self.assign(binder, &target, value.as_ref())?;
+                }
+                Op::Assign { target, value } => self.assign(binder, target, Some(value))?,
+                Op::Jump { to } if *to >= at => at = *to,
+                Op::Return { value: Some(value) } => return self.returned(binder, value),
+                Op::Branch { condition, when, to } if *to >= at => {
+                    let mut condition =
+                        self.value(binder, condition, Some((TypeId::BOOL, NO_TYPMOD)))?;
+                    binder.assign_each([&mut condition])?;
+                    fold::fold(&mut condition, binder.context.eval)?;
+                    let (yes, no) = if *when { (*to, at) } else { (at, *to) };
+                    if matches!(condition.kind, ExprKind::Const(_)) {
+                        at = if is_true(&condition) { yes } else { no };
+                        continue;
+                    }
+                    if condition.draws() {
+                        return Err(too_complex());
+                    }
+                    let both =
+                        self.clone().run(binder, yes)?.into_iter().zip(self.run(binder, no)?);
+                    return Ok(both.map(|(yes, no)| either(condition.clone(), yes, no)).collect());
+                }
+                _ => return Err(too_complex()),
+            }
+        }
+    }
+}

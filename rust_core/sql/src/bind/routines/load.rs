@@ -1,0 +1,216 @@
+//! Loads a routine: finds its program, and resolves the declared types of its variables.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, TypeName};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{Language, Mode, Routine, Table};
+use phantom_types::TypeId;
+
+use crate::bind::ddl::check::parsed;
+use crate::bind::names::qualified;
+use crate::bind::{Binder, strings_of};
+use crate::parse;
+use crate::routine::program::{Conflict, Instruction, Kind, Op, Program, Query, Variable};
+use crate::routine::{Callee, Code, Loaded, Shape, fields_of, no_field};
+
+/// The program of a body in SQL: it runs each statement, and returns the rows of the last.
+fn program_of_sql(routine: &Routine, callee: &Callee) -> Result<Program> {
+    let mut program = Program::default();
+    program.conflict = Conflict::UseColumn;
+    program.add_name(&routine.name, None);
+    for parameter in routine.inputs() {
+        program.declare(parameter.name.as_deref().unwrap_or_default(), Kind::Parameter);
+    }
+    let is_void = !callee.is_row && callee.columns.iter().all(|it| it.ty == TypeId::VOID);
+    let statements = parse::parse(&routine.source).map_err(|error| error.with_position(0))?;
+    for (line, statement) in (1..).zip(&statements) {
+        let sql = program.sql(&routine.source[statement.start..][..statement.length]);
+        let query = Query::Static { sql };
+        let op = if line as usize == statements.len() && !is_void {
+            Op::ReturnQuery { query }
+        } else {
+            discarding(query)
+        };
+        program.code.push(Instruction { line, what: String::new(), op });
+    }
+    program.code.push(Instruction { line: 0, what: String::new(), op: Op::Return { value: None } });
+    Ok(program)
+}
+
+/// The program of a trigger's WHEN, or of a foreign key's action. Both read `old` and `new`.
+fn program_over_rows(text: &str, is_condition: bool) -> Program {
+    let mut program = Program::default();
+    program.declare("new", Kind::Special);
+    program.declare("old", Kind::Special);
+    let sql = program.sql(text);
+    let ops = if is_condition {
+        vec![Op::Return { value: Some(sql) }]
+    } else {
+        vec![discarding(Query::Static { sql }), Op::Return { value: None }]
+    };
+    program.code.extend(ops.into_iter().map(|op| Instruction { line: 0, what: String::new(), op }));
+    program
+}
+
+/// Runs a statement, and discards its rows.
+fn discarding(query: Query) -> Op {
+    let (outputs, named_outputs) = Default::default();
+    Op::Run { query, into: None, strict: false, discards: true, outputs, named_outputs }
+}
+
+/// The stored program of a routine in PL/pgSQL.
+pub(super) fn program_of(routine: &Routine) -> Result<Program> {
+    let json = routine.program.as_deref().ok_or_else(|| {
+        let message = format!("the body of {} {} has a syntax error", routine.kind(), routine.name);
+        Error::new(sqlstate::SYNTAX_ERROR, message)
+            .with_hint("Create it again with check_function_bodies on to see the error.")
+    })?;
+    Program::decode(json)
+}
+
+impl Binder<'_> {
+    /// A routine's signature, without its schema if that is in the search path.
+    fn name_in_errors(&self, routine: &Routine) -> String {
+        let signature = routine.signature(self.context.catalog);
+        let is_visible = self.context.settings.path().iter().any(|it| **it == *routine.schema);
+        let prefix = format!("{}.", phantom_types::quoted(&routine.schema));
+        signature.strip_prefix(&prefix).filter(|_| is_visible).unwrap_or(&signature).to_owned()
+    }
+
+    /// Loads a callee. `compiled` is the program of a DO.
+    pub(super) fn load(&mut self, callee: &Arc<Callee>, compiled: Option<&str>) -> Result<Loaded> {
+        let routine = callee.routine();
+        let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
+        let (program, name) = match (&callee.code, routine) {
+            (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),
+            (_, Some(it)) => (program_of(it)?, self.name_in_errors(it)),
+            (Code::Condition(text, _), _) => (program_over_rows(text, true), String::new()),
+            (Code::Action(text, _), _) => (program_over_rows(text, false), String::new()),
+            _ => (Program::decode(compiled.unwrap_or_default())?, "inline_code_block".to_owned()),
+        };
+        // A body in SQL has no variables for its outputs.
+        let all = routine.into_iter().flat_map(|it| &it.parameters).zip(&callee.parameters);
+        let parameters: Vec<_> = all.filter(|(it, _)| !is_sql || it.mode.is_input()).collect();
+        let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
+            (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
+        };
+        let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
+        for variable in &program.variables {
+            let shape = match parameters.get(declared.len()) {
+                Some((_, shape)) => {
+                    Ok(Some((*shape).clone()).filter(|it| *it != Shape::Unassigned))
+                }
+                None => self.declared_shape(variable, &declared, callee),
+            };
+            let context = || format!("compilation of PL/pgSQL function \"{name}\"");
+            declared.push(shape.map_err(|error| error.with_position(0).with_context(context()))?);
+        }
+        if declared.len() < parameters.len() {
+            return Err(Error::internal("a routine's program lacks its parameters"));
+        }
+        Ok(Loaded {
+            callee: Arc::clone(callee),
+            inputs: slots(Mode::is_input),
+            outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
+            positional: parameters.len(),
+            program,
+            declared,
+            name,
+            is_sql,
+        })
+    }
+
+    /// The declared type of a variable; `None` if it takes the type of each value.
+    fn declared_shape(
+        &mut self,
+        variable: &Variable,
+        earlier: &[Option<Shape>],
+        callee: &Callee,
+    ) -> Result<Option<Shape>> {
+        let of_field = |shape: &Shape, record: &str, name: &str| {
+            let Shape::Row(fields) = shape else { return Err(no_field(record, name)) };
+            let found = fields.iter().find(|it| it.name == name);
+            found.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| no_field(record, name))
+        };
+        Ok(Some(match &variable.kind {
+            Kind::Parameter | Kind::Record | Kind::Inferred => return Ok(None),
+            Kind::Cursor => Shape::of(TypeId::TEXT),
+            Kind::Special => special_shape(&variable.name, callee),
+            Kind::Type { text } => self.shape_named(text)?,
+            Kind::RowType { names } => Shape::Row(fields_of(&*self.declared_table(names)?)),
+            Kind::ColumnType { names } => {
+                let (name, table) =
+                    names.split_last().ok_or_else(|| Error::internal("no column"))?;
+                let table = self.declared_table(table)?;
+                let column = table.attnum(name).and_then(|attnum| table.column(attnum));
+                column.map(|it| Shape::Scalar(it.ty, it.typmod)).ok_or_else(|| {
+                    let message = format!("invalid type name \"{}%TYPE\"", names.join("."));
+                    Error::new(sqlstate::SYNTAX_ERROR, message)
+                })?
+            }
+            Kind::VariableType { slot, field } => {
+                match (earlier.get(*slot).cloned().flatten(), field) {
+                    (Some(shape), Some(name)) => of_field(&shape, &variable.name, name)?,
+                    (shape, _) => return Ok(shape),
+                }
+            }
+        }))
+    }
+
+    /// The type that a declaration names: that of a value, or the row type of a table.
+    fn shape_named(&mut self, text: &str) -> Result<Shape> {
+        let name = match parsed(&format!("NULL::{text}"))? {
+            Node::TypeCast(cast) => cast.type_name,
+            _ => None,
+        };
+        let message = || format!("invalid type name \"{text}\"");
+        let name = name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, message()))?;
+        match (self.type_name(&name), self.table_named(&name)) {
+            (Ok((ty, _)), _) if ty.is_pseudo() || ty == TypeId::UNKNOWN => {
+                Err(Error::unsupported(format!("a variable of type {}", ty.name())))
+            }
+            (Ok((ty, typmod)), _) => Ok(Shape::Scalar(ty, typmod)),
+            (Err(_), Some(table)) => Ok(Shape::Row(fields_of(&table))),
+            (Err(error), None) => Err(error),
+        }
+    }
+
+    /// The table or view whose row type a type name means.
+    pub(super) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
+        let words = strings_of(&name.names);
+        let (schema, relation) = qualified(&words, self.database()).ok()?;
+        let is_built_in = schema.is_none() && TypeId::from_name(relation).is_some();
+        let table = self.relation(schema.unwrap_or_default(), relation);
+        table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none() && !is_built_in)
+    }
+
+    fn declared_table(&self, names: &[String]) -> Result<Arc<Table>> {
+        let word = |name: &String| protobuf::Node {
+            node: Some(Node::String(protobuf::String { sval: name.clone() })),
+        };
+        let name = TypeName { names: names.iter().map(word).collect(), ..TypeName::default() };
+        self.table_named(&name).ok_or_else(|| {
+            let message = format!("relation \"{}\" does not exist", names.join("."));
+            Error::new(sqlstate::UNDEFINED_TABLE, message)
+        })
+    }
+}
+
+/// The type of a variable that the interpreter sets.
+fn special_shape(name: &str, callee: &Callee) -> Shape {
+    Shape::of(match (name, &callee.code) {
+        (
+            "new" | "old",
+            Code::Trigger(_, table) | Code::Condition(_, table) | Code::Action(_, table),
+        ) => {
+            return Shape::Row(fields_of(table));
+        }
+        ("found", _) => TypeId::BOOL,
+        ("tg_name" | "tg_relname" | "tg_table_name" | "tg_table_schema", _) => TypeId::NAME,
+        ("tg_relid", _) => TypeId::OID,
+        ("tg_nargs", _) => TypeId::INT4,
+        ("tg_argv", _) => TypeId::TEXT_ARRAY,
+        _ => TypeId::TEXT,
+    })
+}

@@ -1,0 +1,227 @@
+//! Binds calls of routines, the statements inside routines, and writes that fire triggers.
+//!
+//! A call first becomes an ordinary `Call` with a number from `FIRST_ROUTINE_CALL` on, unless it can be inlined. Once
+//! the statement is bound, `stage` cuts it into parts without such calls.
+//!
+//! ```text
+//! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
+//! inline     bodies that become expressions             nested     the statements and expressions of a body
+//! load       programs, and the types of variables       rows       expressions whose value is a row
+//! triggers   the triggers that a write fires            stage      the plan of a statement with calls
+//! pure       bodies that the executor runs
+//! ```
+
+mod inline;
+mod load;
+pub(super) mod nested;
+pub(super) mod pure;
+mod resolve;
+mod rows;
+pub(super) mod stage;
+mod triggers;
+pub(super) mod variables;
+
+use pg_query::protobuf;
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::bound::{
+    Expr, ExprKind, FIRST_ROUTINE_CALL, Nested, Query, Rows, SetCall, Subquery, SubqueryKind,
+};
+
+use super::query::nested::Selected;
+use super::{Binder, Bound, BoundStatement, inner};
+use crate::routine::staged::{Op, RESULT, Staged, Verb};
+use crate::routine::{Callee, Code, Fields};
+use crate::statement::Body;
+pub(super) use resolve::Resolved;
+use variables::Variables;
+
+/// The state of binding one statement, as far as routines are concerned.
+#[derive(Default)]
+pub(super) struct Routines {
+    /// The callees of the calls that the session runs, by their numbers.
+    callees: Vec<Arc<Callee>>,
+    /// The OIDs of all routines that the statement calls, inlined ones too.
+    pub called: Set<u32>,
+    /// The variables that the text being bound can read.
+    variables: Option<Variables>,
+    /// The bodies being inlined, innermost last, and the count of all so far.
+    inlining: Vec<u32>,
+    inlined: usize,
+    /// For CALL: the position of each output among the arguments.
+    outputs: Option<Vec<Option<usize>>>,
+    /// Whether the statement depends on routines, so that any change of the catalog may change it.
+    pub is_used: bool,
+    /// Whether an expression is bound only to be printed, so that its calls must stay as they are.
+    is_printed: bool,
+    /// Whether it is only explained, so that triggers which the session would fire are left out.
+    pub is_explained: bool,
+}
+
+impl Routines {
+    /// The function number for a call of a callee. Equal calls get the same one, so that GROUP BY can match them.
+    fn number(&mut self, callee: Arc<Callee>) -> u32 {
+        let at =
+            self.callees.iter().position(|known| known.key == callee.key).unwrap_or_else(|| {
+                self.callees.push(callee);
+                self.callees.len() - 1
+            });
+        FIRST_ROUTINE_CALL + at as u32
+    }
+
+    /// Whether the limits allow binding a routine's body into the statement.
+    fn may_enter(&self, routine: u32) -> bool {
+        /// The limits on bodies inside each other, and in one statement.
+        const NESTED_MAX: usize = 4;
+        const BODIES_MAX: usize = 256;
+        self.inlining.len() < NESTED_MAX
+            && self.inlined < BODIES_MAX
+            && !self.inlining.contains(&routine)
+    }
+
+    /// Whether the statement calls a volatile routine.
+    fn may_write(&self) -> bool {
+        let mut routines = self.callees.iter().filter_map(|it| it.routine());
+        routines.any(|it| it.volatility == phantom_query::catalog::Volatility::Volatile)
+    }
+
+    /// The callee of a function number, unless the function is built in.
+    fn callee(&self, number: u32) -> Option<&Arc<Callee>> {
+        self.callees.get(number.checked_sub(FIRST_ROUTINE_CALL)? as usize)
+    }
+}
+
+impl Binder<'_> {
+    /// Runs `bind` for an expression that is only printed. Its calls of routines cannot run.
+    pub(super) fn for_printing<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let around = std::mem::replace(&mut self.routines.is_printed, true);
+        let bound = bind(self);
+        self.routines.is_printed = around;
+        bound
+    }
+
+    /// Binds CALL as a query of the procedure's outputs.
+    pub(super) fn call_statement(&mut self, call: &protobuf::CallStmt) -> Result<BoundStatement> {
+        let call = call.funccall.as_deref().expect("CALL has a call");
+        self.no_aggregates_in = Some("CALL arguments");
+        let (rows, columns, outputs) = self.procedure_call(call)?;
+        if rows.arguments.iter().any(Expr::has_subquery) {
+            let message = "cannot use subquery in CALL argument";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let rows = Rows::Calls { of: vec![rows], counted: false };
+        let mut selected = self.select_from(rows, columns);
+        if outputs.is_empty() {
+            selected.query.targets.clear();
+            selected.columns.clear();
+        }
+        self.routines.outputs = Some(outputs);
+        Ok(self.outermost(selected))
+    }
+
+    /// The value of a call in an expression, or of one `field` of its result. A set is joined with the query's rows.
+    pub(super) fn value_of_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+        resolved: Resolved,
+        field: Option<&str>,
+    ) -> Result<Expr> {
+        let (rows, columns, is_set, is_row) = match resolved {
+            Resolved::Value(value) if field.is_none() => return Ok(value),
+            Resolved::Rows { call, columns, is_set, is_row } if is_row == field.is_some() => {
+                (call, columns, is_set, is_row)
+            }
+            _ if field.is_none() => return Err(self.unsupported(call.location, "a row value")),
+            _ => {
+                let message = format!(
+                    "column notation .{} applied to a value that is not of a composite type",
+                    field.unwrap_or_default()
+                );
+                return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+            }
+        };
+        let at = columns
+            .iter()
+            .position(|it| !is_row || Some(it.name.as_str()) == field)
+            .ok_or_else(|| {
+                let message = format!(
+                    "could not identify column \"{}\" in record data type",
+                    field.unwrap_or_default()
+                );
+                self.error(sqlstate::UNDEFINED_COLUMN, call.location, message)
+            })?;
+        if is_set {
+            self.check_set_allowed(call)?;
+            return self.list_call(call, rows, at);
+        }
+        let mut query = self.inside(|binder| Ok(binder.select_from_call((rows, columns))))?.query;
+        query.targets = vec![query.targets.swap_remove(at)];
+        let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
+        self.next_subquery += 1;
+        let subquery = Subquery {
+            number: self.next_subquery - 1,
+            kind: SubqueryKind::Scalar,
+            nested: Nested::of(query),
+        };
+        Ok(Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod })
+    }
+
+    /// Binds `(f(..)).field`, if `f` is a routine.
+    pub(super) fn field_of_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+        field: &str,
+    ) -> Result<Option<Expr>> {
+        let resolved = self.routine_call(call, None)?;
+        resolved.map(|it| self.value_of_call(call, it, Some(field))).transpose()
+    }
+
+    /// A query of all columns that a call of a routine returns.
+    fn select_from_call(
+        &mut self,
+        (call, columns): (SetCall, Vec<super::scope::RangeColumn>),
+    ) -> Selected {
+        self.select_from(Rows::Calls { of: vec![call], counted: false }, columns)
+    }
+
+    /// Binds DO.
+    pub(super) fn do_statement(block: &protobuf::DoStmt) -> Result<BoundStatement> {
+        let option = |name: &str| {
+            let mut values = block.args.iter().filter_map(|node| match inner(Some(node))? {
+                Node::DefElem(it) if it.defname == name => super::string_of(it.arg.as_deref()?),
+                _ => None,
+            });
+            match (values.next(), values.next()) {
+                (_, Some(_)) => {
+                    Err(Error::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"))
+                }
+                (only, None) => Ok(only),
+            }
+        };
+        let source = option("as")?;
+        let source =
+            source.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "no inline code specified"))?;
+        match option("language")?.unwrap_or("plpgsql") {
+            "plpgsql" => {}
+            name @ ("sql" | "c" | "internal") => {
+                let message = format!("language \"{name}\" does not support inline code execution");
+                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            name => {
+                let message = format!("language \"{name}\" does not exist");
+                return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+            }
+        }
+        let callee = Callee::new(Code::Block(source.into()), Vec::new(), Fields::default(), true);
+        let call = Op::Call { callee: Arc::new(callee), arguments: Vec::new(), into: RESULT };
+        let staged = Staged::of(Verb::Do, vec![call]);
+        Ok((Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new()))
+    }
+}
+
+/// Calls `visit` for a query and for all queries inside it.
+fn for_all_queries(query: &mut Query, visit: &mut dyn FnMut(&mut Query)) {
+    visit(query);
+    query.for_each_query_mut(&mut |inside| for_all_queries(inside, visit));
+}

@@ -1,0 +1,596 @@
+//! Binds the whole body of a pure routine, so that the executor can run it for each row.
+//!
+//! A body is not pure if it runs a statement, sends a notice, has a row variable, or needs its session in any other
+//! way. The session then runs it instead.
+//!
+//! An IMMUTABLE routine is bound under fixed settings. Every session thus gets the same expression, which is what
+//! lets an index store its results and a query find that index.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, SqlState};
+use phantom_query::bound::{Expr, ExprKind, Pure, PureOp, depth};
+use phantom_query::catalog::{NEXTVAL, Routine, SETVAL, Volatility};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, catalog, quoted};
+
+use super::inline::{expression_of, is_repeatable, needs_session};
+use super::stage::has_call;
+use super::variables::{Held, Variables};
+use crate::bind::expr::{collation, fold, is_null_test};
+use crate::bind::{Binder, Context};
+use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
+use crate::routine::{Callee, Loaded, Shape};
+
+/// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
+const DEPTH_MAX: usize = 40;
+/// The settings that an IMMUTABLE routine is bound under.
+const FIXED_SETTINGS: [(&str, &str); 5] = [
+    ("timezone", "UTC"),
+    ("datestyle", "ISO, MDY"),
+    ("intervalstyle", "postgres"),
+    ("extra_float_digits", "1"),
+    ("bytea_output", "hex"),
+];
+/// The stable functions whose value no fixed settings pin down.
+const OF_STATEMENT: [&str; 6] =
+    ["now", "transaction_timestamp", "statement_timestamp", "age", "current_database", "version"];
+
+fn not_pure() -> Error {
+    Error::unsupported("a routine that is not pure")
+}
+
+fn depth_of(expr: &Expr) -> usize {
+    let mut deepest = 0;
+    expr.for_each_operand(&mut |operand| deepest = deepest.max(depth_of(operand)));
+    deepest + 1
+}
+
+fn variable(slot: u16, ty: TypeId) -> Expr {
+    Expr { kind: ExprKind::Param(slot), ty, typmod: NO_TYPMOD }
+}
+
+fn text(value: &str) -> Expr {
+    Expr::constant(Datum::text(value), TypeId::TEXT)
+}
+
+/// Replaces each parameter with a value.
+fn substitute(expr: &mut Expr, value: &dyn Fn(u16, TypeId) -> Expr) {
+    match expr.kind {
+        ExprKind::Param(slot) => *expr = value(slot, expr.ty),
+        _ => expr.for_each_operand_mut(&mut |operand| substitute(operand, value)),
+    }
+}
+
+/// The volatility of an expression over variables.
+fn volatility_of(expr: &Expr) -> Volatility {
+    let mut closed = expr.clone();
+    substitute(&mut closed, &|_, ty| Expr::null(ty));
+    match (closed.is_immutable(), closed.draws()) {
+        (true, _) => Volatility::Immutable,
+        (_, false) => Volatility::Stable,
+        (_, true) => Volatility::Volatile,
+    }
+}
+
+/// Whether sessions with these formats compute what the fixed settings would.
+fn is_default(format: &SessionFormat) -> bool {
+    *format
+        == SessionFormat {
+            names: format.names.clone(),
+            hnsw: format.hnsw,
+            ..SessionFormat::default()
+        }
+}
+
+/// A routine without its instructions.
+pub(super) fn empty(routine: &Routine) -> Pure {
+    Pure {
+        routine: routine.oid,
+        is_variadic: routine.inputs().any(|it| it.mode == phantom_query::catalog::Mode::Variadic),
+        volatility: routine.volatility,
+        is_strict: routine.is_strict,
+        ignores_session: false,
+        slots: 0,
+        code: Vec::new(),
+    }
+}
+
+/// The value of a call as an ordinary expression, if the body is one and its arguments can be repeated.
+pub(in crate::bind) fn unwrapped(pure: &Pure, arguments: &[Expr]) -> Option<Expr> {
+    const NODES_MAX: usize = 1_000;
+    let [PureOp::Return(value)] = pure.code.as_slice() else { return None };
+    let size = value.size() * arguments.iter().map(Expr::size).max().unwrap_or(1);
+    if pure.is_strict
+        || pure.ignores_session
+        || size > NODES_MAX
+        || !arguments.iter().all(is_repeatable)
+    {
+        return None;
+    }
+    let mut value = value.clone();
+    substitute(&mut value, &|slot, _| arguments[usize::from(slot)].clone());
+    Some(value)
+}
+
+impl Binder<'_> {
+    /// A call that the executor can run, if the routine is pure. With `is_stored`, its value must be the same in every
+    /// session.
+    pub(super) fn pure_call(
+        &mut self,
+        callee: &Arc<Callee>,
+        arguments: &[Expr],
+        is_stored: bool,
+    ) -> Option<Expr> {
+        let routine = callee.routine()?;
+        let is_immutable = routine.volatility == Volatility::Immutable;
+        let has_other_settings =
+            routine.settings.iter().any(|(name, _)| !name.eq_ignore_ascii_case("search_path"));
+        if routine.is_security_definer
+            || has_other_settings
+            || !self.routines.may_enter(routine.oid)
+        {
+            return None;
+        }
+        let mut settings = self.context.settings.clone();
+        let own_path = format!("{}, public", quoted(&routine.schema));
+        let fixed = FIXED_SETTINGS
+            .into_iter()
+            .chain([("search_path", own_path.as_str())])
+            .filter(|_| is_immutable);
+        for (name, value) in fixed
+            .chain(routine.settings.iter().map(|(name, value)| (name.as_str(), value.as_str())))
+        {
+            settings.set(name, Some(value)).ok()?;
+        }
+        let eval =
+            EvalContext { format: Arc::clone(settings.format()), ..self.context.eval.clone() };
+        let mut inner =
+            Binder::new("", &[], Context { settings: &settings, eval: &eval, ..self.context })
+                .ok()?;
+        (inner.routines.inlining, inner.routines.inlined) =
+            (self.routines.inlining.clone(), self.routines.inlined + 1);
+        let call = inner.whole_body(callee, routine, arguments);
+        self.routines.inlined = inner.routines.inlined;
+        let call = call.ok().filter(|_| !inner.asks_session && !inner.is_single_use)?;
+        let ignores_session = matches!(&call.kind, ExprKind::Pure(pure, _) if pure.ignores_session);
+        // No dependency is recorded on the routines and types that a stored call names in its body.
+        let is_closed = inner.routines.called.is_empty() && inner.named.is_empty();
+        if is_stored && !is_closed
+            || !self.is_kept() && ignores_session && !is_default(&self.context.eval.format)
+        {
+            return None;
+        }
+        self.seen.routines.append(&mut inner.seen.routines);
+        Some(call)
+    }
+
+    /// Binds a call in a binder of its own.
+    fn whole_body(
+        &mut self,
+        callee: &Arc<Callee>,
+        routine: &Routine,
+        arguments: &[Expr],
+    ) -> Result<Expr> {
+        let variables: Vec<Expr> =
+            (0..).zip(arguments).map(|(slot, it)| variable(slot, it.ty)).collect();
+        let call = |pure| Expr {
+            kind: ExprKind::Pure(Arc::new(pure), arguments.to_vec()),
+            ty: callee.columns[0].ty,
+            typmod: NO_TYPMOD,
+        };
+        if let Some(mut value) = self.inlined(callee, &variables, true)
+            && volatility_of(&value) == Volatility::Immutable
+            && !value.has_subquery()
+            && depth_of(&value) <= DEPTH_MAX
+        {
+            self.assign_each([&mut value])?;
+            collation::strip_from(&mut value);
+            let (code, slots) = (vec![PureOp::Return(value)], arguments.len() as u16);
+            return Ok(call(Pure {
+                code,
+                slots,
+                volatility: Volatility::Immutable,
+                is_strict: false,
+                ..empty(routine)
+            }));
+        }
+        self.routines.inlining.push(routine.oid);
+        let loaded = self.load(callee, None)?;
+        let mut body = Lowering::new(self, &loaded)?;
+        body.lower_all()?;
+        let Lowering { code, types, volatility, reads_clock, .. } = body;
+        let is_immutable = routine.volatility == Volatility::Immutable;
+        if is_immutable && (volatility == Volatility::Volatile || reads_clock) {
+            return Err(not_pure());
+        }
+        let pure = Pure {
+            volatility: if is_immutable { Volatility::Immutable } else { volatility },
+            ignores_session: is_immutable && volatility != Volatility::Immutable,
+            slots: u16::try_from(types.len()).map_err(|_| not_pure())?,
+            code,
+            ..empty(routine)
+        };
+        Ok(call(pure))
+    }
+}
+
+/// The hidden variables of a FOR loop.
+#[derive(Clone, Copy)]
+enum Loop {
+    /// The next value, the last value, and the step; and whether it counts down.
+    Range([u16; 3], bool),
+    /// The array, and the position of the next element.
+    Array([u16; 2]),
+}
+
+/// Translates a program into the instructions of a pure routine.
+struct Lowering<'b, 'a, 'l> {
+    binder: &'b mut Binder<'a>,
+    loaded: &'l Loaded,
+    /// The type and modifier of each variable, hidden ones last. `None` until the first assignment gives one.
+    types: Vec<Option<(TypeId, i32)>>,
+    code: Vec<PureOp>,
+    /// The instructions whose jumps still name a position in the program.
+    unresolved: Vec<usize>,
+    /// Each loop, with the slot that says whether its body has run.
+    loops: Map<usize, (Loop, u16)>,
+    /// The slot of the SQLSTATE of each block with handlers.
+    blocks: Map<usize, u16>,
+    volatility: Volatility,
+    reads_clock: bool,
+}
+
+impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
+    fn new(binder: &'b mut Binder<'a>, loaded: &'l Loaded) -> Result<Self> {
+        let of_shape = |shape: &Option<Shape>| match shape {
+            Some(Shape::Scalar(ty, typmod)) => Ok(Some((*ty, *typmod))),
+            Some(_) => Err(not_pure()),
+            None => Ok(None),
+        };
+        // The arguments fill the first slots.
+        if loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot) {
+            return Err(not_pure());
+        }
+        let types = loaded.declared.iter().map(of_shape).collect::<Result<_>>()?;
+        let (code, unresolved, loops, blocks) = Default::default();
+        Ok(Self {
+            binder,
+            loaded,
+            types,
+            code,
+            unresolved,
+            loops,
+            blocks,
+            volatility: Volatility::Immutable,
+            reads_clock: false,
+        })
+    }
+
+    fn lower_all(&mut self) -> Result<()> {
+        self.set_found(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+        let mut starts = Vec::new();
+        for instruction in &self.loaded.program.code {
+            starts.push(self.code.len() as u32);
+            self.lower(&instruction.op)?;
+        }
+        for at in std::mem::take(&mut self.unresolved) {
+            match &mut self.code[at] {
+                PureOp::Branch { to, .. } | PureOp::Element { to, .. } => {
+                    *to = starts[*to as usize];
+                }
+                PureOp::Try { handlers, .. } => {
+                    for (_, to) in handlers {
+                        *to = starts[*to as usize];
+                    }
+                }
+                _ => unreachable!("only these instructions jump"),
+            }
+        }
+        Ok(())
+    }
+
+    fn lower(&mut self, op: &Op) -> Result<()> {
+        let result = (self.loaded.callee.columns[0].ty, NO_TYPMOD);
+        match op {
+            Op::Init { slot, value: None } => {
+                let (ty, _) = self.types[*slot].ok_or_else(not_pure)?;
+                self.code.push(PureOp::Set { slot: *slot as u16, value: Expr::null(ty) });
+            }
+            Op::Init { slot, value: Some(value) } => {
+                let value = self.bind(value)?;
+                self.assign(*slot, value)?;
+            }
+            Op::Assign { target, value } => {
+                let value = self.bind(value)?;
+                self.assign(plain(target)?, value)?;
+            }
+            Op::Jump { to } => self.branch(Expr::null(TypeId::BOOL), false, *to),
+            Op::Branch { condition, when, to } => {
+                let condition = self.value(condition, (TypeId::BOOL, NO_TYPMOD))?;
+                self.branch(condition, *when, *to);
+            }
+            Op::LoopStart { number, over } => self.start_loop(*number, over)?,
+            Op::LoopNext { number, targets, exit } => self.advance_loop(*number, targets, *exit)?,
+            Op::LoopEnd { number } => {
+                let (_, has_run) = self.loops.get(number).ok_or_else(not_pure)?;
+                self.set_found(variable(*has_run, TypeId::BOOL));
+            }
+            Op::Return { value: Some(value) } => {
+                let value = self.value(value, result)?;
+                self.code.push(PureOp::Return(value));
+            }
+            Op::Return { value: None } => {
+                let value =
+                    self.loaded.outputs.first().map(|slot| variable(*slot as u16, result.0));
+                self.code.push(PureOp::Return(value.unwrap_or_else(|| Expr::null(result.0))));
+            }
+            Op::ReturnQuery { query: Query::Static { sql } } if self.loaded.is_sql => {
+                let value = self.bind_text(&sql.text, sql)?;
+                let value = self.converted(value, result)?;
+                self.code.push(PureOp::Return(value));
+            }
+            Op::NoReturn => {
+                self.fail(*b"2F005", text("control reached end of function without RETURN"));
+            }
+            Op::Raise(raise) => self.raise(raise)?,
+            Op::Reraise { error: Some(number) } => {
+                self.code.push(PureOp::Reraise(*self.blocks.get(number).ok_or_else(not_pure)?));
+            }
+            Op::Try { error, sqlstate, sqlerrm, handlers } => {
+                let each = handlers
+                    .iter()
+                    .flat_map(|it| it.conditions.iter().map(|of| (of.clone(), it.to as u32)));
+                self.blocks.insert(*error, *sqlstate as u16);
+                self.unresolved.push(self.code.len());
+                self.code.push(PureOp::Try {
+                    sqlstate: *sqlstate as u16,
+                    sqlerrm: *sqlerrm as u16,
+                    handlers: each.collect(),
+                });
+            }
+            Op::EndTry => self.code.push(PureOp::EndTry),
+            _ => return Err(not_pure()),
+        }
+        Ok(())
+    }
+
+    fn bind(&mut self, sql: &Sql) -> Result<Expr> {
+        self.bind_text(&format!("SELECT {}", sql.text), sql)
+    }
+
+    /// Binds a SELECT of one value, in the scope of `sql`.
+    fn bind_text(&mut self, select: &str, sql: &Sql) -> Result<Expr> {
+        let held = |(slot, shape): (u16, &Option<(TypeId, i32)>)| {
+            shape.map_or(Held::Unassigned, |(ty, typmod)| {
+                Held::Scalar(Expr { typmod, ..variable(slot, ty) })
+            })
+        };
+        let (program, values) = (&self.loaded.program, (0..).zip(&self.types).map(held).collect());
+        let variables = Variables::new(
+            &program.visible(sql.scope),
+            values,
+            self.loaded.positional,
+            program.conflict,
+        );
+        let node = expression_of(select)?;
+        self.binder.isolated(Some(variables), |binder| binder.expr(&node))
+    }
+
+    fn value(&mut self, sql: &Sql, wanted: (TypeId, i32)) -> Result<Expr> {
+        let value = self.bind(sql)?;
+        self.converted(value, wanted)
+    }
+
+    /// Converts a value, checks that it is pure, and makes it ready to run.
+    fn converted(&mut self, value: Expr, (ty, typmod): (TypeId, i32)) -> Result<Expr> {
+        let value = self.binder.settle(value, -1)?;
+        let mut value = self.binder.assigned_value(value, ty, typmod)?;
+        let name = |it: &Expr| match it.kind {
+            ExprKind::Call(oid, _) => catalog::procedure(oid).map_or("", |it| it.name),
+            _ => "",
+        };
+        // The statement must see these calls before it runs, and a handler could not undo a notification.
+        let has_effects = value.any(&mut |it| match it.kind {
+            ExprKind::Call(oid, _)
+                if oid == NEXTVAL || SETVAL.contains(&oid) || catalog::asks_catalog(oid) =>
+            {
+                true
+            }
+            _ => {
+                crate::statement::is_asked(it)
+                    || name(it).starts_with("pg_")
+                    || name(it).starts_with("phantom")
+            }
+        });
+        if has_effects
+            || needs_session(&value)
+            || has_call(&value)
+            || value.has_subquery()
+            || depth_of(&value) > DEPTH_MAX
+        {
+            return Err(not_pure());
+        }
+        self.binder.assign_each([&mut value])?;
+        collation::strip_from(&mut value);
+        // An error is raised only if its expression is reached.
+        drop(fold::fold(&mut value, self.binder.context.eval));
+        depth::bound_alone(&mut value)?;
+        self.reads_clock |= value.any(&mut |it| {
+            OF_STATEMENT.contains(&name(it)) && volatility_of(it) != Volatility::Immutable
+        });
+        self.volatility = match (self.volatility, volatility_of(&value)) {
+            (Volatility::Immutable, other) | (_, other @ Volatility::Volatile) => other,
+            (known, _) => known,
+        };
+        Ok(value)
+    }
+
+    fn assign(&mut self, slot: usize, value: Expr) -> Result<()> {
+        let value = self.binder.settle(value, -1)?;
+        let declared = &self.loaded.program.variables[slot];
+        if self.types[slot].is_none() && declared.kind != crate::routine::program::Kind::Inferred {
+            return Err(not_pure());
+        }
+        let wanted = *self.types[slot].get_or_insert((value.ty, NO_TYPMOD));
+        let value = self.converted(value, wanted)?;
+        self.code.push(PureOp::Set { slot: slot as u16, value });
+        if declared.not_null {
+            let message = format!(
+                "null value cannot be assigned to variable \"{}\" declared NOT NULL",
+                declared.name
+            );
+            self.fail_if(is_null_test(variable(slot as u16, wanted.0)), *b"22004", &message);
+        }
+        Ok(())
+    }
+
+    /// Adds a hidden variable with a value.
+    fn hidden(&mut self, value: Expr) -> u16 {
+        self.types.push(Some((value.ty, NO_TYPMOD)));
+        let slot = (self.types.len() - 1) as u16;
+        self.code.push(PureOp::Set { slot, value });
+        slot
+    }
+
+    fn set_found(&mut self, value: Expr) {
+        let found = self.loaded.program.special("found");
+        self.code.extend(found.map(|slot| PureOp::Set { slot: slot as u16, value }));
+    }
+
+    /// Jumps to a position of the program.
+    fn branch(&mut self, condition: Expr, when: bool, to: usize) {
+        self.unresolved.push(self.code.len());
+        self.code.push(PureOp::Branch { condition, when, to: to as u32 });
+    }
+
+    fn fail(&mut self, code: [u8; 5], message: Expr) {
+        self.code.push(PureOp::Raise(SqlState(code), Box::new([message, text(""), text("")])));
+    }
+
+    fn fail_if(&mut self, condition: Expr, code: [u8; 5], message: &str) {
+        self.code.push(PureOp::Branch { condition, when: false, to: self.code.len() as u32 + 2 });
+        self.fail(code, text(message));
+    }
+
+    /// `left operator right`, over hidden counters.
+    fn counters(&mut self, left: u16, operator: &str, right: Expr) -> Result<Expr> {
+        self.binder.binary_operator(operator, variable(left, TypeId::INT8), right, -1)
+    }
+
+    fn start_loop(&mut self, number: usize, over: &Over) -> Result<()> {
+        let count = |value| Expr::constant(Datum::Int8(value), TypeId::INT8);
+        let state = match over {
+            Over::Range { from, to, by, reverse } => {
+                let mut slots = [0; 3];
+                let bounds = [
+                    (Some(from), "lower bound"),
+                    (Some(to), "upper bound"),
+                    (by.as_ref(), "BY value"),
+                ];
+                for (slot, (sql, what)) in slots.iter_mut().zip(bounds) {
+                    let value =
+                        sql.map_or(Ok(count(1)), |it| self.value(it, (TypeId::INT4, NO_TYPMOD)))?;
+                    let value = self.converted(value, (TypeId::INT8, NO_TYPMOD))?;
+                    *slot = self.hidden(value);
+                    let message = format!("{what} of FOR loop cannot be null");
+                    self.fail_if(is_null_test(variable(*slot, TypeId::INT8)), *b"22004", &message);
+                }
+                let is_backward = self.counters(slots[2], "<=", count(0))?;
+                self.fail_if(
+                    is_backward,
+                    *b"22023",
+                    "BY value of FOR loop must be greater than zero",
+                );
+                Loop::Range(slots, *reverse)
+            }
+            Over::Array { array, slice: 0 } => {
+                let array = self.bind(array)?;
+                let ty = Some(array.ty).filter(|ty| ty.is_array()).ok_or_else(not_pure)?;
+                let array = self.converted(array, (ty, NO_TYPMOD))?;
+                let array = self.hidden(array);
+                self.fail_if(
+                    is_null_test(variable(array, ty)),
+                    *b"22004",
+                    "FOREACH expression must not be null",
+                );
+                Loop::Array([array, self.hidden(count(0))])
+            }
+            _ => return Err(not_pure()),
+        };
+        let has_run = self.hidden(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+        self.loops.insert(number, (state, has_run));
+        Ok(())
+    }
+
+    fn advance_loop(&mut self, number: usize, targets: &[Target], exit: usize) -> Result<()> {
+        let (state, has_run) = *self.loops.get(&number).ok_or_else(not_pure)?;
+        let [target] = targets else { return Err(not_pure()) };
+        let (value, counter, operator, step) = match state {
+            Loop::Range([next, last, step], reverse) => {
+                let is_over = self.counters(
+                    next,
+                    if reverse { "<" } else { ">" },
+                    variable(last, TypeId::INT8),
+                )?;
+                self.branch(is_over, true, exit);
+                (
+                    variable(next, TypeId::INT8),
+                    next,
+                    if reverse { "-" } else { "+" },
+                    variable(step, TypeId::INT8),
+                )
+            }
+            Loop::Array([array, index]) => {
+                let ty = self.types[usize::from(array)]
+                    .and_then(|(ty, _)| ty.element())
+                    .ok_or_else(not_pure)?;
+                let slot = self.hidden(Expr::null(ty));
+                self.unresolved.push(self.code.len());
+                self.code.push(PureOp::Element { array, index, slot, to: exit as u32 });
+                (variable(slot, ty), index, "+", Expr::constant(Datum::Int8(1), TypeId::INT8))
+            }
+        };
+        self.assign(plain(target)?, value)?;
+        let value = self.counters(counter, operator, step)?;
+        self.code.push(PureOp::Set { slot: counter, value });
+        self.code.push(PureOp::Set {
+            slot: has_run,
+            value: Expr::constant(Datum::Bool(true), TypeId::BOOL),
+        });
+        Ok(())
+    }
+
+    fn raise(&mut self, raise: &Raise) -> Result<()> {
+        if raise.level != "exception" {
+            return Err(not_pure());
+        }
+        let code = raise.sqlstate.as_deref().unwrap_or("P0001");
+        let mut texts = [text(raise.condition.as_deref().unwrap_or(code)), text(""), text("")];
+        if let Some([first, rest @ ..]) = raise.pieces.as_deref() {
+            let mut parts = vec![text(first)];
+            for (argument, piece) in raise.arguments.iter().zip(rest) {
+                let value = self.bind(argument)?;
+                let kind = ExprKind::CastByText(Box::new(self.binder.settle(value, -1)?));
+                let shown = ExprKind::Coalesce(vec![Expr { kind, ..text("") }, text("<NULL>")]);
+                parts.extend([Expr { kind: shown, ..text("") }, text(piece)]);
+            }
+            let message = self.binder.call_by_name(&["concat"], parts, -1)?;
+            texts[0] = self.converted(message, (TypeId::TEXT, NO_TYPMOD))?;
+        }
+        for option in
+            raise.options.iter().filter(|it| it.name != "errcode" || raise.sqlstate.is_none())
+        {
+            let at = ["message", "detail", "hint"].iter().position(|name| *name == option.name);
+            texts[at.ok_or_else(not_pure)?] =
+                self.value(&option.value, (TypeId::TEXT, NO_TYPMOD))?;
+        }
+        self.code.push(PureOp::Raise(SqlState::parse(code).ok_or_else(not_pure)?, Box::new(texts)));
+        Ok(())
+    }
+}
+
+/// The slot of a target that is a whole variable.
+fn plain(target: &Target) -> Result<usize> {
+    (target.field.is_none() && target.subscripts.is_empty())
+        .then_some(target.slot)
+        .ok_or_else(not_pure)
+}

@@ -1,0 +1,552 @@
+//! Resolves a call of a routine: chooses the overload, and puts the arguments in the order of its parameters.
+
+use pg_query::protobuf::FuncCall;
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind, SetCall};
+use phantom_query::catalog::{Declared, Mode, Parameter, Routine, Volatility};
+use phantom_query::window_functions;
+use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
+
+use super::rows::RowValue;
+use crate::bind::ddl::check::parsed;
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::operator::{Unresolved, choose};
+use crate::bind::expr::{builtin, location_of, polymorphic};
+use crate::bind::names::qualified;
+use crate::bind::query::rows::{column, set_named};
+use crate::bind::scope::RangeColumn;
+use crate::bind::{Binder, inner, strings_of};
+use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
+
+/// A bound call of a function.
+pub(in crate::bind) enum Resolved {
+    /// It yields one value.
+    Value(Expr),
+    /// It yields rows, with these columns. A single value has a column without a name.
+    Rows { call: SetCall, columns: Vec<RangeColumn>, is_set: bool, is_row: bool },
+}
+
+/// An argument as it was written.
+struct Argument {
+    name: Option<String>,
+    value: Given,
+    location: i32,
+}
+
+enum Given {
+    Value(Expr),
+    Row(RowValue),
+}
+
+/// A routine that can take the arguments of a call.
+struct Candidate {
+    routine: Arc<Routine>,
+    /// The position of each argument's parameter.
+    places: Vec<usize>,
+    /// The type that each argument must have.
+    types: Vec<TypeId>,
+    /// Whether the last arguments are elements of a variadic parameter.
+    is_expanded: bool,
+}
+
+/// Stands for all row types while overloads are compared. Only rows fit row parameters.
+const ROW: TypeId = TypeId::BOOL;
+
+impl Argument {
+    fn ty(&self) -> TypeId {
+        match &self.value {
+            Given::Value(value) => value.ty,
+            Given::Row(_) => ROW,
+        }
+    }
+}
+
+/// The parameters that a call supplies. CALL also has an argument for each OUT parameter.
+fn supplied(routine: &Routine) -> impl Iterator<Item = (usize, &Parameter)> {
+    routine
+        .parameters
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.mode.is_input() || routine.is_procedure)
+}
+
+/// The type of a parameter or result that is not a row.
+fn scalar_type(declared: Declared) -> Option<TypeId> {
+    match declared {
+        Declared::Scalar(ty) => Some(ty),
+        Declared::Polymorphic(oid) => Some(TypeId(oid)),
+        Declared::Void => Some(TypeId::VOID),
+        Declared::Row(_) | Declared::Record | Declared::Trigger => None,
+    }
+}
+
+impl Candidate {
+    /// Matches arguments with parameters by position and name; `None` if they do not fit.
+    fn of(routine: &Arc<Routine>, arguments: &[Argument], says_variadic: bool) -> Option<Self> {
+        let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
+        let variadic = parameters.iter().position(|(_, it)| it.mode == Mode::Variadic);
+        let variadic =
+            variadic.filter(|_| !says_variadic && arguments.iter().all(|it| it.name.is_none()));
+        let (mut places, mut types, mut is_expanded) = (Vec::new(), Vec::new(), false);
+        for (at, argument) in arguments.iter().enumerate() {
+            is_expanded = variadic.is_some_and(|first| at >= first);
+            let (place, parameter) = *match &argument.name {
+                Some(name) => parameters.iter().find(|(_, it)| it.name.as_ref() == Some(name)),
+                None => parameters.get(variadic.map_or(at, |last| at.min(last))),
+            }?;
+            if places.contains(&place) && !is_expanded {
+                return None;
+            }
+            let ty = match (scalar_type(parameter.declared), &argument.value) {
+                (Some(TypeId::ANYARRAY), Given::Value(_)) if is_expanded => TypeId::ANYELEMENT,
+                (Some(TypeId::ANYCOMPATIBLEARRAY), Given::Value(_)) if is_expanded => {
+                    TypeId::ANYCOMPATIBLE
+                }
+                (Some(ty), Given::Value(_)) if is_expanded => ty.element()?,
+                (Some(ty), Given::Value(_)) => ty,
+                (None | Some(TypeId::ANYELEMENT), Given::Row(_))
+                | (None, Given::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => ROW,
+                _ => return None,
+            };
+            places.push(place);
+            types.push(ty);
+        }
+        let has_value =
+            |(place, it): &(usize, &Parameter)| places.contains(place) || it.default.is_some();
+        let routine = Arc::clone(routine);
+        parameters.iter().all(has_value).then_some(Self { routine, places, types, is_expanded })
+    }
+}
+
+/// Whether a name is that of a built-in aggregate, window function or set-returning function.
+fn is_special(call: &FuncCall, name: &str) -> bool {
+    set_named(call).is_some()
+        || builtin::aggregates(name).next().is_some()
+        || window_functions::named(name).next().is_some()
+}
+
+impl Binder<'_> {
+    /// The routines that a call's name can mean, in the order of the search path.
+    pub(super) fn routines_named(&self, call: &FuncCall) -> Result<Vec<Arc<Routine>>> {
+        let catalog = self.context.catalog;
+        if !catalog.has_routines() {
+            return Ok(Vec::new());
+        }
+        let words = strings_of(&call.funcname);
+        Ok(match self.at(call.location, qualified(&words, self.database()))? {
+            (Some(KEPT_ROUTINES), oid) => {
+                oid.parse().ok().and_then(|oid| catalog.routine(oid)).into_iter().cloned().collect()
+            }
+            (Some(schema), name) => {
+                catalog.routines(self.schema_meant(schema), name).cloned().collect()
+            }
+            (None, name) if is_special(call, name) => Vec::new(),
+            (None, name) => {
+                let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
+                schemas.flat_map(|schema| catalog.routines(schema, name)).cloned().collect()
+            }
+        })
+    }
+
+    /// Binds a call of a function if a routine has its name. `defined` is its column definition list.
+    pub(in crate::bind) fn routine_call(
+        &mut self,
+        call: &FuncCall,
+        defined: Option<Fields>,
+    ) -> Result<Option<Resolved>> {
+        let routines = self.routines_named(call)?;
+        if routines.is_empty() {
+            return Ok(None);
+        }
+        let arguments = self.given_arguments(call)?;
+        let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
+            let value = |argument: Argument| match argument.value {
+                Given::Value(value) => value,
+                Given::Row(_) => unreachable!("no built-in function is chosen for a row"),
+            };
+            let arguments = arguments.into_iter().map(value).collect();
+            let value = self.call_by_name(&strings_of(&call.funcname), arguments, call.location)?;
+            return Ok(Some(Resolved::Value(value)));
+        };
+        let (callee, arguments) = self.callee(&chosen, arguments, defined, call.location)?;
+        let (is_set, is_row) = (chosen.routine.returns_set, callee.is_row);
+        if is_set || is_row {
+            let (call, columns) = self.rows_call(callee, arguments)?;
+            return Ok(Some(Resolved::Rows { call, columns, is_set, is_row }));
+        }
+        let inlined = self.executable_call(&callee, &arguments);
+        let inlined = self.at(call.location, inlined)?;
+        Ok(Some(Resolved::Value(inlined.unwrap_or_else(|| {
+            let ty = callee.columns.first().expect("a function of values has one column").ty;
+            let kind = ExprKind::Call(self.routines.number(callee), arguments);
+            Expr { kind, ty, typmod: NO_TYPMOD }
+        }))))
+    }
+
+    /// Binds the call of a CALL. Also returns its columns, and the position of each output among the arguments.
+    pub(super) fn procedure_call(
+        &mut self,
+        call: &FuncCall,
+    ) -> Result<(SetCall, Vec<RangeColumn>, Vec<Option<usize>>)> {
+        if let (Some(schema), _) = qualified(&strings_of(&call.funcname), self.database())? {
+            self.at(call.location, self.check_schema(self.schema_meant(schema)))?;
+        }
+        let routines = self.routines_named(call)?;
+        let arguments = self.given_arguments(call)?;
+        let Some(chosen) = self.choose_routine(call, &routines, &arguments, true)? else {
+            return Err(self.wrong_kind(call, &arguments, false));
+        };
+        let outputs =
+            chosen.routine.parameters.iter().enumerate().filter(|(_, it)| it.mode.is_output());
+        let outputs =
+            outputs.map(|(at, _)| chosen.places.iter().position(|it| *it == at)).collect();
+        let (callee, arguments) = self.callee(&chosen, arguments, None, call.location)?;
+        let (call, columns) = self.rows_call(callee, arguments)?;
+        Ok((call, columns, outputs))
+    }
+
+    fn rows_call(
+        &mut self,
+        callee: Arc<Callee>,
+        mut arguments: Vec<Expr>,
+    ) -> Result<(SetCall, Vec<RangeColumn>)> {
+        self.assign_each(&mut arguments)?;
+        let columns = callee.columns.iter().map(|it| column(&it.name, it.ty, it.typmod)).collect();
+        let types = callee.columns.iter().map(|it| it.ty).collect();
+        Ok((SetCall { procedure: self.routines.number(callee), arguments, types }, columns))
+    }
+
+    /// A call as an expression that the executor can evaluate; `None` if the session should run it.
+    ///
+    /// # Errors
+    /// `0A000` if that is not possible in an expression that a table stores.
+    fn executable_call(
+        &mut self,
+        callee: &Arc<Callee>,
+        arguments: &[Expr],
+    ) -> Result<Option<Expr>> {
+        let routine = callee.routine().expect("a call names a routine");
+        if self.routines.is_printed {
+            let kind = ExprKind::Pure(Arc::new(super::pure::empty(routine)), arguments.to_vec());
+            return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
+        }
+        let is_immutable = routine.volatility == Volatility::Immutable;
+        let clause = self.no_aggregates_in.filter(|_| self.is_kept());
+        let is_stored = clause.is_some_and(|it| it != crate::bind::ddl::check::WHERE);
+        if is_stored && !is_immutable {
+            // The caller refuses it, in the words of its clause.
+            return Ok(None);
+        }
+        // The session reports better errors, so it runs the calls that a statement makes only once.
+        let is_repeated = clause.is_some()
+            || self.is_default()
+            || !self.routines.inlining.is_empty()
+            || arguments.iter().any(Expr::reads_columns);
+        let is_scalar = callee.parameters.iter().all(|it| matches!(it, Shape::Scalar(..)));
+        let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
+        let mut found = None;
+        if may_be_pure && is_immutable {
+            found = self.pure_call(callee, arguments, is_stored);
+        }
+        if found.is_none() && clause.is_none() {
+            found = self.inlined(callee, arguments, false);
+        }
+        if found.is_none() && may_be_pure && !is_immutable {
+            found = self.pure_call(callee, arguments, false);
+        }
+        let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
+        Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
+            "Such a function can only compute its result from its arguments, with built-in functions.",
+        ))
+    }
+
+    fn given_arguments(&mut self, call: &FuncCall) -> Result<Vec<Argument>> {
+        let mut arguments: Vec<Argument> = Vec::with_capacity(call.args.len());
+        for node in call.args.iter().filter_map(|node| inner(Some(node))) {
+            let (name, value, location) = match node {
+                Node::NamedArgExpr(named) => {
+                    let value = inner(named.arg.as_deref()).expect("an argument has a value");
+                    (Some(named.name.clone()), value, named.location)
+                }
+                value => (None, value, location_of(value)),
+            };
+            let wrong = match &name {
+                Some(name) if arguments.iter().any(|it| it.name.as_ref() == Some(name)) => {
+                    Some(format!("argument name \"{name}\" used more than once"))
+                }
+                None if arguments.iter().any(|it| it.name.is_some()) => {
+                    Some("positional argument cannot follow named argument".to_owned())
+                }
+                _ => None,
+            };
+            if let Some(message) = wrong {
+                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
+            }
+            let value = match self.row_expression(value)? {
+                Some(row) => Given::Row(row),
+                None => Given::Value(self.expr(value)?),
+            };
+            arguments.push(Argument { name, value, location });
+        }
+        Ok(arguments)
+    }
+
+    /// Chooses among routines and the built-in functions of the same name; `None` if a built-in one fits best.
+    fn choose_routine(
+        &mut self,
+        call: &FuncCall,
+        routines: &[Arc<Routine>],
+        arguments: &[Argument],
+        wants_procedure: bool,
+    ) -> Result<Option<Candidate>> {
+        self.routines.is_used = true;
+        let words = strings_of(&call.funcname);
+        let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
+        let is_plain = |it: &Argument| it.name.is_none() && matches!(it.value, Given::Value(_));
+        let mut signatures: Vec<Vec<TypeId>> = match words[..] {
+            [name] if arguments.iter().all(is_plain) => catalog::procedures_named(name)
+                .map(|it| builtin::signature(it, types.len()))
+                .collect(),
+            _ => Vec::new(),
+        };
+        let built_in = signatures.len();
+        let mut candidates: Vec<Candidate> = Vec::new();
+        let mut tied = Vec::new();
+        for new in routines.iter().filter_map(|it| Candidate::of(it, arguments, call.func_variadic))
+        {
+            // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
+            match candidates.iter_mut().find(|known| known.types == new.types) {
+                None => candidates.push(new),
+                Some(known) if known.routine.schema != new.routine.schema => {}
+                Some(known) if known.is_expanded == new.is_expanded => tied.push(new.types),
+                Some(known) if known.is_expanded => *known = new,
+                Some(_) => {}
+            }
+        }
+        candidates.retain(|it| !signatures.contains(&it.types));
+        signatures.extend(candidates.iter().map(|it| it.types.clone()));
+        let chosen = choose(&types, &signatures).filter(|at| !tied.contains(&signatures[*at]));
+        let Some(chosen) = chosen else {
+            let is_ambiguous =
+                matches!(Unresolved::of(None, &types, &signatures), Unresolved::Ambiguous);
+            return Err(self.no_routine(call, arguments, wants_procedure, is_ambiguous));
+        };
+        let Some(chosen) = chosen.checked_sub(built_in).map(|at| candidates.swap_remove(at)) else {
+            return Ok(None);
+        };
+        if chosen.routine.is_procedure != wants_procedure {
+            return Err(self.wrong_kind(call, arguments, chosen.routine.is_procedure));
+        }
+        self.check_clauses(call)?;
+        self.routines.called.insert(chosen.routine.oid);
+        // The expressions of a table are bound for every statement, also for those that only read it.
+        if !self.is_kept() {
+            self.seen.routines.insert(chosen.routine.oid);
+        }
+        Ok(Some(chosen))
+    }
+
+    /// Refuses the clauses that only aggregates and window functions take.
+    pub(in crate::bind) fn check_clauses(&self, call: &FuncCall) -> Result<()> {
+        let name = strings_of(&call.funcname).join(".");
+        let clauses = [
+            (call.agg_star, format!("{name}(*)")),
+            (call.agg_distinct, "DISTINCT".to_owned()),
+            (call.agg_within_group, "WITHIN GROUP".to_owned()),
+            (!call.agg_order.is_empty(), "ORDER BY".to_owned()),
+            (call.agg_filter.is_some(), "FILTER".to_owned()),
+        ];
+        let message = match clauses.into_iter().find(|(is_there, _)| *is_there) {
+            Some((_, clause)) => {
+                format!("{clause} specified, but {name} is not an aggregate function")
+            }
+            None if call.over.is_some() => {
+                format!(
+                    "OVER specified, but {name} is not a window function nor an aggregate function"
+                )
+            }
+            None => return Ok(()),
+        };
+        Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message))
+    }
+
+    /// A call with the types of its arguments, for errors.
+    fn shown_call(&self, call: &FuncCall, arguments: &[Argument]) -> String {
+        let shown = |argument: &Argument| {
+            let ty = match &argument.value {
+                Given::Value(value) => self.called(value.ty),
+                Given::Row(_) => "record".to_owned(),
+            };
+            argument.name.as_ref().map_or_else(|| ty.clone(), |name| format!("{name} => {ty}"))
+        };
+        let arguments: Vec<String> = arguments.iter().map(shown).collect();
+        format!("{}({})", strings_of(&call.funcname).join("."), arguments.join(", "))
+    }
+
+    fn no_routine(
+        &self,
+        call: &FuncCall,
+        arguments: &[Argument],
+        is_procedure: bool,
+        is_ambiguous: bool,
+    ) -> Error {
+        let (kind, shown) =
+            (if is_procedure { "procedure" } else { "function" }, self.shown_call(call, arguments));
+        let (code, what, hint) = if is_ambiguous {
+            (
+                sqlstate::AMBIGUOUS_FUNCTION,
+                "is not unique",
+                format!("Could not choose a best candidate {kind}."),
+            )
+        } else {
+            let hint = format!("No {kind} matches the given name and argument types.");
+            (sqlstate::UNDEFINED_FUNCTION, "does not exist", hint)
+        };
+        self.error(code, call.location, format!("{kind} {shown} {what}"))
+            .with_hint(format!("{hint} You might need to add explicit type casts."))
+    }
+
+    fn wrong_kind(&self, call: &FuncCall, arguments: &[Argument], is_procedure: bool) -> Error {
+        let (what, hint) = if is_procedure {
+            ("is a procedure", "To call a procedure, use CALL.")
+        } else {
+            ("is not a procedure", "To call a function, use SELECT.")
+        };
+        let message = format!("{} {what}", self.shown_call(call, arguments));
+        self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message).with_hint(hint)
+    }
+
+    /// The callee of a chosen routine, and the values of its input parameters.
+    fn callee(
+        &mut self,
+        chosen: &Candidate,
+        arguments: Vec<Argument>,
+        defined: Option<Fields>,
+        location: i32,
+    ) -> Result<(Arc<Callee>, Vec<Expr>)> {
+        let routine = &chosen.routine;
+        let mut given: Vec<(usize, TypeId, Argument)> = Vec::new();
+        for ((place, ty), argument) in chosen.places.iter().zip(&chosen.types).zip(arguments) {
+            given.push((*place, *ty, argument));
+        }
+        for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
+            let text = parameter.default.as_deref().expect("a candidate has all other arguments");
+            let value = self.isolated(None, |binder| binder.expr(&parsed(text)?));
+            let value = Given::Value(value.map_err(|error| error.with_position(0))?);
+            let ty = scalar_type(parameter.declared).unwrap_or(ROW);
+            given.push((place, ty, Argument { name: None, value, location }));
+        }
+        let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
+            given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
+        let concrete = |ty| polymorphic::resolve((&wanted, ty), &types).map(|(_, ty)| ty);
+        let (mut parameters, mut values) = (Vec::new(), Vec::new());
+        for (place, parameter) in routine.parameters.iter().enumerate() {
+            let own = given.extract_if(.., |(at, ..)| *at == place).map(|(.., it)| it).collect();
+            let is_spread = chosen.is_expanded && parameter.mode == Mode::Variadic;
+            let (shape, own) =
+                self.parameter_values((parameter.declared, is_spread), own, &concrete)?;
+            parameters.push(shape);
+            values.extend(own.into_iter().filter(|_| parameter.mode.is_input()));
+        }
+        let (columns, is_row) =
+            self.result_of(routine, &parameters, defined, &concrete).map_err(|it| {
+                if routine.result == Declared::Trigger { it } else { self.located(location, it) }
+            })?;
+        let callee = Callee::new(Code::Routine(Arc::clone(routine)), parameters, columns, is_row);
+        Ok((Arc::new(callee), values))
+    }
+
+    /// The type of a parameter, and the values that a call passes for it. With `is_spread`, the arguments are
+    /// the elements of an array.
+    fn parameter_values(
+        &mut self,
+        (declared, is_spread): (Declared, bool),
+        arguments: Vec<Argument>,
+        concrete: &dyn Fn(TypeId) -> Result<TypeId>,
+    ) -> Result<(Shape, Vec<Expr>)> {
+        let (mut values, mut row) = (Vec::new(), None);
+        for Argument { value, location, .. } in arguments {
+            match value {
+                Given::Value(value) => values.push((value, location)),
+                Given::Row(given) => row = Some(given),
+            }
+        }
+        let Some(ty) = scalar_type(declared).filter(|_| row.is_none()) else {
+            let fields = match (declared, &row) {
+                (Declared::Row(table), _) => self.fields_of_table(table)?,
+                (_, Some(row)) => row.fields(),
+                _ => return Ok((Shape::Unassigned, Vec::new())),
+            };
+            return Ok((Shape::Row(Arc::clone(&fields)), self.row_arguments(row, &fields)?));
+        };
+        let ty = concrete(ty)?;
+        let each =
+            if is_spread { ty.element().expect("a variadic parameter is an array") } else { ty };
+        let mut coerced = Vec::with_capacity(values.len());
+        for (value, location) in values {
+            coerced.push(self.coerce(value, each, NO_TYPMOD, Context::Implicit, location)?);
+        }
+        if is_spread {
+            coerced = vec![crate::bind::expr::array::of_elements(ty, coerced)];
+        }
+        Ok((Shape::of(ty), coerced))
+    }
+
+    pub(super) fn fields_of_table(&self, oid: u32) -> Result<Fields> {
+        let table = self.context.catalog.table_by_oid(oid);
+        let message = || format!("type with OID {oid} does not exist");
+        Ok(fields_of(table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, message()))?))
+    }
+
+    /// The columns of a routine's result, and whether they form a row.
+    fn result_of(
+        &self,
+        routine: &Routine,
+        parameters: &[Shape],
+        defined: Option<Fields>,
+        concrete: &dyn Fn(TypeId) -> Result<TypeId>,
+    ) -> Result<(Fields, bool)> {
+        let outputs: Vec<_> = routine
+            .parameters
+            .iter()
+            .zip(parameters)
+            .filter(|(it, _)| it.mode.is_output())
+            .collect();
+        let needs_list = routine.result == Declared::Record && outputs.is_empty();
+        match (defined, needs_list) {
+            (Some(defined), true) => return Ok((defined, true)),
+            (None, false) => {}
+            (defined, _) => {
+                let what = if defined.is_some() { "only allowed" } else { "required" };
+                let message = format!(
+                    "a column definition list is {what} for functions returning \"record\""
+                );
+                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+            }
+        }
+        match routine.result {
+            Declared::Trigger => Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "trigger functions can only be called as triggers",
+            )),
+            Declared::Row(table) => Ok((self.fields_of_table(table)?, true)),
+            result if outputs.is_empty() => {
+                let ty = concrete(scalar_type(result).expect("rows are handled above"))?;
+                Ok((Arc::new([field("", ty, NO_TYPMOD)]), false))
+            }
+            _ => {
+                let is_row = outputs.len() > 1 || routine.is_procedure;
+                let of_output = |(number, (parameter, shape)): (usize, (&Parameter, &Shape))| {
+                    let Shape::Scalar(ty, typmod) = shape else {
+                        return Err(Error::unsupported("a row among several output parameters"));
+                    };
+                    let unnamed = || if is_row { format!("column{number}") } else { String::new() };
+                    Ok(field(&parameter.name.clone().unwrap_or_else(unnamed), *ty, *typmod))
+                };
+                Ok(((1..).zip(outputs).map(of_output).collect::<Result<_>>()?, is_row))
+            }
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Expressions whose value is a row, such as `NEW` or `coalesce(NEW, OLD)`. A row is bound field by field.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, a_const::Val};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
+
+use super::variables::is_true;
+use crate::bind::expr::coerce::Context;
+use crate::bind::expr::{is_null_test, location_of, not};
+use crate::bind::{Binder, inner};
+use crate::routine::{Fields, field};
+use crate::statement::ResultColumn;
+
+/// A row.
+#[derive(Clone, Debug)]
+pub(super) struct RowValue {
+    /// True, or NULL if the row is NULL as a whole.
+    pub presence: Expr,
+    /// Its fields, with their names.
+    pub values: Vec<(String, Expr)>,
+}
+
+impl RowValue {
+    /// A row that is not NULL.
+    pub fn of(values: Vec<(String, Expr)>) -> Self {
+        Self { presence: Expr::constant(Datum::Bool(true), TypeId::BOOL), values }
+    }
+
+    /// NULL, as a row of these fields.
+    pub fn null(fields: &[ResultColumn]) -> Self {
+        let values = fields.iter().map(|it| (it.name.clone(), Expr::null(it.ty))).collect();
+        Self { presence: Expr::null(TypeId::BOOL), values }
+    }
+
+    /// Whether it is known not to be NULL.
+    pub fn is_present(&self) -> bool {
+        is_true(&self.presence)
+    }
+
+    /// The names and types of its fields.
+    pub fn fields(&self) -> Fields {
+        let settled = |ty| if ty == TypeId::UNKNOWN { TypeId::TEXT } else { ty };
+        self.values.iter().map(|(name, it)| field(name, settled(it.ty), NO_TYPMOD)).collect()
+    }
+}
+
+fn wrapped(node: Node) -> protobuf::Node {
+    protobuf::Node { node: Some(node) }
+}
+
+fn is_null(node: &Node) -> bool {
+    matches!(node, Node::AConst(constant) if constant.isnull)
+}
+
+/// The results of a CASE, ELSE last.
+fn results_of(case: &protobuf::CaseExpr) -> impl Iterator<Item = &Node> {
+    let results = case.args.iter().filter_map(|when| match inner(Some(when))? {
+        Node::CaseWhen(when) => inner(when.result.as_deref()),
+        _ => None,
+    });
+    results.chain(inner(case.defresult.as_deref()))
+}
+
+impl Binder<'_> {
+    /// Whether `row_expression` binds a node.
+    fn yields_row(&self, node: &Node) -> bool {
+        match node {
+            Node::CoalesceExpr(of) => inner(of.args.first()).is_some_and(|it| self.yields_row(it)),
+            Node::CaseExpr(case) => results_of(case).any(|it| self.yields_row(it)),
+            Node::TypeCast(cast) => {
+                let is_of_table = |name| self.table_named(name).is_some();
+                inner(cast.arg.as_deref()).is_some_and(|it| is_null(it) || self.yields_row(it))
+                    && cast.type_name.as_ref().is_some_and(is_of_table)
+            }
+            node => self.is_row(Some(node)),
+        }
+    }
+
+    /// Binds an expression whose value is a row; `None` for any other.
+    pub(super) fn row_expression(&mut self, node: &Node) -> Result<Option<RowValue>> {
+        if self.yields_row(node) { self.row(node).map(Some) } else { Ok(None) }
+    }
+
+    fn row(&mut self, node: &Node) -> Result<RowValue> {
+        match node {
+            Node::CoalesceExpr(coalesce) => {
+                let rows = coalesce.args.iter().filter_map(|it| inner(Some(it)));
+                let rows = rows.map(|it| self.row(it)).collect::<Result<Vec<_>>>()?;
+                let conditions =
+                    rows.iter().map(|it| not(is_null_test(it.presence.clone()))).collect();
+                self.chosen_row(conditions, &rows)
+            }
+            Node::CaseExpr(case) => self.row_case(case),
+            Node::TypeCast(cast) if self.yields_row(node) => {
+                let table = cast.type_name.as_ref().and_then(|name| self.table_named(name));
+                let fields = crate::routine::fields_of(&table.expect("`yields_row` has found it"));
+                let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
+                let row = operand.map(|it| self.row(it)).transpose()?;
+                let mut values = self.row_arguments(row, &fields)?.into_iter();
+                let presence = values.next().expect("the presence comes first");
+                Ok(RowValue {
+                    presence,
+                    values: fields.iter().map(|it| it.name.clone()).zip(values).collect(),
+                })
+            }
+            node if is_null(node) => Ok(RowValue::null(&[])),
+            node => {
+                if let Some(values) = self.row_value(Some(node))? {
+                    return Ok(RowValue::of(
+                        (1..).map(|at| format!("f{at}")).zip(values).collect(),
+                    ));
+                }
+                let location = location_of(node);
+                let item = self.whole_row(Some(node)).cloned();
+                let item = item.ok_or_else(|| {
+                    self.unsupported(location, "this expression beside a row value")
+                })?;
+                let values =
+                    self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value));
+                let presence = self.presence_of_row(Some(node))?.expect("it is a whole row");
+                Ok(RowValue { presence, values: values.collect() })
+            }
+        }
+    }
+
+    /// Binds a CASE whose results are rows, by way of a CASE that yields the number of the result.
+    fn row_case(&mut self, case: &protobuf::CaseExpr) -> Result<RowValue> {
+        let number = |ival| {
+            let val = Some(Val::Ival(protobuf::Integer { ival }));
+            Some(Box::new(wrapped(Node::AConst(protobuf::AConst {
+                val,
+                isnull: false,
+                location: -1,
+            }))))
+        };
+        let mut numbered = case.clone();
+        for (at, when) in (0..).zip(&mut numbered.args) {
+            if let Some(Node::CaseWhen(when)) = &mut when.node {
+                when.result = number(at);
+            }
+        }
+        numbered.defresult = number(i32::try_from(case.args.len()).unwrap_or(i32::MAX));
+        let chosen = self.expr(&Node::CaseExpr(Box::new(numbered)))?;
+        let (mut conditions, mut rows) = (Vec::new(), Vec::new());
+        for (at, result) in (0..).zip(results_of(case)) {
+            let (chosen, at) = (self.copy(&chosen)?, Expr::constant(Datum::Int4(at), TypeId::INT4));
+            conditions.push(self.binary_operator("=", chosen, at, case.location)?);
+            rows.push(self.row(result)?);
+        }
+        self.chosen_row(conditions, &rows)
+    }
+
+    /// The first row whose condition is true, or NULL.
+    fn chosen_row(&mut self, conditions: Vec<Expr>, rows: &[RowValue]) -> Result<RowValue> {
+        let first = rows.iter().find(|row| !row.values.is_empty());
+        let fields = first.map(RowValue::fields).unwrap_or_default();
+        if conditions.iter().any(Expr::draws) {
+            return Err(Error::unsupported("a volatile choice between rows"));
+        }
+        let mut whens = vec![Vec::new(); fields.len() + 1];
+        for (condition, row) in conditions.into_iter().zip(rows) {
+            let values =
+                self.row_arguments(Some(row.clone()).filter(|it| !it.values.is_empty()), &fields)?;
+            for (whens, value) in whens.iter_mut().zip(values) {
+                whens.push((self.copy(&condition)?, value));
+            }
+        }
+        let mut cases = whens.into_iter().map(|whens: Vec<(Expr, Expr)>| {
+            let ty = whens.first().map_or(TypeId::BOOL, |(_, value)| value.ty);
+            Expr {
+                kind: ExprKind::Case { whens, otherwise: Some(Box::new(Expr::null(ty))) },
+                ty,
+                typmod: NO_TYPMOD,
+            }
+        });
+        let presence = cases.next().expect("the presence comes first");
+        Ok(RowValue {
+            presence,
+            values: fields.iter().map(|it| it.name.clone()).zip(cases).collect(),
+        })
+    }
+
+    /// The presence of a row, followed by its values in the types of `fields`. `None` is NULL.
+    pub(super) fn row_arguments(
+        &mut self,
+        row: Option<RowValue>,
+        fields: &[ResultColumn],
+    ) -> Result<Vec<Expr>> {
+        let RowValue { presence, values } = row.unwrap_or_else(|| RowValue::null(fields));
+        if values.len() != fields.len() {
+            let how = if values.len() < fields.len() { "few" } else { "many" };
+            return Err(Error::new(
+                sqlstate::CANNOT_COERCE,
+                "cannot cast type record to this row type",
+            )
+            .with_detail(format!("Input has too {how} columns.")));
+        }
+        let mut arguments = vec![presence];
+        for ((_, value), field) in values.into_iter().zip(fields) {
+            arguments.push(self.coerce(value, field.ty, field.typmod, Context::Assignment, -1)?);
+        }
+        Ok(arguments)
+    }
+
+    /// A list of values with each `row.*` replaced by the row's fields; `None` if it has no such value.
+    pub(in crate::bind) fn with_rows_expanded(
+        &self,
+        list: &protobuf::List,
+    ) -> Option<protobuf::List> {
+        self.variables()?;
+        let expanded = |item: &protobuf::Node| self.expanded_row(item.node.as_ref()?);
+        let items =
+            list.items.iter().flat_map(|item| expanded(item).unwrap_or_else(|| vec![item.clone()]));
+        list.items
+            .iter()
+            .any(|item| expanded(item).is_some())
+            .then(|| protobuf::List { items: items.collect() })
+    }
+
+    /// A reference to each field, if a node is `row.*`, `(row).*` or `($1).*`.
+    pub(in crate::bind) fn expanded_row(&self, node: &Node) -> Option<Vec<protobuf::Node>> {
+        let is_star = |part: Option<&protobuf::Node>| matches!(inner(part), Some(Node::AStar(_)));
+        let row = match node {
+            Node::ColumnRef(column) if is_star(column.fields.last()) => node,
+            Node::AIndirection(of)
+                if of.indirection.len() == 1 && is_star(of.indirection.last()) =>
+            {
+                inner(of.arg.as_deref())?
+            }
+            _ => return None,
+        };
+        let item = self.whole_row(Some(row))?;
+        let word = |text: &str| wrapped(Node::String(protobuf::String { sval: text.to_owned() }));
+        let reference = |name: &str| {
+            let fields = vec![word(&item.name), word(name)];
+            wrapped(Node::ColumnRef(protobuf::ColumnRef { fields, location: location_of(row) }))
+        };
+        Some(item.columns.iter().map(|column| reference(&column.name)).collect())
+    }
+}

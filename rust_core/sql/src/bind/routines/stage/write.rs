@@ -1,0 +1,316 @@
+//! Emits the code of INSERT, UPDATE and DELETE.
+//!
+//! A write stays one part unless the session must act between its rows: for BEFORE ROW triggers, or for calls among
+//! its values and conditions. Then a query finds and locks the rows, and a loop writes them one by one, by key.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::{
+    Command, Expr, Insert, JoinTree, LockStrength, Query, RowLock, Rows, SubqueryKind, Upsert,
+    WhenTaken,
+};
+use phantom_query::catalog::Table;
+use phantom_types::TypeId;
+
+use super::emitter::{Emitter, Jump, column_at, select, slot_of};
+use super::lift::{self, evaluate, lift};
+use super::rows::{self, Inputs, conjunction, conjuncts, placeholder, row_of};
+use super::{has_call, query_has_call, sources};
+use crate::bind::ddl::generated;
+use crate::routine::staged::{Buffer, Event, Op, Reduction, When};
+use crate::simplify::{Values, replace_in};
+
+/// Emits any query that may write, and appends its rows to a buffer.
+pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer) -> Result<()> {
+    if !query.is_write() {
+        return rows::emit(emitter, query, into);
+    }
+    lift::hoist(emitter, &mut query)?;
+    if !query_has_call(&query) && !query.writes().any(|write| has_triggers(emitter, write)) {
+        return emitter.run(query, into);
+    }
+    sources::materialize_with(emitter, &mut query)?;
+    if query.command == Command::Select {
+        return rows::emit(emitter, query, into);
+    }
+    if !matches!(query.command, Command::Insert(_)) {
+        sources::materialize_from(emitter, &mut query)?;
+    }
+    let without_returning = Query { targets: Vec::new(), ..query.clone() };
+    if !has_triggers(emitter, &query) && !query_has_call(&without_returning) {
+        return whole(emitter, query, into);
+    }
+    if matches!(query.command, Command::Insert(_)) {
+        insert(emitter, query, into)
+    } else {
+        modify(emitter, query, into)
+    }
+}
+
+/// The position in `watched` of a change whose BEFORE ROW triggers the session fires.
+fn before_rows(emitter: &Emitter<'_, '_>, write: &Query, event: Event) -> Option<usize> {
+    let table = emitter.table(write.target).oid;
+    let mut all = emitter.watched.iter();
+    all.position(|it| {
+        it.table.oid == table && it.event == event && it.before_rows().next().is_some()
+    })
+}
+
+fn has_triggers(emitter: &Emitter<'_, '_>, write: &Query) -> bool {
+    let has = |event| before_rows(emitter, write, event).is_some();
+    match &write.command {
+        Command::Insert(insert) => {
+            has(Event::Insert) || insert.update.is_some() && has(Event::Update)
+        }
+        Command::Update { .. } => has(Event::Update),
+        _ => has(Event::Delete),
+    }
+}
+
+/// Runs a write as one part. Calls in its RETURNING follow.
+fn whole(emitter: &mut Emitter<'_, '_>, write: Query, into: Buffer) -> Result<()> {
+    if !write.targets.iter().any(|target| has_call(&target.expr)) {
+        return emitter.run(write, into);
+    }
+    rows::project(emitter, write, &mut |emitter, values| rows::output(emitter, values, into))
+}
+
+/// Fires BEFORE ROW triggers for rows that `Emitter::compute` has stored.
+fn fire(emitter: &mut Emitter<'_, '_>, watched: usize, old: &[Expr], new: &[Expr]) -> Jump {
+    let (old, new) = (old.first().map(slot_of), new.first().map(slot_of));
+    emitter.forward(Op::Before { watched, old, new, to: 0 })
+}
+
+/// A query of the rows that an INSERT writes.
+fn new_rows(
+    emitter: &mut Emitter<'_, '_>,
+    mut all: Vec<Vec<Expr>>,
+    mut from: Vec<JoinTree>,
+) -> Query {
+    let mut row = all[0].clone();
+    if let [JoinTree::Derived(derived)] = from.as_mut_slice()
+        && let Rows::Set { of, .. } = &mut derived.rows
+        && of.len() == 1
+    {
+        derived.rows = Rows::Query(Box::new(phantom_query::bound::Nested::of(of.remove(0))));
+    }
+    if all.len() == 1 {
+        return select(from, row);
+    }
+    // A column that has the same expression in all rows, as a default does, is computed in the loop.
+    let varies: Vec<bool> =
+        (0..row.len()).map(|at| all.iter().any(|it| it[at] != row[at])).collect();
+    for values in &mut all {
+        let mut varies = varies.iter();
+        values.retain(|_| varies.next() == Some(&true));
+        values.push(placeholder());
+    }
+    let types: Vec<TypeId> = all[0].iter().map(|it| it.ty).collect();
+    let derived = emitter.derived(&types, Rows::Values(all));
+    for (at, (value, _)) in row.iter_mut().zip(varies).filter(|(_, varies)| *varies).enumerate() {
+        value.kind = column_at(derived.relation, at, value.ty).kind;
+    }
+    select(vec![JoinTree::Derived(Box::new(derived))], row)
+}
+
+fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
+    let triggers = before_rows(emitter, &write, Event::Insert);
+    let updates_by_row = before_rows(emitter, &write, Event::Update).is_some();
+    let Command::Insert(mut insert) = std::mem::replace(&mut write.command, Command::Select) else {
+        unreachable!("the caller matched it");
+    };
+    let source =
+        new_rows(emitter, std::mem::take(&mut insert.rows), std::mem::take(&mut write.from));
+    let upsert = insert.update.take_if(|it| {
+        updates_by_row
+            || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(has_call)
+    });
+    rows::for_each_row(emitter, source, &mut |emitter, mut row| {
+        if triggers.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery) {
+            row = evaluate(emitter, row)?;
+        }
+        row.iter_mut().try_for_each(|value| lift(emitter, value))?;
+        let skip = triggers.map(|watched| fire(emitter, watched, &[], &row));
+        let skip_conflicts = insert.skip_conflicts || upsert.is_some();
+        let command =
+            Command::Insert(Insert { rows: vec![row.clone()], skip_conflicts, ..insert.clone() });
+        let one = Query { command, ..write.clone() };
+        match &upsert {
+            Some(update) => insert_or_update(emitter, one, (update, row), into)?,
+            None => whole(emitter, one, into)?,
+        }
+        emitter.land(skip);
+        Ok(())
+    })
+}
+
+/// The condition that columns of a relation have the values that they have in `row`.
+fn has_values(
+    emitter: &mut Emitter<'_, '_>,
+    relation: u16,
+    columns: &[u16],
+    row: &[Expr],
+) -> Result<Option<Expr>> {
+    let equal = |attnum: &u16| {
+        let (at, value) = (usize::from(*attnum) - 1, row[usize::from(*attnum) - 1].clone());
+        emitter.binder.binary_operator("=", column_at(relation, at, value.ty), value, -1)
+    };
+    Ok(conjunction(columns.iter().map(equal).collect::<Result<_>>()?))
+}
+
+/// Runs ON CONFLICT DO UPDATE as an INSERT that skips a conflict, and then an UPDATE of the conflicting row.
+fn insert_or_update(
+    emitter: &mut Emitter<'_, '_>,
+    insert: Query,
+    (update, excluded): (&Upsert, Vec<Expr>),
+    into: Buffer,
+) -> Result<()> {
+    let (table, target) = (emitter.table(insert.target), insert.target);
+    let Command::Insert(Insert { arbiters, .. }) = &insert.command else {
+        unreachable!("the caller made it")
+    };
+    let columns = match table.indexes.iter().find(|index| arbiters.first() == Some(&index.oid)) {
+        None => table.primary_key.clone(),
+        Some(index) if index.is_plain() && !index.nulls_are_equal => index.columns().collect(),
+        Some(_) => {
+            return Err(Error::unsupported(
+                "ON CONFLICT on this index beside routines or BEFORE triggers",
+            ));
+        }
+    };
+    let conflict = has_values(emitter, target, &columns, &excluded)?;
+    let mut change = Query {
+        command: Command::Update { assignments: update.assignments.clone() },
+        from: vec![JoinTree::Relation(target)],
+        filter: conjunction(
+            [conjuncts(conflict.clone()), conjuncts(update.filter.clone())].concat(),
+        ),
+        ..insert.clone()
+    };
+    replace_in(&mut change, &row_of(update.excluded, excluded));
+    let (top, inserted) = (emitter.here(), emitter.buffer());
+    whole(emitter, insert, into)?;
+    let end = emitter.jump(When::Wrote);
+    // The conflicting row may be gone before it is locked. The INSERT then runs again.
+    let locks = vec![RowLock {
+        relation: target,
+        strength: LockStrength::NoKeyUpdate,
+        taken: WhenTaken::Wait,
+    }];
+    emitter.run(
+        Query { filter: conflict, locks, ..select(change.from.clone(), vec![placeholder()]) },
+        inserted,
+    )?;
+    let is_locked =
+        emitter.reduce(inserted, Reduction::Subquery(SubqueryKind::Exists), TypeId::BOOL)?;
+    emitter.push(Op::Jump { when: When::NotTrue(slot_of(&is_locked)), to: top });
+    modify(emitter, change, into)?;
+    emitter.land([end]);
+    Ok(())
+}
+
+fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
+    let (table, target) = (emitter.table(write.target), write.target);
+    if table.primary_key.is_empty() {
+        let what = format!(
+            "a BEFORE ROW trigger or a call for each row on table \"{}\" without a primary key",
+            table.name
+        );
+        return Err(Error::unsupported(what).with_hint("Add a primary key to the table."));
+    }
+    let (event, strength, assignments) = match &write.command {
+        Command::Update { assignments } => {
+            (Event::Update, LockStrength::NoKeyUpdate, assignments.clone())
+        }
+        _ => (Event::Delete, LockStrength::Update, Vec::new()),
+    };
+    let (from, filter) = (std::mem::take(&mut write.from), write.filter.take());
+    write.command = Command::Delete;
+    let mut others = rows::relations_of(&from);
+    others.remove(&target);
+    let mut joined = Inputs::new(emitter);
+    joined.take_columns(&mut write, &others);
+    let mut values: Vec<Expr> =
+        table.columns.iter().enumerate().map(|(at, it)| column_at(target, at, it.ty)).collect();
+    values.extend(joined.values.iter().chain(assignments.iter().map(|(_, value)| value)).cloned());
+    let locks = vec![RowLock { relation: target, strength, taken: WhenTaken::Wait }];
+    let source = Query { filter, locks, ..select(from, values) };
+    let change = RowChange {
+        table,
+        event,
+        assigned: assignments.iter().map(|(attnum, _)| *attnum).collect(),
+    };
+    rows::for_each_row(emitter, source, &mut |emitter, mut values| {
+        let assigned = values.split_off(values.len() - assignments.len());
+        let mut old = evaluate(emitter, values)?;
+        let row = joined.row(old.split_off(change.table.columns.len()));
+        // A row that has several partners in a join is changed once.
+        let key = change
+            .table
+            .primary_key
+            .iter()
+            .map(|attnum| slot_of(&old[usize::from(*attnum) - 1]))
+            .collect();
+        let repeated = (!others.is_empty()).then(|| emitter.jump(When::Repeated(key)));
+        change.emit(emitter, (write.clone(), &row), (&old, assigned), into)?;
+        emitter.land(repeated);
+        Ok(())
+    })
+}
+
+/// The UPDATE or DELETE of one locked row.
+struct RowChange {
+    table: Arc<Table>,
+    event: Event,
+    /// The columns of SET.
+    assigned: Vec<u16>,
+}
+
+impl RowChange {
+    /// Fires the row's BEFORE triggers and writes it. `joined` has the values of other tables for RETURNING.
+    fn emit(
+        &self,
+        emitter: &mut Emitter<'_, '_>,
+        (mut write, joined): (Query, &Values),
+        (old, values): (&[Expr], Vec<Expr>),
+        into: Buffer,
+    ) -> Result<()> {
+        let Self { table, event, assigned } = self;
+        let triggers = before_rows(emitter, &write, *event);
+        let mut new = Vec::new();
+        if *event == Event::Update {
+            new = old.to_vec();
+            assigned
+                .iter()
+                .zip(values)
+                .for_each(|(attnum, value)| new[usize::from(*attnum) - 1] = value);
+            new = evaluate(emitter, new)?;
+            let mut columns =
+                triggers.map(|at| emitter.watched[at].assignable()).unwrap_or_default();
+            columns.extend(assigned);
+            let mut assignments =
+                columns.into_iter().map(|it| (it, new[usize::from(it) - 1].clone())).collect();
+            generated::add_affected(&mut assignments, table);
+            write.command = Command::Update { assignments };
+        }
+        let skip = triggers.map(|watched| fire(emitter, watched, old, &new));
+        write.from = vec![JoinTree::Relation(write.target)];
+        write.filter = has_values(emitter, write.target, &table.primary_key, old)?;
+        replace_in(&mut write, joined);
+        // The table's own foreign keys may change a later row, and that is no error.
+        let verifies = !table.referenced_by.contains(&table.oid);
+        if verifies && !emitter.reported.contains(&table.oid) {
+            emitter.reported.push(table.oid);
+        }
+        whole(emitter, write, into)?;
+        if verifies {
+            emitter.push(Op::Verify {
+                table: Arc::clone(table),
+                old: slot_of(&old[0]),
+                event: *event,
+            });
+        }
+        emitter.land(skip);
+        Ok(())
+    }
+}

@@ -1,0 +1,242 @@
+//! The data that the binder produces for routines, and that a session's interpreter runs.
+//!
+//! - `program` has the instructions of a routine's body, with its SQL still as text.
+//! - `staged` has the plan of a statement that calls routines or fires triggers.
+//! - The interpreter cannot bind, so it sends a `Binding` to the parse pool and receives a `Bound`.
+
+pub mod program;
+pub mod staged;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, sqlstate};
+use phantom_query::bound::Expr;
+use phantom_query::catalog::{Routine, Table};
+use phantom_types::{NO_TYPMOD, TypeId};
+
+use crate::statement::{Prepared, ResultColumn};
+use program::{Conflict, Program};
+
+/// The fields of a row.
+pub type Fields = Arc<[ResultColumn]>;
+
+/// A field that is no column of a table.
+pub fn field(name: &str, ty: TypeId, typmod: i32) -> ResultColumn {
+    ResultColumn { name: name.to_owned(), table: 0, attnum: 0, ty, typmod }
+}
+
+/// The fields of a table's row type: its columns, except dropped ones.
+pub fn fields_of(table: &Table) -> Fields {
+    let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
+    let of_column = |(attnum, it): (u16, &phantom_query::catalog::Column)| ResultColumn {
+        table: table.oid,
+        attnum,
+        ..field(&it.name, it.ty, it.typmod)
+    };
+    columns.map(of_column).collect()
+}
+
+/// The type of a variable's current value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// A value of a type, with a modifier.
+    Scalar(TypeId, i32),
+    /// A row, which may be NULL as a whole.
+    Row(Fields),
+    /// A record that has no fields yet.
+    Unassigned,
+}
+
+impl Shape {
+    /// A value of a type without a modifier.
+    pub fn of(ty: TypeId) -> Self {
+        Self::Scalar(ty, NO_TYPMOD)
+    }
+}
+
+/// The code that a call runs.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Code {
+    /// A function or procedure.
+    Routine(Arc<Routine>),
+    /// The body of a DO.
+    Block(Arc<str>),
+    /// A trigger function, for the rows of a table.
+    Trigger(Arc<Routine>, Arc<Table>),
+    /// The WHEN of a trigger, for the rows of a table.
+    Condition(Arc<str>, Arc<Table>),
+    /// The statement of a foreign key's action on a table, which runs as the table's owner.
+    Action(Arc<str>, Arc<Table>),
+}
+
+/// A routine with the types that one call gives to its polymorphic parameters and its result.
+#[derive(Debug)]
+pub struct Callee {
+    /// The code to run.
+    pub code: Code,
+    /// All parameters in order, outputs too. A call passes the inputs. It passes a row as a value that is NULL
+    /// if the row is, followed by the fields.
+    pub parameters: Vec<Shape>,
+    /// The columns of its result.
+    pub columns: Fields,
+    /// Whether it returns rows rather than single values.
+    pub is_row: bool,
+    /// Identifies all of the above within one version of the catalog.
+    pub key: u128,
+}
+
+impl Callee {
+    /// Creates a callee, and computes its key.
+    pub fn new(code: Code, parameters: Vec<Shape>, columns: Fields, is_row: bool) -> Self {
+        let identity = match &code {
+            Code::Routine(routine) => format!("routine {} {}", routine.oid, routine.version),
+            Code::Block(source) => format!("block {source}"),
+            Code::Trigger(routine, table) => format!("trigger {} {}", routine.oid, table.oid),
+            Code::Condition(text, table) | Code::Action(text, table) => {
+                format!("text {} {text}", table.oid)
+            }
+        };
+        let described = format!("{parameters:?} {columns:?} {identity}");
+        let key = xxhash_rust::xxh3::xxh3_128(described.as_bytes());
+        Self { code, parameters, columns, is_row, key }
+    }
+
+    /// The stored routine, if the code is one.
+    pub fn routine(&self) -> Option<&Arc<Routine>> {
+        match &self.code {
+            Code::Routine(routine) | Code::Trigger(routine, _) => Some(routine),
+            Code::Block(_) | Code::Condition(..) | Code::Action(..) => None,
+        }
+    }
+
+    /// Whether it returns any number of rows.
+    pub fn returns_set(&self) -> bool {
+        self.routine().is_some_and(|routine| routine.returns_set)
+    }
+}
+
+/// A routine that is ready to run: its instructions, and the types of its variables.
+#[derive(Debug)]
+pub struct Loaded {
+    /// The callee that was loaded.
+    pub callee: Arc<Callee>,
+    /// Its instructions.
+    pub program: Program,
+    /// The declared type of each variable; `None` if it takes the type of each value.
+    pub declared: Vec<Option<Shape>>,
+    /// The slots of the input parameters, in the order of a call's arguments.
+    pub inputs: Vec<usize>,
+    /// The slots of the output parameters.
+    pub outputs: Vec<usize>,
+    /// The number of leading slots that `$1`, `$2`, .. refer to.
+    pub positional: usize,
+    /// Its name in the context of errors.
+    pub name: String,
+    /// Whether the program was made from a body in SQL.
+    pub is_sql: bool,
+}
+
+/// The variables that a statement of a routine can read.
+#[derive(Clone, Debug, Default)]
+pub struct Environment {
+    /// The visible names, innermost first, each with its slot. A name without a slot is a label, which
+    /// qualifies the names between it and the label before it.
+    pub names: Vec<(String, Option<usize>)>,
+    /// The type of each slot.
+    pub shapes: Vec<Shape>,
+    /// The number of leading slots that `$1`, `$2`, .. refer to.
+    pub positional: usize,
+    /// The meaning of a name that is both a variable and a column.
+    pub conflict: Conflict,
+    /// The transition tables of a trigger.
+    pub tables: Vec<(String, Fields)>,
+}
+
+/// The origin of a nested statement's parameter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// The variable in a slot.
+    Scalar(usize),
+    /// A field of the row in a slot.
+    Field(usize, usize),
+    /// True, or NULL if the row in a slot is NULL.
+    Presence(usize),
+    /// The packed rows of a transition table.
+    Table(usize),
+}
+
+/// Marks a statement that a routine or a staged plan runs. Its text cannot be bound alone.
+#[derive(Debug, Default)]
+pub struct NestedUse {
+    /// The origin of each parameter. Empty for a part of a staged plan.
+    pub sources: Vec<Source>,
+    /// Whether it is an expression whose value is a row. It then returns the fields, or no row for NULL.
+    pub yields_row: bool,
+    /// For CREATE TABLE AS: the variables that its steps can read. The statement has a parameter for each.
+    pub environment: Option<Environment>,
+}
+
+/// The role of a text in a routine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Usage {
+    /// A statement.
+    Statement,
+    /// A query whose result is discarded.
+    Perform,
+    /// An expression.
+    Expression,
+    /// `target[..] = value`, which yields the new value of the variable in a slot, or of its field.
+    Element(usize, Option<String>),
+}
+
+/// A request of the interpreter to the binder.
+#[derive(Clone, Debug)]
+pub enum Binding {
+    /// Loads a routine. A DO comes with its compiled body.
+    Routine(Arc<Callee>, Option<String>),
+    /// Binds a text.
+    Sql(Arc<str>, Usage, Environment),
+    /// Finds the conversion of a value that is assigned to a type with a modifier.
+    Cast(TypeId, (TypeId, i32)),
+}
+
+/// The binder's answer to a `Binding`.
+#[derive(Clone, Debug)]
+pub enum Bound {
+    /// A loaded routine.
+    Routine(Arc<Loaded>),
+    /// A statement.
+    Statement(Arc<Prepared>),
+    /// The statements of a text that has several. Each must be bound after the one before has run.
+    Script(Vec<Arc<str>>),
+    /// A conversion of the first parameter.
+    Cast(Arc<Expr>),
+}
+
+/// The mark of `stale()`.
+const STALE: &str = "StaleNestedStatement";
+
+/// The error of a nested statement whose tables have changed. The interpreter binds it again if it can.
+pub fn stale() -> Error {
+    let message = "could not run the statement because of a concurrent schema change";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+        .with_hint("Run the transaction again.")
+        .with_routine(STALE)
+}
+
+/// Whether an error is `stale()`.
+pub fn is_stale(error: &Error) -> bool {
+    error.place.routine == STALE
+}
+
+/// The error for a field of a record that has no fields yet.
+pub fn not_assigned(record: &str) -> Error {
+    let message = format!("record \"{record}\" is not assigned yet");
+    Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+}
+
+/// The error for a field that a record lacks.
+pub fn no_field(record: &str, field: &str) -> Error {
+    let message = format!("record \"{record}\" has no field \"{field}\"");
+    Error::new(sqlstate::UNDEFINED_COLUMN, message)
+}

@@ -1,0 +1,432 @@
+//! Runs staged statements: those that call routines or fire triggers.
+//!
+//! To the rest of the session, a machine looks like the driver: it takes a `Run`, and answers it and each `More`. To the
+//! driver, the machine's nested statements look like any others of the session's transaction.
+//!
+//! A nested schema change may have steps that are staged themselves, so machines form a stack.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_routines::{Action, Cache, Course, Finished, Host, Input, Machine, Rows};
+use phantom_sql::needs;
+use phantom_sql::routine::Bound;
+use phantom_sql::settings::{Replaced, Settings};
+use phantom_sql::statement::{Body, Discard, Prepared, Utility};
+use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
+
+use super::activity::{Activity, After};
+use super::message::{Outcome, Request};
+use super::portals::{ByName, Portal};
+use super::session::PgSession;
+use super::steps::Steps;
+use super::transaction::Block;
+
+/// The limit on machines inside each other.
+const MACHINES_MAX: usize = 32;
+
+/// A session's running machines, and the code that they have bound.
+#[derive(Default)]
+pub(super) struct Calls {
+    running: Vec<Call>,
+    cache: Cache,
+    /// The result of the last machine, until all its rows are fetched.
+    result: Option<(Rows, Vec<TypeId>)>,
+    /// The changed rows that the running statement has reported.
+    pub events: Vec<RowEvent>,
+    /// The share of a COPY that the next machine runs, and the events of the batches before.
+    pub copy: Option<(Course, Vec<RowEvent>)>,
+    /// The time at which `statement_timeout` ends the outermost machine, in microseconds since 2000-01-01 UTC.
+    deadline: Option<i64>,
+    /// A cancellation that has come too late for a nested statement.
+    interrupt: Option<Error>,
+    /// Whether the session gives up its turn.
+    pub is_yielding: bool,
+}
+
+/// A machine, and the work that waits for its statement.
+struct Call {
+    /// `None` while it runs.
+    machine: Option<Machine>,
+    types: Vec<TypeId>,
+    caller: Activity,
+    steps: Option<Box<Steps>>,
+    /// The rows of the nested statement so far, and the number that suffices.
+    rows: Rows,
+    rows_max: usize,
+    /// The session's portals, which a procedure's COMMIT must not close.
+    portals: Option<ByName<Box<Portal>>>,
+}
+
+impl Calls {
+    /// The memory that the machines and their result hold, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        let of_call =
+            |it: &Call| it.rows.size_bytes() + it.machine.as_ref().map_or(0, Machine::size_bytes);
+        let result = self.result.as_ref().map_or(0, |(rows, _)| rows.size_bytes());
+        result + self.running.iter().map(of_call).sum::<usize>()
+    }
+
+    /// Adds rows to the result of the nested statement.
+    pub fn add_row(&mut self, row: &phantom_types::Batch) {
+        self.running.last_mut().into_iter().for_each(|call| call.rows.push_batch(row));
+    }
+
+    /// Drops the rows that are not fetched yet.
+    pub fn stop(&mut self) {
+        self.result = None;
+    }
+
+    /// Whether a routine is running.
+    pub fn is_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+}
+
+impl PgSession {
+    /// The number of trigger functions that are running.
+    pub fn trigger_depth(&self) -> usize {
+        self.calls
+            .running
+            .iter()
+            .filter_map(|it| it.machine.as_ref())
+            .map(Machine::trigger_depth)
+            .sum()
+    }
+
+    /// The time that the next statement may take, in milliseconds; 0 is no limit. A nested statement gets the rest
+    /// of the client's.
+    pub fn statement_timeout_ms(&self) -> u64 {
+        if !self.calls.is_running() {
+            return self.settings.statement_timeout_ms();
+        }
+        self.calls.deadline.map_or(0, |end| u64::try_from(end - self.now).unwrap_or(0) / 1_000 + 1)
+    }
+
+    /// Ends the running routines with an error as soon as their nested statement has ended.
+    pub fn interrupt_routines(&mut self, error: &Error) {
+        self.calls.interrupt = self.calls.is_running().then(|| error.clone());
+    }
+
+    /// Serves a request that is not for the driver. Returns any other request, and its activity.
+    pub(super) fn serve_call(
+        &mut self,
+        request: Request,
+        activity: Activity,
+    ) -> Option<(Request, Activity)> {
+        match request {
+            // The driver refuses a statement without its privileges, once it is sure of the catalog.
+            Request::Run { statement, parameters, .. }
+                if matches!(statement.body, Body::Staged(_))
+                    && needs::check(&statement.needs, &self.settings.format().names).is_ok() =>
+            {
+                self.begin_call(statement, parameters, activity);
+            }
+            Request::More if self.calls.result.is_some() => self.deliver(activity),
+            request => return Some((request, activity)),
+        }
+        None
+    }
+
+    /// Starts a machine for a staged statement.
+    pub(super) fn begin_call(
+        &mut self,
+        statement: Arc<Prepared>,
+        parameters: Vec<Datum>,
+        caller: Activity,
+    ) {
+        if self.calls.running.len() >= MACHINES_MAX {
+            let error = Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded");
+            return self.answer_later(Outcome::Failed(error), caller);
+        }
+        self.begin_implicit_transaction();
+        let is_outermost = !self.calls.is_running();
+        if is_outermost {
+            let timeout = self.settings.statement_timeout_ms().cast_signed();
+            self.calls.deadline = (timeout > 0).then(|| self.now + timeout * 1_000);
+            self.calls.interrupt = None;
+        }
+        let is_alone =
+            is_outermost && self.transaction.block == Block::None && self.steps.is_none();
+        let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
+        if let Some(incoming) =
+            self.incoming.as_mut().filter(|_| matches!(course, Some((Course::Batch { .. }, _))))
+        {
+            // The INSERT may have been bound again, with triggers that are new.
+            incoming.last_insert = Some(Arc::clone(&statement));
+        }
+        let types = statement.columns.iter().map(|column| column.ty).collect();
+        let machine = Machine::new(
+            statement,
+            parameters,
+            course.unwrap_or((Course::Whole, Vec::new())),
+            is_alone,
+        );
+        let (machine, steps) = (Some(machine), self.steps.take());
+        self.calls.running.push(Call {
+            machine,
+            types,
+            caller,
+            steps,
+            rows: Rows::default(),
+            rows_max: 0,
+            portals: None,
+        });
+        self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, Activity::Resuming);
+    }
+
+    /// Passes the next rows of a machine's result, or its end, to the activity that waits for them.
+    fn deliver(&mut self, activity: Activity) {
+        let (rows, types) = self.calls.result.as_mut().expect("the caller looked");
+        let outcome = match rows.pop_batch(types) {
+            Some(batch) => Outcome::Rows(batch),
+            None => Outcome::Done { rows: rows.count, notices: Vec::new() },
+        };
+        if matches!(outcome, Outcome::Done { .. }) {
+            self.calls.result = None;
+        }
+        self.answer_later(outcome, activity);
+    }
+
+    /// Handles the outcome of a machine's request. `is_run` if that was a nested statement.
+    pub(super) fn call_outcome(&mut self, outcome: Outcome, is_run: bool) {
+        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let input = match outcome {
+            Outcome::Rows(batch) => {
+                call.rows.push_batch(&batch);
+                if call.rows.len() < call.rows_max {
+                    return self.ask(Request::More, Activity::Calling);
+                }
+                call.rows.count = call.rows.len() as u64;
+                let rows = std::mem::take(&mut call.rows);
+                self.notify(Request::Stop);
+                Input::Ran(rows, Vec::new())
+            }
+            Outcome::Done { rows: count, notices } if is_run => {
+                call.rows.count = count;
+                let rows = std::mem::take(&mut call.rows);
+                self.notices(&notices);
+                Input::Ran(rows, std::mem::take(&mut self.calls.events))
+            }
+            Outcome::Done { .. } => Input::Go,
+            Outcome::Bound(bound) => Input::Bound(bound),
+            Outcome::Prepared(statement, _) => Input::Bound(Bound::Statement(statement)),
+            Outcome::Compiled(program) => Input::Compiled(program),
+            Outcome::Failed(error) => Input::Failed(error),
+            outcome => panic!("a routine was answered with {outcome:?}"),
+        };
+        self.resume_machine(input);
+    }
+
+    fn resume_machine(&mut self, mut input: Input) {
+        if let Some(error) = self.calls.interrupt.take() {
+            input = Input::Failed(error);
+        } else if self.calls.deadline.is_some_and(|end| end <= self.now) {
+            let error = Error::new(
+                sqlstate::QUERY_CANCELED,
+                "canceling statement due to statement timeout",
+            );
+            input = Input::Failed(error.with_routine("ProcessInterrupts"));
+        }
+        let call = self.calls.running.last_mut().expect("a machine has asked");
+        call.rows = Rows::default();
+        let mut machine = call.machine.take().expect("it is not running");
+        let mut cache = std::mem::take(&mut self.calls.cache);
+        self.calls.events.clear();
+        let action = machine.resume(input, self, &mut cache);
+        self.calls.cache = cache;
+        self.calls.running.last_mut().expect("it is still there").machine = Some(machine);
+        match action {
+            Action::Bind(binding) => self.ask(Request::Bind(binding), Activity::Resuming),
+            Action::Compile(source) => self.ask(Request::Compile(source), Activity::Resuming),
+            Action::Renew(statement) => self.ask(Request::Renew(statement), Activity::Resuming),
+            Action::Run { statement, parameters, rows_max } => {
+                if let Err(error) = self.run_nested(statement, parameters, rows_max) {
+                    self.answer_later(Outcome::Failed(error), Activity::Calling);
+                }
+            }
+            Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
+            Action::Yield => {
+                self.calls.is_yielding = true;
+                self.answer_later(
+                    Outcome::Done { rows: 0, notices: Vec::new() },
+                    Activity::Resuming,
+                );
+            }
+            Action::Done(result) => self.end_call(result),
+        }
+    }
+
+    fn end_call(&mut self, result: Result<Finished>) {
+        let Call { types, caller, steps, .. } =
+            self.calls.running.pop().expect("a machine has ended");
+        self.steps = steps;
+        match result {
+            Ok(Finished { rows, events }) => {
+                if let Some(incoming) =
+                    self.incoming.as_mut().filter(|_| matches!(caller, Activity::CopyingIn))
+                {
+                    incoming.events.extend(events);
+                }
+                self.calls.result = Some((rows, types));
+                self.deliver(caller);
+            }
+            Err(error) => self.answer_later(Outcome::Failed(error), caller),
+        }
+    }
+
+    /// Starts a statement of a routine.
+    fn run_nested(
+        &mut self,
+        statement: Arc<Prepared>,
+        parameters: Vec<Datum>,
+        rows_max: usize,
+    ) -> Result<()> {
+        check_nested(&statement)?;
+        let is_lock = matches!(statement.body, Body::Lock(_));
+        if let Some(error) =
+            self.refusal(&statement).filter(|_| !is_lock).or_else(|| statement.plan_error.clone())
+        {
+            return Err(error);
+        }
+        let is_pure = statement
+            .query()
+            .is_some_and(|it| !it.takes_locks() && !it.query.draws() && it.point.is_none());
+        let call = self.calls.running.last_mut().expect("a machine has asked");
+        call.rows_max = if is_pure { rows_max } else { usize::MAX };
+        let done = |rows| Outcome::Done { rows, notices: Vec::new() };
+        match &statement.body {
+            Body::Empty => self.answer_later(done(0), Activity::Calling),
+            Body::Utility(utility) => {
+                let (rows, steps) = (self.run_utility(utility)?, self.steps_of(utility));
+                let call = self.calls.running.last_mut().expect("a machine has asked");
+                for row in &rows {
+                    call.rows.push(row.iter().map(|it| Datum::text(it)).collect());
+                }
+                if steps.is_empty() {
+                    self.answer_later(done(rows.len() as u64), Activity::Calling);
+                } else {
+                    self.run_steps(&steps, Activity::Calling);
+                }
+            }
+            _ => {
+                let request = self.run_request(statement, parameters, false);
+                self.ask(request, Activity::Calling);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a procedure's COMMIT or ROLLBACK.
+    fn end_in_procedure(&mut self, commits: bool, chain: bool) {
+        let portals = std::mem::replace(&mut self.portals, ByName::new());
+        self.calls.running.last_mut().expect("a machine has asked").portals = Some(portals);
+        self.transaction.chains = chain;
+        if commits {
+            return self.commit(String::new(), After::Procedure);
+        }
+        self.roll_back();
+        self.end_transaction();
+        self.continue_procedure(None);
+    }
+
+    /// Begins a procedure's next transaction, and passes it the error of the last one.
+    pub(super) fn continue_procedure(&mut self, error: Option<&Error>) {
+        if error.is_some() {
+            self.roll_back();
+            self.end_transaction();
+        }
+        let call = self.calls.running.last_mut().expect("a machine has asked");
+        self.portals = call.portals.take().expect("they were put aside");
+        self.transaction.block = Block::None;
+        self.begin_transaction();
+        self.begin_implicit_transaction();
+        let outcome =
+            error.cloned().map_or(Outcome::Done { rows: 0, notices: Vec::new() }, Outcome::Failed);
+        self.answer_later(outcome, Activity::Resuming);
+    }
+}
+
+/// Refuses the statements that a routine cannot run.
+fn check_nested(statement: &Prepared) -> Result<()> {
+    let (code, message) = match &statement.body {
+        Body::Copy(_) => {
+            (sqlstate::FEATURE_NOT_SUPPORTED, "cannot COPY to/from client in PL/pgSQL".to_owned())
+        }
+        Body::Utility(Utility::Transaction(_)) => (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "unsupported transaction command in PL/pgSQL".to_owned(),
+        ),
+        Body::Declare(_)
+        | Body::Utility(
+            Utility::Prepare { .. }
+            | Utility::Execute { .. }
+            | Utility::Fetch(_)
+            | Utility::Close(_),
+        ) => {
+            return Err(Error::unsupported(format!(
+                "the SQL command {} in a routine",
+                statement.tag(0)
+            )));
+        }
+        Body::Schema(change) if change.is_alone() => {
+            let how = if change.is_of_cluster() { "" } else { " CONCURRENTLY" };
+            (
+                sqlstate::ACTIVE_SQL_TRANSACTION,
+                format!("{}{how} cannot be executed from a function", change.tag()),
+            )
+        }
+        Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            format!("{} cannot be executed from a function", statement.tag(0)),
+        ),
+        _ => return Ok(()),
+    };
+    Err(Error::new(code, message))
+}
+
+impl Host for PgSession {
+    fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    fn eval(&self) -> EvalContext {
+        Self::eval(self)
+    }
+
+    fn catalog_version(&self) -> u64 {
+        self.catalog_version
+    }
+
+    fn notice(&mut self, notice: Error) {
+        self.notices(&[notice]);
+        self.sendable = self.out.len();
+    }
+
+    fn savepoint(&mut self) -> Result<()> {
+        self.add_savepoint("")
+    }
+
+    fn end_savepoint(&mut self, keeps: bool) {
+        let at = self.transaction.depth() - 1;
+        if !keeps {
+            self.undo_since(at);
+        }
+        self.release_savepoint(at);
+    }
+
+    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {
+        let mut replaced = Replaced::default();
+        self.change_settings(|settings| {
+            settings.enter_routine(definer, clauses).map(|it| replaced = it)
+        })?;
+        Ok(replaced)
+    }
+
+    fn leave(&mut self, replaced: Replaced) {
+        let left = self.change_settings(|settings| {
+            settings.leave_routine(replaced);
+            Ok(())
+        });
+        left.expect("restoring settings does not fail");
+    }
+}
