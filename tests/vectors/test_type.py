@@ -28,6 +28,9 @@ ANSWERS = {
     "ruvector_cosine_distance('[1,0]', '[0,1]') + ruvector_inner_product('[2]', '[3]')": "7",
     "pg_typeof(ruvector_l2_distance('[1]', '[1]'))": "real",
     "'[0.1,65519,1e-8]'::halfvec(3)": "[0.099975586,65504,0]",
+    "binary_quantize('[1,0,-2,0.5]'::vector) || binary_quantize('[3]'::halfvec)": "10011",
+    "B'111000111' <~> B'101000110'": "2",
+    "(B'1100' <%> B'1010') + jaccard_distance('0', '0')": "1.6666666666666667",
     "'[0,0]'::halfvec <-> '[3,4]'::vector": "5",
     "('[1,2]'::halfvec + '[3,4]')::vector": "[4,6]",
     "'{3:-2, 1:1.5, 2:0}/1000000000'::public.sparsevec": "{1:1.5,3:-2}/1000000000",
@@ -37,6 +40,7 @@ ANSWERS = {
 }
 ERRORS = {
     "SELECT '[65520]'::halfvec": '22003 "65520" is out of range for type halfvec',
+    "SELECT B'1' <~> B'10'": "22000 different bit lengths 1 and 2",
     "SELECT '[1]'::halfvec <=> '[1,2]'": "22000 different halfvec dimensions 1 and 2",
     "SELECT '{4:1}/3'::sparsevec": "22000 sparsevec index out of bounds",
     "SELECT '{1:1}/16001'::sparsevec::vector": "54000 vector cannot have more than 16000",

@@ -29,6 +29,10 @@ FORMAT_WITH_MAPPING = 6
 FORMAT_WITH_GENERATED = 7
 #: The format of a table with triggers, or with expressions that call routines.
 FORMAT_WITH_ROUTINES = 8
+#: The format of a table with an inverted index. It has the fields of the one before.
+FORMAT_WITH_INVERTED = 9
+#: The number of the first access method that builds an inverted index.
+_FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
 _FIELDS_WITH_RULES = 16
 #: The kinds of objects in descriptors.
@@ -183,8 +187,8 @@ class Index:
     expressions: tuple[KeyExpression, ...] = ()
     #: The predicate of a partial index.
     condition: Formula | None = None
-    #: The options of `USING hnsw`, which only the core reads.
-    hnsw: tuple[int | None, ...] | None = None
+    #: The access method and its options, which the core interprets. `None` is a B-tree.
+    method: tuple[int | None, ...] | None = None
     #: The columns of INCLUDE.
     included: tuple[int, ...] = ()
 
@@ -194,9 +198,14 @@ class Index:
         oid, storage_id, name, keys, *flags = fields[:7]
         plain = cls(oid, storage_id, name, tuple((key[0], key[1]) for key in keys), *flags)
         expressions, condition = read_formulas(fields[7:9])
-        hnsw = tuple(fields[9]) if fields[9:] and fields[9] else None
+        method = tuple(fields[9]) if fields[9:] and fields[9] else None
         plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
-        return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
+        return replace(plain, expressions=expressions, condition=condition, method=method)
+
+    @property
+    def is_inverted(self) -> bool:
+        """Whether the index is `gin`, `gist`, `hash` or `brin`."""
+        return self.method is not None and (self.method[0] or 0) >= _FIRST_INVERTED_METHOD
 
     @property
     def is_plain(self) -> bool:
@@ -219,10 +228,10 @@ class Index:
         """Return the stored form."""
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
-        if self.is_plain and self.hnsw is None and not self.included:
+        if self.is_plain and self.method is None and not self.included:
             return plain
         condition = self.condition and [self.condition.text, self.condition.shown]
-        more: list[Any] = [self.hnsw] if self.hnsw or self.included else []
+        more: list[Any] = [self.method] if self.method or self.included else []
         more += [self.included] if self.included else []
         return [*plain, [expression.fields() for expression in self.expressions], condition, *more]
 
@@ -514,7 +523,8 @@ class Table:
         rules.append(self.referenced_by)
         has_rules = any(rules)
         # Hints follow the fields of the format with generated columns.
-        has_routines = bool(self.routines)
+        has_inverted = any(index.is_inverted for index in self.indexes)
+        has_routines = has_inverted or bool(self.routines)
         has_hints = has_routines or bool(self.hints)
         has_generated = has_hints or any(column.generated for column in self.columns)
         has_mapping = self.search_mapping is not None or has_generated
@@ -532,9 +542,11 @@ class Table:
             format_number = FORMAT_WITH_PREFIXES if has_prefixes else FORMAT_DISTRIBUTED
         if has_mapping:
             format_number = FORMAT_WITH_GENERATED if has_generated else FORMAT_WITH_MAPPING
+        if has_routines:
+            format_number = FORMAT_WITH_INVERTED if has_inverted else FORMAT_WITH_ROUTINES
         return cbor2.dumps(
             [
-                FORMAT_WITH_ROUTINES if has_routines else format_number,
+                format_number,
                 self.oid,
                 self.version,
                 self.storage_id,
@@ -565,7 +577,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_ROUTINES, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_WITH_INVERTED, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )

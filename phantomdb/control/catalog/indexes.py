@@ -46,7 +46,7 @@ class NewIndex:
     nulls_are_equal: bool
     expressions: tuple[KeyExpression, ...] = ()
     condition: Formula | None = None
-    hnsw: tuple[int | None, ...] | None = None
+    method: tuple[int | None, ...] | None = None
     included: tuple[str, ...] = ()
     parameters: tuple[tuple[str, str], ...] = ()
 
@@ -61,9 +61,9 @@ class NewIndex:
         name, keys, *flags = fields[:5]
         plain = cls(name, tuple((column, of) for column, of in keys), *flags)
         expressions, condition = read_formulas(fields[5:7])
-        hnsw = tuple(fields[7]) if fields[7:] and fields[7] else None
+        method = tuple(fields[7]) if fields[7:] and fields[7] else None
         plain = replace(plain, included=tuple(fields[8]) if fields[8:] else ())
-        return replace(plain, expressions=expressions, condition=condition, hnsw=hnsw)
+        return replace(plain, expressions=expressions, condition=condition, method=method)
 
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
         """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
@@ -81,7 +81,7 @@ class NewIndex:
             self.nulls_are_equal,
             self.expressions,
             self.condition,
-            self.hnsw,
+            self.method,
             tuple(self._number(table, name) for name in self.included),
         )
         hints = (Hint(index.oid, 0, *parameter) for parameter in self.parameters)

@@ -265,6 +265,8 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(3527, "min", &[T::ANYENUM], (T::ANYENUM, F::Min)),
     row(3538, "string_agg", &[T::TEXT, T::TEXT], (T::TEXT, F::Joined)),
     row(3545, "string_agg", &[T::BYTEA, T::BYTEA], (T::BYTEA, F::Joined)),
+    row(3564, "max", &[T::INET], (T::INET, F::Max)),
+    row(3565, "min", &[T::INET], (T::INET, F::Min)),
     row(4053, "array_agg", &[T::ANYARRAY], (T::ANYARRAY, F::Arrays)),
     row(4189, "max", &[T::PG_LSN], (T::PG_LSN, F::Max)),
     row(4190, "min", &[T::PG_LSN], (T::PG_LSN, F::Min)),

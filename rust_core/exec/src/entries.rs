@@ -3,6 +3,7 @@
 //! - A key holds the indexed values. Where those may repeat (a non-unique index, or a NULL), the
 //!   row's key is appended, so only that row's writer touches the entry. Other entries are
 //!   contended, and are checked for conflicts.
+//! - An inverted index has one entry for each item of a row (`path::inverted`).
 //! - An entry's value is the row's key.
 //! - A row that fails a partial index's predicate has no entry.
 //! - A statement removes the old entries of all changed rows before it adds new ones.
@@ -12,13 +13,18 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Expr, IndexFormulas};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::scalar::Scope;
+use phantom_types::inverted::Class;
 use phantom_types::{Datum, EvalContext, codec};
 
 use crate::errors::{duplicate_value, shown_value};
+use crate::operator::StepContext;
+use crate::path::item_prefix;
 use crate::storage::{RowWrite, Seen, Storage};
 
 /// The memory overhead of an entry: a node of the map, and the write that it becomes.
 const ENTRY_BYTES: usize = 192;
+/// A value with more items than this gets one overflow entry instead, which every search reads.
+const ITEMS_MAX: usize = 10_000;
 
 /// An index whose entries a statement writes.
 #[derive(Debug)]
@@ -28,6 +34,8 @@ pub(crate) struct KeptIndex {
     pub relation: Arc<Table>,
     /// Its expressions and predicate; unused for a plain index.
     formulas: Option<IndexFormulas>,
+    /// The operator class of each key; empty unless it is inverted.
+    classes: Vec<Class>,
 }
 
 /// Indexes of a table.
@@ -35,8 +43,10 @@ pub(crate) struct KeptIndex {
 pub(crate) struct Indexes(Arc<[KeptIndex]>);
 
 /// The key of a row's entry in an index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
+    /// The position of the index in its `Indexes`.
+    pub index: usize,
     pub key: Vec<u8>,
     /// Whether other rows may claim the same key, so that it must be checked for conflicts.
     pub is_contended: bool,
@@ -60,27 +70,29 @@ impl KeptIndex {
         )))
     }
 
-    /// The entry of a row; `None` if the predicate excludes the row.
-    ///
-    /// # Errors
-    /// `54000` for a key over 8 KiB; those of the index's expressions.
-    pub fn entry(
+    /// Appends the entries of a row in key order. `index` is its own position.
+    fn add_entries(
         &self,
-        row: &[Datum],
-        row_key: &[u8],
+        index: usize,
+        (row, row_key): (&[Datum], &[u8]),
         eval: &EvalContext,
-    ) -> Result<Option<Entry>> {
-        let held = eval.meter.held();
+        out: &mut Vec<Entry>,
+    ) -> Result<()> {
         let scope = Scope::new(&[], eval);
         let (condition, mut expressions) = self.formulas()?;
         if let Some(condition) = condition
             && !scope.is_true(condition, row)?
         {
-            eval.meter.settle(held);
-            return Ok(None);
+            return Ok(());
         }
+        let mut add = |mut key: Vec<u8>, is_contended: bool| {
+            if !is_contended {
+                key.extend_from_slice(row_key);
+            }
+            self.check_length(&key).map(|()| out.push(Entry { index, key, is_contended }))
+        };
         let (mut key, mut has_null) = (Vec::new(), false);
-        for attnum in self.index.columns() {
+        for (position, attnum) in self.index.columns().enumerate() {
             let made;
             let value = if attnum == 0 {
                 made = scope.value(expressions.next().expect("there is one for each"), row)?;
@@ -88,25 +100,36 @@ impl KeptIndex {
             } else {
                 row.get(usize::from(attnum) - 1).expect("a row has all columns of its table")
             };
-            has_null |= value.is_null();
-            codec::key::encode_column(value, &mut key);
+            let Some(class) = self.classes.get(position) else {
+                has_null |= value.is_null();
+                codec::key::encode_column(value, &mut key);
+                continue;
+            };
+            let items = class.items(value, eval)?;
+            if items.len() > ITEMS_MAX {
+                add(item_prefix(position, None), false)?;
+            } else {
+                items.iter().try_for_each(|it| add(item_prefix(position, Some(it)), false))?;
+            }
         }
-        eval.meter.settle(held);
-        let is_contended = self.index.is_unique && (!has_null || self.index.nulls_are_equal);
-        if !is_contended {
-            key.extend_from_slice(row_key);
+        if self.classes.is_empty() {
+            add(key, self.index.is_unique && (!has_null || self.index.nulls_are_equal))?;
         }
-        if key.len() > codec::key::KEY_BYTES_MAX {
-            let message = format!(
-                "index row size {} exceeds maximum {} for index \"{}\"",
-                key.len(),
-                codec::key::KEY_BYTES_MAX,
-                self.index.name
-            );
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-                .with_hint("Index a hash of the value instead, or use shorter ones."));
+        Ok(())
+    }
+
+    fn check_length(&self, key: &[u8]) -> Result<()> {
+        if key.len() <= codec::key::KEY_BYTES_MAX {
+            return Ok(());
         }
-        Ok(Some(Entry { key, is_contended }))
+        let message = format!(
+            "index row size {} exceeds maximum {} for index \"{}\"",
+            key.len(),
+            codec::key::KEY_BYTES_MAX,
+            self.index.name
+        );
+        Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+            .with_hint("Index a hash of the value instead, or use shorter ones."))
     }
 
     /// Formats the index's keys and a row's values for them: `(a, lower(b))=(1, x)`.
@@ -141,11 +164,13 @@ impl Indexes {
         formulas: &[IndexFormulas],
         is_meant: impl Fn(&Index) -> bool,
     ) -> Self {
-        let meant = table.indexes.iter().filter(|index| index.hnsw.is_none() && is_meant(index));
+        let meant =
+            table.indexes.iter().filter(|index| index.method.has_entries() && is_meant(index));
         let kept = meant.map(|index| KeptIndex {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
+            classes: index.classes(table).expect("they were checked with the descriptor"),
         });
         Self(kept.collect())
     }
@@ -175,17 +200,39 @@ impl Indexes {
         self.0.get(at).expect("an index is named by its place")
     }
 
-    /// The entries of a row, in the order of the indexes.
+    /// The entries of a row, sorted.
     ///
     /// # Errors
-    /// As `KeptIndex::entry`.
-    pub fn entries(
+    /// `54000` for a key over 8 KiB; those of the indexes' expressions.
+    pub fn entries(&self, row: &[Datum], row_key: &[u8], eval: &EvalContext) -> Result<Vec<Entry>> {
+        let (held, mut entries) = (eval.meter.held(), Vec::with_capacity(self.0.len()));
+        for (at, index) in self.iter().enumerate() {
+            index.add_entries(at, (row, row_key), eval, &mut entries)?;
+            eval.meter.settle(held);
+        }
+        Ok(entries)
+    }
+
+    /// The entries to delete and the entries to write, when a row with its key changes or is deleted.
+    ///
+    /// # Errors
+    /// As `entries`.
+    pub fn difference(
         &self,
-        row: &[Datum],
-        row_key: &[u8],
+        (old, old_key): (&[Datum], &[u8]),
+        new: Option<(&[Datum], &[u8])>,
         eval: &EvalContext,
-    ) -> Result<Vec<Option<Entry>>> {
-        self.iter().map(|index| index.entry(row, row_key, eval)).collect()
+    ) -> Result<(Vec<Entry>, Vec<Entry>)> {
+        let mut before = self.entries(old, old_key, eval)?;
+        let Some((new, key)) = new else { return Ok((before, Vec::new())) };
+        let mut after = self.entries(new, key, eval)?;
+        if old_key == key {
+            let mut stays = vec![false; before.len()];
+            after.retain(|it| before.binary_search(it).map(|at| stays[at] = true).is_err());
+            let mut stays = stays.into_iter();
+            before.retain(|_| stays.next() == Some(false));
+        }
+        Ok((before, after))
     }
 }
 
@@ -272,13 +319,11 @@ impl EntryWrites {
     ///
     /// # Errors
     /// Errors from storage.
-    pub fn holder(
-        &self,
-        at: usize,
-        entry: Option<&Entry>,
-        storage: &dyn Storage,
-    ) -> Result<Option<Holder>> {
-        let Some(entry) = entry.filter(|entry| entry.is_contended) else { return Ok(None) };
+    pub fn holder(&self, entry: &Entry, storage: &dyn Storage) -> Result<Option<Holder>> {
+        if !entry.is_contended {
+            return Ok(None);
+        }
+        let at = entry.index;
         match self.writes.get(&(at, entry.key.clone())) {
             Some((Some(_), _)) => Ok(Some(Holder::Own)),
             Some((None, _)) => Ok(None),
@@ -293,18 +338,13 @@ impl EntryWrites {
         }
     }
 
-    /// Deletes a row's entry, if it has one.
+    /// Deletes a row's entry.
     ///
     /// # Errors
     /// Errors from storage; `40001` if the index is newer than the snapshot; `XX002` if it lacks
     /// the entry.
-    pub fn leave(
-        &mut self,
-        at: usize,
-        entry: Option<Entry>,
-        (table, storage): (&Table, &dyn Storage),
-    ) -> Result<()> {
-        let Some(entry) = entry else { return Ok(()) };
+    pub fn leave(&mut self, entry: Entry, (table, storage): (&Table, &dyn Storage)) -> Result<()> {
+        let at = entry.index;
         if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
             *row = None;
             return Ok(());
@@ -321,15 +361,39 @@ impl EntryWrites {
         Ok(())
     }
 
-    /// Writes a row's entry, if it has one. The caller has checked that its key is free.
-    pub fn arrive(&mut self, at: usize, entry: Option<Entry>, row_key: Arc<[u8]>) {
-        let Some(entry) = entry else { return };
+    /// Writes a row's entry. The caller has checked that its key is free.
+    pub fn arrive(&mut self, entry: Entry, row_key: Arc<[u8]>) {
+        let at = entry.index;
         if let Some((row, _)) = self.writes.get_mut(&(at, entry.key.clone())) {
             *row = Some(row_key);
             return;
         }
         let seen = if entry.is_contended { Seen::Nothing } else { Seen::Covered };
         self.set(at, entry.key, Some(row_key), seen);
+    }
+
+    /// Replaces a row's entries with those of its new values, or deletes them.
+    ///
+    /// # Errors
+    /// `23505` if a new entry's key is taken; those of `Indexes::difference` and `leave`.
+    pub fn replace(
+        &mut self,
+        table: &Table,
+        old: (&[Datum], &[u8]),
+        new: Option<(&[Datum], &[u8])>,
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let (before, after) = self.indexes.difference(old, new, cx.eval)?;
+        before.into_iter().try_for_each(|entry| self.leave(entry, (table, cx.storage)))?;
+        let Some((new, key)) = new else { return Ok(()) };
+        let key = Arc::from(key);
+        for entry in after {
+            if self.holder(&entry, cx.newest())?.is_some() {
+                return Err(self.indexes.get(entry.index).duplicate(table, new, cx.eval));
+            }
+            self.arrive(entry, Arc::clone(&key));
+        }
+        Ok(())
     }
 
     /// Adds a write from another part of the statement.

@@ -189,7 +189,7 @@ impl Estimator<'_> {
     }
 
     /// The selectivity of conditions on one column, among its common values and histogram bounds.
-    fn sampled(&self, (relation, attnum): (u16, u16), conditions: &[&Expr]) -> Option<f64> {
+    pub fn sampled(&self, (relation, attnum): (u16, u16), conditions: &[&Expr]) -> Option<f64> {
         let (table, known) = self.of(relation)?;
         let of = known.of.column(table, attnum)?;
         let is_fit = |it: &&Expr| !it.draws() && (self.has_values || !has_parameter(it));

@@ -182,6 +182,11 @@ fn is_plain(ty: TypeId) -> bool {
             | TypeId::VECTOR
             | TypeId::HALFVEC
             | TypeId::SPARSEVEC
+            | TypeId::TSVECTOR
+            | TypeId::TSQUERY
+            | TypeId::INET
+            | TypeId::CIDR
+            | TypeId::MACADDR
     )
 }
 

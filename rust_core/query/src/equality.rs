@@ -23,7 +23,8 @@ pub fn same_form(a: TypeId, b: TypeId) -> bool {
 /// Whether equal values of both types have equal keys.
 #[inline]
 pub fn same_keys(a: TypeId, b: TypeId) -> bool {
-    same_form(a, b) || (a.is_integer() && b.is_integer()) || (a.is_float() && b.is_float())
+    let families = [TypeId::is_integer, TypeId::is_float, TypeId::is_ip_address, TypeId::is_bits];
+    same_form(a, b) || families.iter().any(|is_in| is_in(a) && is_in(b))
 }
 
 /// Whether a foreign key compares the encoded values of two types as they are. `char(n)` loses its padding in keys.

@@ -40,8 +40,14 @@
 /// 140737488355328 numbered parts of requests and replies, on either stream
 /// 281474976710656 functions, procedures and triggers
 /// 562949953421312 composite types, row values and domains
+/// 1125899906842624 inverted indexes, and the functions and settings of `pg_trgm`
+/// 2251799813685248 full-text search
+/// 4503599627370496 network addresses and bit strings
 /// ```
 pub const FEATURES: u64 = 1
+    | TEXT_SEARCH
+    | ADDRESSES_AND_BITS
+    | INVERTED
     | NUMBERED_PARTS
     | ROUTINES
     | USER_TYPES
@@ -75,6 +81,12 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Feature bit: inverted indexes, and the functions and settings of `pg_trgm`.
+pub const INVERTED: u64 = 1 << 50;
+/// Feature bit: the types, functions and setting of full-text search.
+pub const TEXT_SEARCH: u64 = 1 << 51;
+/// Feature bit: `inet`, `cidr`, `macaddr` and bit strings.
+pub const ADDRESSES_AND_BITS: u64 = 1 << 52;
 /// Feature bit: numbered parts of requests and replies, on either stream.
 pub const NUMBERED_PARTS: u64 = 1 << 47;
 /// Feature bit: functions, procedures and triggers.

@@ -31,12 +31,14 @@ mod datetime;
 mod float;
 pub mod format;
 pub mod functions;
+pub mod inverted;
 mod json;
 pub mod kernel;
 mod keywords;
 mod lexical;
 mod meter;
 pub mod numeric;
+mod packed;
 mod packed_rows;
 mod quoting;
 pub mod record;
@@ -52,19 +54,20 @@ pub use context::catalog_view::{
     Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, UserRoutine, is_temporary,
     kept_calls, support_functions, support_routines, with_routine_names, with_type_names,
 };
-pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat};
+pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat, TextSettings};
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use functions::names::system::size_pretty;
 pub use kernel::{Argument, Kernel};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
 pub use packed_rows::pack_rows;
+pub use phantom_text::config::{CONFIGS as TEXT_CONFIGS, Config as TextConfig};
 pub use quoting::{always_quoted, quoted};
 pub use sequences::{
     Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
 pub use spill::{SpillFile, SpillFiles};
-pub use type_id::{Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};
+pub use type_id::{Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};
 pub use value::array::{Array, Dimension};
 pub use value::batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};
 pub use value::datum::{Datum, ValueRef};

@@ -140,6 +140,12 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::HALFVEC => [-1e4..1e4_f32, -1.0..1.0]
             .prop_map(|it| phantom_types::vector::half::computed(&it).unwrap())
             .boxed(),
+        TypeId::INET => any::<u32>()
+            .prop_map(move |it| {
+                let bytes = [[2, 32, 0, 4], it.to_be_bytes()].concat();
+                phantom_types::format::read_binary(ty, -1, &bytes, 1).unwrap()
+            })
+            .boxed(),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::TEXT => "[a-c\u{e9}]{0,4}".prop_map(|text| Datum::text(&text)).boxed(),
         TypeId::BPCHAR => "[a-c]{4}".prop_map(|text| Datum::Padded(text.into())).boxed(),

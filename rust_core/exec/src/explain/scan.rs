@@ -34,6 +34,7 @@ impl ScanStep<'_> {
             let index = self.table.indexes.get(nearest.index).map(|index| index.name.clone());
             let other = std::mem::replace(&mut step.index, index).unwrap_or_default();
             "Index Scan".clone_into(&mut step.node);
+            step.details.retain(|(name, _)| *name != "Index Method");
             step = step.detail("Index Method", "hnsw".to_owned()).detail("Order By", distance);
             step = step.detail("Narrowed By", other);
         }
@@ -72,7 +73,10 @@ impl ScanStep<'_> {
             Direction::Mixed { is_backward: true, .. } => ("Index Scan Backward", "Forward"),
         };
         let (index, presorted) = (Some(self.key_name(ranges.relation.oid)), path.presorted);
-        Step { index, presorted, ..Step::new(node) }.detail("Within Groups", groups.to_owned())
+        let inverted = self.index(ranges.relation.oid).and_then(|index| index.method.inverted());
+        Step { index, presorted, ..Step::new(node) }
+            .detail("Index Method", inverted.map_or("", |it| it.kind.name()).to_owned())
+            .detail("Within Groups", groups.to_owned())
     }
 
     /// The conditions on the columns of a path's keys, and the others that the scan checks.

@@ -22,9 +22,10 @@ use phantom_query::catalog::{ColumnStatistics, Formula, Index, Table};
 use phantom_types::{BATCH_ROWS, NO_TYPMOD};
 
 use super::cost::{self, GET, OPEN_PART, SORT};
+use super::inverted::Searched;
 use super::order::{Sorted, Wanted};
 use super::restriction::Restriction;
-use super::{Access, Direction, Part, Path, Place, Ranges};
+use super::{Access, Direction, Part, Path, Place, Ranges, Span};
 use crate::estimate::{Estimator, has_parameter};
 use crate::implied::{Premises, bare};
 use crate::program::Source;
@@ -145,6 +146,20 @@ impl Scope<'_> {
         self.with.statistics(self.scan.relation, part.column()?)
     }
 
+    /// The share of the values in the statistics of a column that pass a condition on it alone.
+    pub fn sampled_part(&self, condition: &Expr) -> Option<f64> {
+        // Statistics know the table by its number in the statement.
+        let at = self.conditions.iter().position(|it| std::ptr::eq(*it, condition))?;
+        let own = self.scan.conditions.get(at).filter(|own| {
+            let is_same = std::ptr::eq(**own, condition);
+            !own.has_subquery() && (is_same || bare(own, self.scan.relation) == *condition)
+        })?;
+        match Vec::from_iter(Source::of_all([*own]))[..] {
+            [Source::Column(relation, attnum)] => self.with.sampled((relation, attnum), &[own]),
+            _ => None,
+        }
+    }
+
     fn primary_key(&self) -> impl Iterator<Item = Part<'_>> {
         self.table.primary_key.iter().copied().map(Part::Column)
     }
@@ -157,7 +172,7 @@ impl Scope<'_> {
 
     /// The paths through the indexes that have all rows of the scan.
     fn by_indexes(&self) -> impl Iterator<Item = Candidate> {
-        self.table.indexes.iter().filter(|index| index.hnsw.is_none()).filter_map(|index| {
+        self.table.indexes.iter().filter(|index| index.method.has_entries()).filter_map(|index| {
             implies_predicate(self.conditions, index, self.with).then_some(())?;
             let formulas = formulas_of(index, self.with);
             let mut expressions = formulas.into_iter().flat_map(|it| &it.expressions);
@@ -166,11 +181,37 @@ impl Scope<'_> {
                 column => Some(Part::Column(column)),
             };
             let mut parts: Vec<Part<'_>> = index.columns().map(part).collect::<Option<_>>()?;
+            if !index.method.is_ordered() {
+                return self.by_items(index, parts);
+            }
             if !index.is_unique {
                 parts.extend(self.primary_key());
             }
             Some(self.candidate(Some(index), &parts))
         })
+    }
+
+    /// The path through an inverted index, if the conditions require items of it.
+    fn by_items(&self, index: &Index, parts: Vec<Part<'_>>) -> Option<Candidate> {
+        let keys: Vec<_> = parts.into_iter().zip(index.classes(self.table).ok()?).collect();
+        let Searched { search, part, has_tests } = Searched::of(self, &keys)?;
+        // A search returns rows in the order of their keys, so it can stand in for a forward scan.
+        let table = self.by_table();
+        let (rows, part, presorted) = match table.path.of_table()? {
+            Ranges { places, direction, .. } if matches!(places[..], [Place::Span(_)]) => {
+                let presorted =
+                    usize::from(*direction == Direction::Forward) * table.path.presorted;
+                (places.clone(), part * table.part, presorted)
+            }
+            _ => (vec![Place::Span(Span::under(&[]))], part, 0),
+        };
+        let relation: Arc<Table> = index.relation(self.table).into();
+        let reach = cost::SEEK * (search.leaves() * relation.read_sets().count()) as f64;
+        let (search, direction) = (Some(Arc::new(search)), Direction::Forward);
+        let ranges = Ranges { relation, is_index: true, places: rows, direction, search };
+        let path = Path { presorted, ..Path::of(ranges) };
+        let (rows, tied) = (part * self.rows() + 1.0, if presorted > 0 { table.tied } else { 0.0 });
+        Some(Candidate { path, part, rows, tied, reach, row_cost: 1.0 + GET, has_tests })
     }
 
     fn candidate(&self, index: Option<&Index>, parts: &[Part<'_>]) -> Candidate {
@@ -205,9 +246,10 @@ impl Scope<'_> {
             Some(sorted) => sorted.arrange(allowed),
             None => (allowed.places, Direction::Any),
         };
-        let ranges = Ranges { relation, is_index: index.is_some(), places, direction };
+        let ranges =
+            Ranges { relation, is_index: index.is_some(), places, direction, search: None };
         let path = Path { presorted, columns: listed, ..Path::of(ranges) };
-        Candidate { path, part, rows, tied: tied.unwrap_or(0.0), reach, row_cost }
+        Candidate { path, part, rows, tied: tied.unwrap_or(0.0), reach, row_cost, has_tests: false }
     }
 
     /// The share of rows that a partial index has, apart from conditions on the columns `counted`.
@@ -253,6 +295,8 @@ struct Candidate {
     /// The cost of reaching all of its places, and the cost of each row.
     reach: f64,
     row_cost: f64,
+    /// See `Searched::has_tests`.
+    has_tests: bool,
 }
 
 impl Candidate {
@@ -269,6 +313,7 @@ impl Candidate {
         self.path.ranges.extend(other.path.ranges);
         self.path.columns.retain(|column| other.path.columns.contains(column));
         (self.part, self.rows) = (self.part + other.part, self.rows + other.rows);
+        self.has_tests |= other.has_tests;
         (self.reach, self.row_cost) = (self.reach + other.reach, 1.0 + GET);
     }
 
@@ -320,6 +365,9 @@ impl Costs {
 
     /// The rows after which an index is left for a path with this cost, which may be sorted.
     fn rows_max(&self, index: &Candidate, (next_cost, is_next_sorted): (f64, bool)) -> f64 {
+        if index.has_tests && (index.is_sorted() || !is_next_sorted) {
+            return f64::INFINITY;
+        }
         let (even, most) = (next_cost / index.row_cost, LOOKED_UP_MAX as f64);
         let wanted = self.wanted.filter(|_| index.is_sorted() || self.sort_keys == 0);
         let least = 2.0 * wanted.unwrap_or(0.0);

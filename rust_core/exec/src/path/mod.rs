@@ -4,6 +4,7 @@
 //! span         sets of keys, and of a column's values    restriction  the keys that conditions allow
 //! order        the rows that a query needs first         cost         what a path is expected to cost
 //! choose       compares the paths of a table             nearest      orders that `hnsw` serves
+//! inverted     searches of inverted indexes
 //! ```
 //!
 //! Estimates fail, so the choice is a list of paths. A scan leaves each for the next once it has
@@ -11,6 +12,7 @@
 
 mod choose;
 mod cost;
+mod inverted;
 mod nearest;
 mod order;
 mod restriction;
@@ -18,6 +20,7 @@ mod span;
 
 pub(crate) use choose::{Finder, LOOKED_UP_MAX};
 pub(crate) use cost::{GET, SEEK, SORT};
+pub(crate) use inverted::item_prefix;
 pub(crate) use nearest::Nearest;
 pub(crate) use order::{Presorted, Wanted};
 pub use span::{Place, Span};
@@ -25,6 +28,8 @@ pub use span::{Place, Span};
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Table;
+use phantom_types::catalog::CIDR_TO_INET;
+use phantom_types::inverted::Search;
 use phantom_types::{BATCH_ROWS, TypeId, codec};
 
 /// The order in which the keys of each span are read.
@@ -51,6 +56,8 @@ pub(crate) struct Ranges {
     /// Disjoint, in the order of reading.
     pub places: Vec<Place>,
     pub direction: Direction,
+    /// The search of an inverted index. `places` then has one span, of the rows' keys.
+    pub search: Option<Arc<Search>>,
 }
 
 /// One way to find the rows of a scan.
@@ -81,7 +88,8 @@ pub(crate) struct Access {
 impl Ranges {
     /// Parts of a table, in any order within each.
     pub fn of_table(table: &Arc<Table>, places: Vec<Place>) -> Self {
-        Self { relation: Arc::clone(table), is_index: false, places, direction: Direction::Any }
+        let (relation, direction) = (Arc::clone(table), Direction::Any);
+        Self { relation, is_index: false, places, direction, search: None }
     }
 
     /// The rows with these keys, in this order.
@@ -153,6 +161,7 @@ impl Part<'_> {
         match (&expr.kind, self) {
             (_, Self::Formula(formula)) if expr == formula => true,
             (ExprKind::Relabel(of), _) => self.is(of, relation),
+            (ExprKind::Call(CIDR_TO_INET, of), _) => self.is(&of[0], relation),
             (ExprKind::Column { relation: of, attnum }, Self::Column(wanted)) => {
                 (*of, *attnum) == (relation, wanted)
             }

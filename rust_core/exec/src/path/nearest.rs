@@ -31,7 +31,7 @@ impl<'a> Nearest<'a> {
             return None;
         }
         table.indexes.iter().enumerate().find_map(|(at, index)| {
-            index.hnsw.filter(|hnsw| hnsw.procedure() == *procedure)?;
+            index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
             let column = Part::Column(index.columns().next()?);
             let mut sides = [(left, right), (right, left)].into_iter();
             let (_, vector) = sides.find(|(side, _)| column.is(side, relation))?;

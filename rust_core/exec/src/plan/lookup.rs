@@ -67,7 +67,7 @@ impl Lookup {
             let relation = index.map_or_else(|| Arc::clone(table), |it| it.relation(table).into());
             Some(Self { relation, is_index: index.is_some(), parts, is_unique, key_cost })
         };
-        let indexes = table.indexes.iter().filter(|index| index.hnsw.is_none());
+        let indexes = table.indexes.iter().filter(|index| index.method.is_ordered());
         let indexes = indexes.map(|index| (Some(index), index.columns().collect()));
         let keys = [(None, table.primary_key.clone())].into_iter().chain(indexes);
         keys.filter_map(by).min_by(|a, b| a.key_cost.total_cmp(&b.key_cost))

@@ -33,6 +33,11 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
     if concerns.children || concerns.parents && !is_insert {
         return None;
     }
+    // The number of entries that a row has in an inverted index is unbounded.
+    let is_inverted = |table| written(query, table).iter().any(|it| !it.index.method.is_ordered());
+    if tables.first().is_some_and(|table| table.has_inverted() && is_inverted(table)) {
+        return None;
+    }
     let parents = if is_insert { parents(query, tables)? } else { Vec::new() };
     let made = |table: Option<&Arc<Table>>, keys| PointPlan {
         parents: parents.clone(),

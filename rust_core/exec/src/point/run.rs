@@ -49,17 +49,14 @@ pub struct Touched {
 struct NewRow {
     key: Vec<u8>,
     values: Vec<Datum>,
-    /// Its entry in each index of the plan, if it has one.
-    entries: Vec<Option<Entry>>,
+    /// Its entries in the indexes of the plan.
+    entries: Vec<Entry>,
 }
 
 impl NewRow {
     /// Its contended entries, each with the position of its index.
     fn compared(&self) -> impl Iterator<Item = (usize, &Vec<u8>)> {
-        self.entries.iter().enumerate().filter_map(|(at, entry)| {
-            let entry = entry.as_ref().filter(|entry| entry.is_contended)?;
-            Some((at, &entry.key))
-        })
+        self.entries.iter().filter(|it| it.is_contended).map(|it| (it.index, &it.key))
     }
 }
 
@@ -80,7 +77,7 @@ impl Touched {
         let entry = |entry: &Entry| size_of::<Entry>() + entry.key.len();
         let row = |row: &NewRow| {
             let values = row.values.iter().map(value).sum::<usize>();
-            row.key.len() + values + row.entries.iter().flatten().map(entry).sum::<usize>()
+            row.key.len() + values + row.entries.iter().map(entry).sum::<usize>()
         };
         self.rows.iter().map(row).sum()
     }
@@ -351,21 +348,17 @@ impl PointRun<'_> {
         new: Option<&[Datum]>,
         effect: &mut Effect,
     ) -> Result<()> {
-        for index in self.plan.indexes.iter() {
-            let before = index.entry(old, key, self.eval)?;
-            let after = new.map(|new| index.entry(new, key, self.eval)).transpose()?.flatten();
-            if after == before {
-                continue;
-            }
-            let write = |entry: Entry, row: Option<&[u8]>| RowWrite {
-                table: index.relation.clone(),
-                key: entry.key,
-                row: row.map(<[u8]>::to_vec),
-                seen: Seen::Covered,
-            };
-            effect.writes.extend(before.map(|before| write(before, None)));
-            effect.writes.extend(after.map(|after| write(after, Some(key))));
-        }
+        let indexes = &self.plan.indexes;
+        let (before, after) =
+            indexes.difference((old, key), new.map(|new| (new, key)), self.eval)?;
+        let write = |entry: Entry, row: Option<&[u8]>| RowWrite {
+            table: indexes.get(entry.index).relation.clone(),
+            key: entry.key,
+            row: row.map(<[u8]>::to_vec),
+            seen: Seen::Covered,
+        };
+        effect.writes.extend(before.into_iter().map(|entry| write(entry, None)));
+        effect.writes.extend(after.into_iter().map(|entry| write(entry, Some(key))));
         Ok(())
     }
 
@@ -464,10 +457,9 @@ impl PointRun<'_> {
             }
             effect.writes.push(self.write(row.key.clone(), &row.values, Seen::Nothing)?);
             self.report(None, Some(&row.values), effect)?;
-            for (index, entry) in self.plan.indexes.iter().zip(&row.entries) {
-                let Some(entry) = entry else { continue };
+            for entry in &row.entries {
                 effect.writes.push(RowWrite {
-                    table: index.relation.clone(),
+                    table: self.plan.indexes.get(entry.index).relation.clone(),
                     key: entry.key.clone(),
                     row: Some(row.key.clone()),
                     seen: if entry.is_contended { Seen::Nothing } else { Seen::Covered },

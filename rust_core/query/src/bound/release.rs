@@ -2,7 +2,7 @@
 //! evaluate a subquery in RETURNING over the old row, or report an unknown function as a bug.
 
 use phantom_base::Set;
-use phantom_types::TypeId;
+use phantom_types::{Addition, TypeId, catalog};
 
 use super::{Command, Expr, ExprKind, JoinKind, JoinTree, Query};
 
@@ -38,6 +38,30 @@ impl Query {
         self.for_each_query(&mut |inside| found = found || inside.has_migration_sql());
         found
     }
+}
+
+impl Query {
+    /// The feature bits of the additions whose types and functions it uses.
+    pub fn additions(&self) -> u64 {
+        let formulas =
+            self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition));
+        let mut bits = formulas.fold(0, |bits, formula| bits | additions(formula));
+        self.for_each_expr(&mut |expr| bits |= additions(expr));
+        self.for_each_query(&mut |inside| bits |= inside.additions());
+        bits
+    }
+}
+
+fn additions(expr: &Expr) -> u64 {
+    let mut bits = 0;
+    expr.any(&mut |it| {
+        bits |= it.ty.addition().map_or(0, Addition::bit);
+        if let ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } = it.kind {
+            bits |= catalog::addition_of(procedure).map_or(0, Addition::bit);
+        }
+        false
+    });
+    bits
 }
 
 fn needs_key_casts(expr: &Expr) -> bool {

@@ -544,10 +544,12 @@ fn is_cast(oid: u32, of: &Expr, arguments: usize, to: TypeId) -> bool {
     }
 }
 
-/// The name of a type in a cast. Plain `character` would mean `character(1)`.
+/// The name of a type in a cast. Plain `character` and `bit` would have a length of 1.
 fn type_name(ty: TypeId, typmod: i32) -> String {
     match ty {
         TypeId::BPCHAR if typmod < 0 => "bpchar".to_owned(),
+        TypeId::BIT if typmod < 0 => "\"bit\"".to_owned(),
+        TypeId::BIT_ARRAY if typmod < 0 => "\"bit\"[]".to_owned(),
         _ => ty.format(typmod),
     }
 }

@@ -21,6 +21,7 @@ mod view;
 pub use check::REGCLASS_CAST;
 pub use collation::Collation;
 pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
+pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};
 pub use distribution::{Distribution, FIRST_SHARD_SET, SHARD_COUNT_MAX, Sharding};
 pub use enumeration::Enumeration;
 pub use namespace::CATALOG_SET;

@@ -9,7 +9,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_types::{Datum, TypeId};
 
-use super::descriptor::{Hnsw, Table, counted, skip};
+use super::descriptor::{Method, Table, counted, skip};
 use super::{Collation, Distribution};
 
 /// An index, which may back a UNIQUE constraint.
@@ -33,8 +33,8 @@ pub struct Index {
     pub expressions: Vec<KeyExpression>,
     /// The predicate: only rows for which it is true have entries.
     pub condition: Option<Formula>,
-    /// `USING hnsw`: the index has no entries, and replicas derive it from the rows.
-    pub hnsw: Option<Hnsw>,
+    /// Its access method.
+    pub method: Method,
     /// The columns of INCLUDE. They are only recorded: entries do not hold them.
     pub included: Vec<u16>,
 }
@@ -260,14 +260,14 @@ impl Index {
     }
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
-    /// not plain [expression..] and its condition or null, then the options of `hnsw` or null,
+    /// not plain [expression..] and its condition or null, then its method (`Method::write`),
     /// then the columns of INCLUDE. The flags of a column
     /// are 1: descending, 2: NULLs first.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let more = more_fields(self.hnsw, &self.included);
+        let more = more_fields(&self.method, &self.included);
         let is_short = self.is_plain() && more == 0;
         out.array(if is_short { 7 } else { 9 + more })?;
         out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
@@ -281,7 +281,7 @@ impl Index {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        write_more(self.hnsw, &self.included, out)
+        write_more(&self.method, &self.included, out)
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -307,29 +307,27 @@ impl Index {
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
             return Err(DecodeError::message("an index has as many expressions as it says"));
         }
-        let hnsw = if fields > 9 { Hnsw::read(input)? } else { None };
+        let method = if fields > 9 { Method::read(input, keys.len())? } else { Method::BTree };
         let included = if fields > 10 { input.decode()? } else { Vec::new() };
         skip(input, fields, 11)?;
-        let index = Self { oid, storage_id, name, keys, is_unique, hnsw, ..Self::default() };
+        let index = Self { oid, storage_id, name, keys, is_unique, method, ..Self::default() };
         Ok(Self { is_constraint, nulls_are_equal, expressions, condition, included, ..index })
     }
 }
 
 /// The number of fields that `write_more` writes.
-pub fn more_fields<T>(hnsw: Option<Hnsw>, included: &[T]) -> u64 {
-    if included.is_empty() { u64::from(hnsw.is_some()) } else { 2 }
+pub fn more_fields<T>(method: &Method, included: &[T]) -> u64 {
+    if included.is_empty() { u64::from(!method.is_ordered()) } else { 2 }
 }
 
-/// Writes the optional last fields of an index: the options of `hnsw`, and INCLUDE.
+/// Writes the optional last fields of an index: its method, and INCLUDE.
 pub fn write_more<W: Write>(
-    hnsw: Option<Hnsw>,
+    method: &Method,
     included: &[impl minicbor::Encode<()>],
     out: &mut Encoder<W>,
 ) -> Written<W> {
-    match hnsw {
-        Some(hnsw) => hnsw.write(out)?,
-        None if included.is_empty() => {}
-        None => drop(out.null()?),
+    if more_fields(method, included) > 0 {
+        method.write(out)?;
     }
     if included.is_empty() { Ok(()) } else { out.encode(included).map(drop) }
 }

@@ -32,9 +32,12 @@ fn is_systems(schema: &str) -> bool {
     SCHEMAS.iter().any(|(_, known)| *known == schema)
 }
 
-/// The OIDs of a table's indexes, foreign keys and triggers.
+/// The OIDs of a table's indexes, foreign keys and triggers, and the storage ids of its inverted
+/// indexes.
 fn parts_of(table: &Table) -> impl Iterator<Item = u32> {
-    let indexes = table.indexes.iter().map(|index| index.oid);
+    let inverted = table.indexes.iter().filter(|index| index.method.inverted().is_some());
+    let indexes =
+        table.indexes.iter().map(|index| index.oid).chain(inverted.map(|it| it.storage_id));
     let triggers = table.triggers.iter().map(|trigger| trigger.oid);
     indexes.chain(table.foreign_keys.iter().map(|key| key.oid)).chain(triggers)
 }
@@ -114,6 +117,14 @@ impl CatalogSnapshot {
     /// rollback, another transaction may reuse them for different tables.
     pub fn holds(&self, table: &Arc<Table>) -> bool {
         self.table_by_oid(table.oid).is_some_and(|now| Arc::ptr_eq(now, table) || now == table)
+    }
+
+    /// Whether a relation number is that of the entries of an inverted index.
+    pub fn is_inverted(&self, storage_id: u32) -> bool {
+        let table = self.owners.get(piece_of(storage_id), &storage_id);
+        let mut indexes =
+            table.and_then(|oid| self.table_by_oid(*oid)).into_iter().flat_map(|it| &it.indexes);
+        indexes.any(|index| index.storage_id == storage_id && index.method.inverted().is_some())
     }
 
     /// The index of that OID, and its table; not that of a primary key.

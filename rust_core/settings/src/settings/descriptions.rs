@@ -11,6 +11,9 @@ pub fn description(name: &str) -> &'static str {
         "client_encoding" => "The encoding of the client's text.",
         "client_min_messages" => "The lowest level of the notices that the client receives.",
         "DateStyle" => "How dates are printed and read.",
+        "default_text_search_config" => {
+            "The configuration of text search functions that name none."
+        }
         "default_transaction_isolation" => "The isolation level of new transactions.",
         "default_transaction_read_only" => "Whether new transactions are read-only.",
         "extra_float_digits" => "How many digits of a float are printed.",

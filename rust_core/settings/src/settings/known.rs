@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::vector::SearchSettings;
+use phantom_types::{TextConfig, TextSettings};
 
 use super::freshness::{FOLLOWER_READS, READ_STALENESS, READ_STALENESS_DEFAULT, SESSION_TOKEN};
 use super::networks::LOGIN_FROM;
@@ -22,6 +23,8 @@ pub(super) enum Kind {
     Path,
     /// One of these words.
     Word(&'static [&'static str]),
+    /// The name of a text search configuration.
+    TextConfig,
     DateStyle,
     TimeZone,
     /// A boolean that can only be off here.
@@ -78,6 +81,16 @@ const SHARD_COUNT: &str = "citus.shard_count";
 /// The number of candidates that a search of an `hnsw` index begins with, and the most that it takes.
 const EF_SEARCH: &str = "hnsw.ef_search";
 const MAX_SCAN_TUPLES: &str = "hnsw.max_scan_tuples";
+
+/// The configuration of text search functions that name none.
+pub(super) const TEXT_CONFIG: &str = "default_text_search_config";
+
+/// The least similarities for which the operators of `pg_trgm` are true.
+pub(super) const THRESHOLDS: [&str; 3] = [
+    "pg_trgm.similarity_threshold",
+    "pg_trgm.word_similarity_threshold",
+    "pg_trgm.strict_word_similarity_threshold",
+];
 
 /// Whether queries are split into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
@@ -137,6 +150,17 @@ impl super::Settings {
         }
     }
 
+    /// The settings of searches in texts.
+    pub(super) fn text_settings(&self) -> TextSettings {
+        let mut settings = TextSettings::default();
+        for (name, threshold) in THRESHOLDS.into_iter().zip(&mut settings.thresholds) {
+            *threshold = self.values.get(name).and_then(|it| it.parse().ok()).unwrap_or(*threshold);
+        }
+        let name = self.values.get(TEXT_CONFIG).and_then(|it| it.strip_prefix("pg_catalog."));
+        let config = name.and_then(|name| TextConfig::named(name).ok());
+        TextSettings { config: config.map_or(settings.config, |it| it.oid), ..settings }
+    }
+
     /// The value of `phantom.pushdown`.
     pub fn has_pushdown(&self) -> bool {
         self.values.get(PUSHDOWN).is_none_or(|value| value == "on")
@@ -175,6 +199,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     reported("DateStyle", Kind::DateStyle, "ISO, MDY"),
     setting("default_table_access_method", Kind::Word(&["heap"]), "heap"),
     setting("default_tablespace", Kind::Word(&[""]), ""),
+    setting(TEXT_CONFIG, Kind::TextConfig, "pg_catalog.english"),
     setting("default_transaction_deferrable", Kind::Bool, "off"),
     setting("default_transaction_isolation", Kind::Word(ISOLATIONS), "read committed"),
     reported("default_transaction_read_only", Kind::Bool, "off"),
@@ -266,6 +291,9 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting("ivfflat.iterative_scan", Kind::Word(&["off", "relaxed_order"]), "off")),
     hidden(setting("ivfflat.max_probes", Kind::Integer(1, 32_768, Unit::None), "32768")),
     hidden(setting("ivfflat.probes", Kind::Integer(1, 32_768, Unit::None), "1")),
+    hidden(setting(THRESHOLDS[0], Kind::Real(0.0, 1.0), "0.3")),
+    hidden(setting(THRESHOLDS[1], Kind::Real(0.0, 1.0), "0.6")),
+    hidden(setting(THRESHOLDS[2], Kind::Real(0.0, 1.0), "0.5")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
@@ -330,7 +358,7 @@ const FOREIGN: &str = "
     composite_type_mismatch compute_query_id
     config_file data_checksums data_directory data_directory_mode data_sync_retry db_user_namespace
     deadlock_timeout debug_assertions debug_discard_caches debug_pretty_print debug_print_parse
-    debug_print_plan debug_print_rewritten default_statistics_target default_text_search_config
+    debug_print_plan debug_print_rewritten default_statistics_target
     default_toast_compression dynamic_library_path dynamic_shared_memory_type
     effective_io_concurrency event_source exit_on_error extension_destdir external_pid_file
     force_parallel_mode fsync full_page_writes geqo_effort geqo_generations geqo_pool_size geqo_seed

@@ -495,6 +495,10 @@ impl Settings {
             "bytea_output",
             "search_path",
             REPLICATION_ROLE,
+            known::TEXT_CONFIG,
+            known::THRESHOLDS[0],
+            known::THRESHOLDS[1],
+            known::THRESHOLDS[2],
         ];
         let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
         let database = self.database.1.map_or_else(String::new, |oid| oid.to_string());
@@ -528,6 +532,7 @@ impl Settings {
             format.bytea_output = BytesOutput::Escape;
         }
         format.hnsw = self.search_settings();
+        format.text = self.text_settings();
         format
     }
 }

@@ -25,6 +25,16 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
             Err(invalid(known, value).with_detail(detail))
         }
         Kind::Text | Kind::Short(_) => Ok(value.to_owned()),
+        Kind::TextConfig => {
+            let name = value.trim().to_ascii_lowercase().replace('"', "");
+            match phantom_types::TextConfig::named(
+                name.strip_prefix("pg_catalog.").unwrap_or(&name),
+            ) {
+                Ok(config) => Ok(format!("pg_catalog.{}", config.name)),
+                Err(error) if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED => Err(error),
+                Err(_) => Err(invalid(known, value)),
+            }
+        }
         Kind::Networks => match Networks::read(value) {
             Some(_) => Ok(value.to_owned()),
             None => Err(invalid(known, value)

@@ -325,7 +325,7 @@ fn what_is_absent_is_named() {
             "create index on flights (lower(delay::text))",
             "the text of type double precision in an index expression",
         ),
-        ("create index on flights using gin (flight)", "an index USING gin"),
+        ("create index on flights using spgist (flight)", "an index USING spgist"),
         ("drop materialized view v", "DROP MATERIALIZED VIEW"),
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
         ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),

@@ -3,8 +3,11 @@
 //! Their types, functions and views are built in, and work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
-use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
-use phantom_types::functions::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
+use phantom_query::catalog::{CatalogSnapshot, Distribution, Index, InvertedKind, Table};
+use phantom_types::functions::extensions::{
+    BTREE_GIN_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UUID_OSSP_MARKER,
+};
+use phantom_types::inverted::Class;
 use phantom_types::vector;
 
 /// The schema whose existence records that a database has the extension `citus`.
@@ -32,6 +35,8 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "vector", version: "0.8.0", comment: "vector data type and hnsw access method", marker: vector::EXTENSION_MARKER, is_in_public: true },
     Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
     Extension { name: "pg_stat_statements", version: "1.10", comment: "execution statistics of SQL statements", marker: "pg_statements", is_in_public: false },
+    Extension { name: "btree_gin", version: "1.3", comment: "support for indexing common datatypes in GIN", marker: BTREE_GIN_MARKER, is_in_public: true },
+    Extension { name: "pg_trgm", version: "1.6", comment: "text similarity measurement and index searching based on trigrams", marker: PG_TRGM_MARKER, is_in_public: true },
     Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", marker: PGCRYPTO_MARKER, is_in_public: true },
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
 ];
@@ -67,12 +72,23 @@ impl Extension {
         if self.is_in_public && catalog.has_schema("public") { "public" } else { "pg_catalog" }
     }
 
+    /// Whether an index uses one of its operator classes.
+    fn has_class_of(&self, index: &Index, table: &Table) -> bool {
+        let class = match (self.marker, index.method.inverted()) {
+            (PG_TRGM_MARKER, _) => Class::Trigram,
+            (BTREE_GIN_MARKER, Some(it)) if it.kind == InvertedKind::Gin => Class::Value,
+            _ => return false,
+        };
+        index.classes(table).is_ok_and(|classes| classes.contains(&class))
+    }
+
     /// A table or view that keeps it from being dropped.
     pub(super) fn dependent<'c>(&self, catalog: &'c CatalogSnapshot) -> Option<&'c Table> {
         let is_last_of_vectors = Self::vector_providers(catalog).eq([self]);
         catalog.tables().map(|table| &**table).find(|table| {
             let mut columns = table.columns.iter().filter(|column| !column.is_dropped);
             table.schema == self.marker
+                || table.indexes.iter().any(|index| self.has_class_of(index, table))
                 || self.marker == CITUS_SCHEMA && table.distribution != Distribution::Local
                 || is_last_of_vectors && columns.any(|column| column.ty.has_vectors())
         })

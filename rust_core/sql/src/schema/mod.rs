@@ -143,8 +143,8 @@ pub struct NewIndex {
     pub expressions: Vec<KeyExpression>,
     /// WHERE.
     pub condition: Option<Formula>,
-    /// `USING hnsw`.
-    pub hnsw: Option<phantom_query::catalog::Hnsw>,
+    /// USING.
+    pub method: phantom_query::catalog::Method,
     /// The columns of INCLUDE.
     pub included: Vec<String>,
     /// Its storage parameters.

@@ -241,7 +241,7 @@ impl NewIndex {
     /// expressions and predicate as in a descriptor. A column's flags are 1: descending, 2: NULLs
     /// first. A map of storage parameters may come last.
     fn write(&self, names: &mut Names<'_>, out: &mut Out<'_>) -> Written {
-        let more = more_fields(self.hnsw, &self.included);
+        let more = more_fields(&self.method, &self.included);
         let is_short = self.is_plain() && more == 0;
         let has_parameters = !self.parameters.is_empty();
         out.array(if is_short { 5 } else { 7 + more } + u64::from(has_parameters))?;
@@ -260,7 +260,7 @@ impl NewIndex {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        write_more(self.hnsw, &self.included, out)?;
+        write_more(&self.method, &self.included, out)?;
         if has_parameters {
             out.map(self.parameters.len() as u64)?;
             for (name, value) in &self.parameters {

@@ -212,6 +212,8 @@ pub struct Planned {
     pub has_application_sql: bool,
     /// Whether it has a function or a type that a release without `KEY_CASTS` lacks.
     pub has_migration_sql: bool,
+    /// The feature bits of the later types and functions that it uses (`Addition`).
+    pub additions: u64,
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
     /// That runs in its place, without reading rows, if it has a distributed plan.
     pub explained: Option<Arc<Planned>>,
@@ -263,7 +265,7 @@ impl Planned {
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
         let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
         let has_application_sql = query.has_application_sql();
-        let has_migration_sql = query.has_migration_sql();
+        let (has_migration_sql, additions) = (query.has_migration_sql(), query.additions());
         Self {
             query,
             tables,
@@ -278,6 +280,7 @@ impl Planned {
             signals_sessions,
             has_application_sql,
             has_migration_sql,
+            additions,
             explained: None,
         }
     }

@@ -10,14 +10,14 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_query::catalog::NEXTVAL;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT};
+use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use crate::statement::{Body, Planned, Prepared};
 
 /// The OIDs of `current_setting` and `set_config`, and of the other calls that read or change the
 /// session's state.
-const CALLS: [u32; 6] = [2077, 3294, SET_CONFIG, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
+const CALLS: [u32; 7] = [2077, 3294, SET_CONFIG, SET_LIMIT, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
 /// The OID of the call that returns a setting as `pg_settings` shows it.
 pub(crate) const RAW: u32 = 9063;
@@ -174,6 +174,7 @@ impl Asked<'_> {
         let answered = match *oid {
             oid if fact(oid).is_some() => self.fact(fact(oid), expr.ty),
             NEXTVAL | CURRVAL | LASTVAL => self.of_sequence(*oid, arguments),
+            SET_LIMIT => self.set_limit(arguments).map(|it| Expr::constant(it, TypeId::FLOAT4)),
             oid => self.value(oid, arguments).map(|value| Expr::constant(value, TypeId::TEXT)),
         };
         match answered {
@@ -194,6 +195,14 @@ impl Asked<'_> {
             _ => Datum::Int8(known),
         };
         Ok(Expr::constant(value, ty))
+    }
+
+    /// Sets the threshold of the operator `%`, and returns it.
+    fn set_limit(&mut self, arguments: &[Expr]) -> Result<Datum> {
+        let [Datum::Float4(limit)] = self.given(arguments)?[..] else { return Ok(Datum::Null) };
+        let (name, value) = ("pg_trgm.similarity_threshold", limit.to_string());
+        (self.session)(SessionRequest::Set { name, value: Some(&value), local: false })?;
+        Ok(Datum::Float4(limit))
     }
 
     /// Rewrites a sequence call whose argument can now be evaluated.

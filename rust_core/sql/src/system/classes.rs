@@ -10,12 +10,12 @@ use phantom_query::catalog::system::numbers::{BTREE, HEAP, constraint_of, index_
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Deferral, ForeignKey, Formula, Hint, Hnsw, Identity, IndexKey,
-    KeyExpression, Referential, Table, system,
+    KeyExpression, Method, NamedClass, Referential, Table, system,
 };
 use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
 use super::catalog::with_names;
-use super::extensions::{hnsw_class, hnsw_clause};
+use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
 use super::sequences;
 use super::types::{collation_of, facts, operator_class};
@@ -68,7 +68,7 @@ pub(super) struct ShownIndex<'t> {
     included: Vec<(u16, &'t Column)>,
     expressions: &'t [KeyExpression],
     condition: Option<&'t Formula>,
-    hnsw: Option<Hnsw>,
+    pub method: &'t Method,
     /// The schema prefix for an extension's operator class.
     pub qualifier: &'static str,
     pub is_primary: bool,
@@ -99,7 +99,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         included: Vec::new(),
         expressions: &[],
         condition: None,
-        hnsw: None,
+        method: &Method::BTree,
         qualifier: "",
         is_primary: true,
         is_unique: true,
@@ -114,7 +114,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         included: index.included.iter().filter_map(|at| Some((*at, table.column(*at)?))).collect(),
         expressions: &index.expressions,
         condition: index.condition.as_ref(),
-        hnsw: index.hnsw,
+        method: &index.method,
         qualifier: "",
         is_primary: false,
         is_unique: index.is_unique,
@@ -179,22 +179,22 @@ impl ShownIndex<'_> {
         let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
         let schema = if brief { String::new() } else { quoted(schema) + "." };
         let unique = if self.is_unique { "UNIQUE " } else { "" };
-        let key = |((key, _), shown): (&(IndexKey, Cow<'_, Column>), String)| {
+        let key = |(at, ((key, _), shown)): (usize, (&(IndexKey, Cow<'_, Column>), String))| {
             let order = match (key.descending, key.nulls_first) {
                 (false, false) => "",
                 (false, true) => " NULLS FIRST",
                 (true, true) => " DESC",
                 (true, false) => " DESC NULLS LAST",
             };
-            shown + order
+            shown + &self.class_clause(at) + order
         };
-        let keys = self.keys.iter().zip(self.shown_keys(table, brief)).map(key);
+        let keys = self.keys.iter().zip(self.shown_keys(table, brief)).enumerate().map(key);
         let keys: Vec<String> = keys.collect();
         let condition = self.condition.map(|condition| condition.text(table, brief));
         let condition = condition.map_or_else(String::new, |text| format!(" WHERE {text}"));
         let nulls = if self.nulls_are_equal { " NULLS NOT DISTINCT" } else { "" };
         let (index, name, keys) = (quoted(self.name), quoted(&table.name), keys.join(", "));
-        if let Some(hnsw) = self.hnsw {
+        if let Some(hnsw) = self.method.hnsw() {
             return format!(
                 "CREATE INDEX {index} ON {schema}{name} {}",
                 hnsw_clause(hnsw, &keys, self.qualifier)
@@ -202,7 +202,38 @@ impl ShownIndex<'_> {
         }
         let clauses =
             self.include_clause() + nulls + &with_clause(table, self.hinted()) + &condition;
-        format!("CREATE {unique}INDEX {index} ON {schema}{name} USING btree ({keys}){clauses}")
+        let method = self.method.inverted().map_or("btree", |it| it.kind.name());
+        format!("CREATE {unique}INDEX {index} ON {schema}{name} USING {method} ({keys}){clauses}")
+    }
+
+    /// The operator class of a key of an inverted index, unless it is the default one.
+    fn class_clause(&self, at: usize) -> String {
+        let Some((inverted, class)) =
+            self.method.inverted().and_then(|it| Some((it, it.classes[at]?)))
+        else {
+            return String::new();
+        };
+        let qualifier = if class == NamedClass::Trigram { self.qualifier } else { "" };
+        format!(" {qualifier}{}", class.name(inverted.kind).unwrap_or_default())
+    }
+
+    /// The OID of its access method.
+    fn method_oid(&self) -> u32 {
+        match self.method {
+            Method::BTree => BTREE,
+            Method::Hnsw(hnsw) => hnsw_method(*hnsw),
+            Method::Inverted(inverted) => inverted.kind.oid(),
+        }
+    }
+
+    /// The OIDs of the operator classes of its keys.
+    fn class_oids(&self) -> Cell<'static> {
+        let class = |(at, (_, column)): (usize, &(IndexKey, Cow<'_, Column>))| match self.method {
+            Method::BTree => operator_class(column.ty),
+            Method::Hnsw(hnsw) => hnsw_class(*hnsw),
+            Method::Inverted(it) => super::inverted::class_oid(it.kind, it.classes[at], column.ty),
+        };
+        Cell::Numbers(self.keys.iter().enumerate().map(class).map(i64::from).collect())
     }
 }
 
@@ -324,7 +355,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("relreplident", identity.into()),
         ])?;
         for index in indexes_of(table) {
-            let options = index.hnsw.into_iter().flat_map(Hnsw::options);
+            let options = index.method.hnsw().into_iter().flat_map(Hnsw::options);
             let options: Vec<String> = options
                 .map(|(name, value)| format!("{name}={value}"))
                 .chain(parameters(table, index.hinted(), 0))
@@ -334,7 +365,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("relname", index.name.into()),
                 ("relowner", table.access.owner.into()),
                 ("relnamespace", schema(catalog, table).into()),
-                ("relam", index.hnsw.map_or(BTREE, super::extensions::hnsw_method).into()),
+                ("relam", index.method_oid().into()),
                 ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
                 ("relfilenode", index.storage_id.into()),
                 // The row count of a partial index is unknown.
@@ -426,7 +457,6 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let expressions = expressions.collect::<Vec<_>>().join(", ");
             let expressions = (!expressions.is_empty()).then_some(expressions);
             let condition = index.condition.map(|condition| condition.text(table, false));
-            let class = |of: &Column| index.hnsw.map_or_else(|| operator_class(of.ty), hnsw_class);
             let option =
                 |key: &IndexKey| i64::from(key.descending) | i64::from(key.nulls_first) << 1;
             rows.add(&[
@@ -440,7 +470,7 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
-                ("indclass", index.numbers(|_, column| class(column).into())),
+                ("indclass", index.class_oids()),
                 ("indoption", index.numbers(|key, _| option(key))),
                 ("indexprs", expressions.as_deref().into()),
                 ("indpred", condition.as_deref().into()),

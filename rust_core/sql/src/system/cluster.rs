@@ -6,7 +6,7 @@ use phantom_query::catalog::system::numbers::{
     AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, ROUTINES, SCHEMAS as NAMESPACES, TYPES,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
-use phantom_query::catalog::{Attribute, CatalogSnapshot, Membership, Role};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, InvertedKind, Membership, Role};
 use phantom_types::SCHEMAS;
 
 /// The comment that PostgreSQL's `initdb` puts on the schema `public`.
@@ -215,7 +215,9 @@ pub fn pg_am(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         (HNSW, "hnsw", 0, "i"),
         (IVFFLAT, "ivfflat", 0, "i"),
     ];
-    kinds.into_iter().try_for_each(|(oid, name, handler, kind)| {
+    let handlers = InvertedKind::ALL.into_iter().zip([333, 332, 331, 335]);
+    let inverted = handlers.map(|(kind, handler)| (kind.oid(), kind.name(), handler, "i"));
+    kinds.into_iter().chain(inverted).try_for_each(|(oid, name, handler, kind)| {
         rows.add(&[
             ("oid", oid.into()),
             ("amname", name.into()),

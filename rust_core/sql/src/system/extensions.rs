@@ -3,8 +3,8 @@
 use phantom_base::Result;
 use phantom_query::catalog::system::numbers::{HNSW, IVFFLAT, TYPES};
 use phantom_query::catalog::system::rows::Rows;
-use phantom_query::catalog::{CatalogSnapshot, Hnsw, POSTGRES};
-use phantom_types::{TypeId, vector};
+use phantom_query::catalog::{CatalogSnapshot, Hnsw};
+use phantom_types::TypeId;
 
 use crate::schema::{EXTENSIONS, Extension, PLPGSQL};
 
@@ -13,8 +13,6 @@ const PG_CATALOG: u32 = 11;
 const RELATION: u32 = 3079;
 /// The OID of the extension `plpgsql`. It is below those of users, so dumps leave it out.
 const PLPGSQL_OID: u32 = 13_559;
-/// The OID of `bit[]`.
-const BIT_ARRAY: u32 = 1561;
 
 fn schema_oid(catalog: &CatalogSnapshot, extension: &Extension) -> u32 {
     catalog.schema_oid(extension.schema(catalog)).unwrap_or(PG_CATALOG)
@@ -52,26 +50,6 @@ pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
 pub(super) fn schema_of_type(catalog: &CatalogSnapshot, ty: TypeId) -> u32 {
     let extension = ty.has_vectors().then(|| Extension::of_vectors(catalog)).flatten();
     extension.map_or(PG_CATALOG, |extension| schema_oid(catalog, extension))
-}
-
-/// Adds `bit` to `pg_type`, because pgvector's adapter for psycopg fails without that row.
-pub(super) fn add_bit(rows: &mut Rows) -> Result<()> {
-    rows.add(&[
-        ("oid", vector::BIT_OID.into()),
-        ("typname", "bit".into()),
-        ("typnamespace", PG_CATALOG.into()),
-        ("typowner", POSTGRES.into()),
-        ("typlen", (-1).into()),
-        ("typbyval", false.into()),
-        ("typcategory", "V".into()),
-        ("typarray", BIT_ARRAY.into()),
-        ("typinput", 1564.into()),
-        ("typoutput", 1565.into()),
-        ("typreceive", 2456.into()),
-        ("typsend", 2457.into()),
-        ("typalign", "i".into()),
-        ("typstorage", "x".into()),
-    ])
 }
 
 /// The OID of a vector index's access method.

@@ -198,6 +198,9 @@ fn identity(catalog: &CatalogSnapshot, column: &Column) -> Vec<(&'static str, St
 
 /// The `n` of `varchar(n)` and `character(n)`.
 fn length(column: &Column) -> Option<i32> {
+    if column.ty.is_bits() {
+        return (column.typmod >= 0).then_some(column.typmod);
+    }
     let has_length = matches!(column.ty, TypeId::VARCHAR | TypeId::BPCHAR);
     (has_length && column.typmod >= HEADER).then(|| column.typmod - HEADER)
 }

@@ -27,6 +27,7 @@ mod functions;
 mod hints;
 mod information;
 
+mod inverted;
 mod live;
 mod routines;
 mod sequences;
@@ -37,11 +38,13 @@ mod triggers;
 mod types;
 mod usage;
 
+pub(crate) use inverted::default_class_name;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::system::{named, numbers, relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_types::functions::extensions::PG_TRGM_MARKER;
 use phantom_types::{CatalogView, Definition, EncodedRows};
 
 pub use catalog::{SystemCatalog, catalog_view};
@@ -89,7 +92,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_init_privs", cluster::pg_init_privs),
     ("pg_language", routines::pg_language),
     ("pg_namespace", cluster::pg_namespace),
-    ("pg_opclass", types::pg_opclass),
+    ("pg_opclass", inverted::pg_opclass),
     ("pg_operator", functions::pg_operator),
     ("pg_opfamily", types::pg_opfamily),
     ("pg_proc", functions::pg_proc),
@@ -105,6 +108,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_tables", classes::pg_tables),
     ("pg_tablespace", cluster::pg_tablespace),
     ("pg_trigger", triggers::pg_trigger),
+    ("pg_ts_config", types::pg_ts_config),
     ("pg_type", types::pg_type),
     ("pg_user", cluster::pg_user),
     ("pg_views", classes::pg_views),
@@ -222,7 +226,11 @@ pub fn definition(
         }
         Definition::Index { oid, brief } => {
             let (table, mut index) = index(catalog, oid)?;
-            index.qualifier = if names.hides_extension() { "public." } else { "" };
+            let is_hidden = index
+                .method
+                .hnsw()
+                .map_or(names.hides(PG_TRGM_MARKER), |_| names.hides_extension());
+            index.qualifier = if is_hidden { "public." } else { "" };
             Some(names.named(&index.definition(table, brief)))
         }
         Definition::IndexColumn { oid, column, brief } => {

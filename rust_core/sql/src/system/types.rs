@@ -13,7 +13,7 @@ use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, O
 use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
-use super::extensions::{add_bit, add_hnsw_classes, schema_of_type};
+use super::extensions::{add_hnsw_classes, schema_of_type};
 
 const TEXT: &str = include_str!("types.txt");
 
@@ -107,7 +107,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         }
         rows.add(&row)?;
     }
-    add_bit(rows)
+    Ok(())
 }
 
 pub fn pg_enum(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
@@ -165,7 +165,7 @@ const UTF8: i32 = 6;
 
 /// The B-tree operator classes: OID, name, family, type.
 #[rustfmt::skip] // A line a row.
-const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
+pub(super) const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (1978, "int4_ops", 1976, TypeId::INT4),
     (1979, "int2_ops", 1976, TypeId::INT2),
     (1981, "oid_ops", 1989, TypeId::OID),
@@ -189,19 +189,26 @@ const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (10_065, "uuid_ops", 2968, TypeId::UUID),(10_067, "pg_lsn_ops", 3253, TypeId::PG_LSN),
     (10_069, "enum_ops", 3522, TypeId::ANYENUM),
     (10_088, "jsonb_ops", 4033, TypeId::JSONB),
+    (10_002, "bit_ops", 423, TypeId::BIT),
+    (10_015, "inet_ops", 1974, TypeId::INET),
+    (10_024, "macaddr_ops", 1984, TypeId::MACADDR),
+    (10_043, "varbit_ops", 2002, TypeId::VARBIT),
+    (10_071, "tsvector_ops", 3626, TypeId::TSVECTOR),
+    (10_074, "tsquery_ops", 3683, TypeId::TSQUERY),
     (9461, "vector_ops", 9461, TypeId::VECTOR),
     (9457, "halfvec_ops", 9457, TypeId::HALFVEC),
     (9458, "sparsevec_ops", 9458, TypeId::SPARSEVEC),
 ];
 
 /// The operator families that are not named after their only class.
-const FAMILIES: [(u32, &str); 3] =
-    [(434, "datetime_ops"), (1970, "float_ops"), (1976, "integer_ops")];
+const FAMILIES: [(u32, &str); 4] =
+    [(434, "datetime_ops"), (1970, "float_ops"), (1974, "network_ops"), (1976, "integer_ops")];
 
 /// The default operator class of a type.
 pub(super) fn operator_class(ty: TypeId) -> u32 {
     let ty = match ty {
         TypeId::VARCHAR => TypeId::TEXT,
+        TypeId::CIDR => TypeId::INET,
         _ if ty.is_enum() => TypeId::ANYENUM,
         _ if ty.is_row() => return 2994,
         _ if ty.is_registered() => TypeId::OID,
@@ -212,7 +219,7 @@ pub(super) fn operator_class(ty: TypeId) -> u32 {
     OPERATOR_CLASSES.iter().find(|class| class.3 == ty).map_or(0, |class| class.0)
 }
 
-pub fn pg_opclass(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
     for (oid, name, family, ty) in OPERATOR_CLASSES {
         rows.add(&[
             ("oid", (*oid).into()),
@@ -276,6 +283,12 @@ pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             TypeId::PG_LSN => 3251,
             TypeId::ANYENUM => 3514,
             TypeId::JSONB => 4044,
+            TypeId::BIT => 1596,
+            TypeId::INET => 926,
+            TypeId::MACADDR => 836,
+            TypeId::VARBIT => 1672,
+            TypeId::TSVECTOR => 3622,
+            TypeId::TSQUERY => 3668,
             _ => continue,
         };
         rows.add(&[
@@ -301,6 +314,19 @@ pub fn pg_opfamily(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[("oid", oid.into()), ("opfname", name.into())])?;
     }
     Ok(())
+}
+
+/// All configurations use the default parser.
+pub fn pg_ts_config(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    phantom_types::TEXT_CONFIGS.iter().try_for_each(|config| {
+        rows.add(&[
+            ("oid", config.oid.into()),
+            ("cfgname", config.name.into()),
+            ("cfgnamespace", 11.into()),
+            ("cfgowner", POSTGRES.into()),
+            ("cfgparser", 3722.into()),
+        ])
+    })
 }
 
 pub fn pg_cast(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

@@ -97,7 +97,7 @@ pub struct VectorIndexes {
 }
 
 fn format_of(table: &Table, index: &catalog::Index) -> Option<Vectors> {
-    let (hnsw, attnum) = (index.hnsw?, index.columns().next()?);
+    let (hnsw, attnum) = (index.method.hnsw()?, index.columns().next()?);
     let options = Options {
         column: usize::from(attnum).checked_sub(1)?,
         dimensions: table.column(attnum)?.typmod.try_into().ok()?,
@@ -166,7 +166,7 @@ impl VectorIndexes {
         }
         let mut before = std::mem::take(&mut self.open);
         for table in &self.tables.1 {
-            for index in table.indexes.iter().filter(|index| index.hnsw.is_some()) {
+            for index in table.indexes.iter().filter(|index| index.method.hnsw().is_some()) {
                 for set in table.sets().filter(|set| replication.is_readable(group_of_set(*set))) {
                     let id = (RelationId { set, number: table.storage_id }, index.storage_id);
                     let mut known = before.remove(&id).filter(|_| watcher.watches_vectors(id));

@@ -162,7 +162,7 @@ impl GroupLeader {
         if is_wide {
             self.recent.wrote_much(commit);
         } else {
-            self.recent.wrote(commit, puts.iter().map(|put| &put.key));
+            self.recent.wrote(commit, puts.iter().map(|put| &put.key), context.shared);
         }
         context.effects.push_back(Effect::Propose(group, request, entry));
     }

@@ -9,7 +9,7 @@ use crate::context::catalog_view::ProcedureNames;
 use crate::vector::SearchSettings;
 use crate::{
     BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, Routine,
-    SessionFormat, TimeZone, TypeId,
+    SessionFormat, TextSettings, TimeZone, TypeId,
 };
 
 struct BuiltIn;
@@ -63,6 +63,7 @@ impl Default for SessionFormat {
             interval_output: IntervalOutput::Postgres,
             bytea_output: BytesOutput::Hex,
             hnsw: SearchSettings::default(),
+            text: TextSettings::default(),
             names: CatalogView::default(),
         }
     }

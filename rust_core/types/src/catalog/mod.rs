@@ -44,7 +44,7 @@ mod sets;
 
 use phantom_base::Result;
 
-use crate::{Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId};
+use crate::{Addition, Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId};
 
 pub use casts::CASTS;
 pub use operators::OPERATORS;
@@ -217,6 +217,20 @@ pub const IS_SAMPLED: u32 = 9720;
 pub const PACK_ROW: u32 = 9721;
 /// A value of a packed row, by its position from 0.
 pub const UNPACK_ROW: u32 = 9722;
+
+/// The cast from `cidr` to `inet`, which leaves the key of a value as it is.
+pub const CIDR_TO_INET: u32 = 9860;
+/// `set_limit(real)`, of `pg_trgm`.
+pub const SET_LIMIT: u32 = 9590;
+
+/// The addition that a procedure belongs to, unless its types already show that.
+pub fn addition_of(oid: u32) -> Option<Addition> {
+    match oid {
+        9575..=SET_LIMIT => Some(Addition::Inverted),
+        3760 => Some(Addition::TextSearch),
+        _ => None,
+    }
+}
 
 /// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
 pub fn is_of_extension(oid: u32) -> bool {

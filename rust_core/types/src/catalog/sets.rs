@@ -4,6 +4,7 @@ use super::Volatility;
 use crate::TypeId as T;
 use crate::functions::arrays::TEXT_TO_ARRAY;
 use crate::functions::json::{records, rows as json};
+use crate::functions::packed::text_search;
 use crate::functions::regex;
 use crate::functions::sets::{self, KEYWORDS, RowsFn};
 
@@ -85,6 +86,7 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(3219, "jsonb_array_elements", &[T::JSONB], &[("value", T::JSONB)], json::JSONB_ARRAY_ELEMENTS),
     set(3259, "generate_series", &[T::NUMERIC, T::NUMERIC, T::NUMERIC], &[("", T::NUMERIC)], sets::GENERATE_SERIES_NUMERIC),
     set(3260, "generate_series", &[T::NUMERIC, T::NUMERIC], &[("", T::NUMERIC)], sets::GENERATE_SERIES_NUMERIC),
+    set(3322, "unnest", &[T::TSVECTOR], &[("lexeme", T::TEXT), ("positions", T::INT2_ARRAY), ("weights", T::TEXT_ARRAY)], text_search::UNNEST),
     // No table has partitions.
     SetProcedure {
         volatility: Volatility::Volatile,
@@ -93,6 +95,7 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(3465, "jsonb_array_elements_text", &[T::JSONB], &[("value", T::TEXT)], json::JSONB_ARRAY_ELEMENTS),
     defined(3490, "jsonb_to_record", &[T::JSONB], records::TO_RECORD),
     defined(3491, "jsonb_to_recordset", &[T::JSONB], records::TO_RECORDSET),
+    set(3716, "ts_parse", &[T::TEXT, T::TEXT], &[("tokid", T::INT4), ("token", T::TEXT)], text_search::PARSE),
     set(3931, "jsonb_object_keys", &[T::JSONB], KEYS, json::JSONB_OBJECT_KEYS),
     set(3932, "jsonb_each_text", &[T::JSONB], &[("key", T::TEXT), ("value", T::TEXT)], json::JSONB_EACH_TEXT),
     set(3955, "json_array_elements", &[T::JSON], &[("value", T::JSON)], json::JSON_ARRAY_ELEMENTS),

@@ -159,7 +159,8 @@ pub fn column_len(ty: TypeId, key: &[u8]) -> Option<usize> {
         TypeId::CHAR => 2,
         TypeId::FLOAT4 | TypeId::FLOAT8 => 9,
         TypeId::UUID | TypeId::INTERVAL => 17,
-        TypeId::BYTEA | TypeId::JSON | TypeId::HALFVEC | TypeId::SPARSEVEC => bytes_len(key)?,
+        TypeId::BYTEA | TypeId::JSON => bytes_len(key)?,
+        _ if ty.is_packed() => bytes_len(key)?,
         TypeId::NUMERIC => numeric_len(key)?,
         TypeId::VECTOR => key.iter().step_by(5).position(|byte| *byte == ELEMENTS_END)? * 5 + 1,
         // No stored key is longer, and the cut bounds the recursion.
@@ -263,7 +264,8 @@ fn encode_vector(vector: &[f32], out: &mut Vec<u8>) {
     out.push(ELEMENTS_END);
 }
 
-fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+/// Appends a `bytea`.
+pub fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(BYTES);
     let mut parts = bytes.split(|&byte| byte == 0);
     out.extend_from_slice(parts.next().unwrap_or_default());

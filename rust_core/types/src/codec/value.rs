@@ -29,7 +29,9 @@ pub(super) fn fixed_width(ty: TypeId) -> Option<usize> {
         | TypeId::PG_LSN => Some(8),
         TypeId::UUID | TypeId::INTERVAL => Some(16),
         TypeId::NUMERIC | TypeId::BYTEA | TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB => None,
-        _ if ty.has_vectors() || ty.is_text() || ty.is_array() || ty.is_row() => None,
+        _ if ty.has_vectors() || ty.is_packed() || ty.is_text() || ty.is_array() || ty.is_row() => {
+            None
+        }
         _ => panic!("no column has type {ty}"),
     }
 }
@@ -129,9 +131,7 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         TypeId::BYTEA => Some(Datum::Bytes(bytes.into())),
         TypeId::VECTOR => vector::forms::read_stored(bytes).map(Datum::Vector),
         _ if ty.is_row() => crate::record::checked(ty, bytes),
-        _ if ty.is_packed() => {
-            vector::is_packed_value(ty, bytes).then(|| Datum::Packed(ty, bytes.into()))
-        }
+        _ if ty.is_packed() => crate::packed::is_whole(ty, bytes).then(|| Datum::packed(ty, bytes)),
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),
         TypeId::JSONB => json::is_whole(bytes, 0).then(|| Datum::Jsonb(bytes.into())),

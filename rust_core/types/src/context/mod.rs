@@ -207,8 +207,25 @@ pub struct SessionFormat {
     /// The vector search settings. They are kept here so that they reach every node that runs the
     /// statement.
     pub hnsw: SearchSettings,
+    /// The settings of searches in texts, which are kept here for the same reason.
+    pub text: TextSettings,
     /// The catalog view that resolves OIDs to names.
     pub names: CatalogView,
+}
+
+/// The session's settings for searches in texts.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct TextSettings {
+    /// The thresholds of `pg_trgm`: for `similarity`, `word_similarity` and `strict_word_similarity`.
+    pub thresholds: [f64; 3],
+    /// The OID of `default_text_search_config`.
+    pub config: u32,
+}
+
+impl Default for TextSettings {
+    fn default() -> Self {
+        Self { thresholds: [0.3, 0.6, 0.5], config: phantom_text::config::ENGLISH }
+    }
 }
 
 /// How bytes are printed.

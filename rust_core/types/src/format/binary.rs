@@ -16,7 +16,8 @@ use crate::format::characters::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
 use crate::json::{self, Json};
 use crate::lexical::too_short;
 use crate::{
-    Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef, vector,
+    Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef, packed,
+    vector,
 };
 
 /// Appends a value's bytes as a client gets them, without a length; NULL has none.
@@ -95,7 +96,7 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
         ValueRef::Packed(ty, row) if ty.is_row() => out.extend_from_slice(row),
-        ValueRef::Packed(ty, value) => vector::write_packed_binary(ty, value, out),
+        ValueRef::Packed(ty, value) => packed::write_binary(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
             array::write_binary(value, out, |element, out| write_binary(element, out));
@@ -159,6 +160,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
         TypeId::HALFVEC => vector::half::read_binary(&mut reader, typmod)?,
         TypeId::SPARSEVEC => vector::sparse::read_binary(&mut reader, typmod)?,
+        _ if ty.is_packed() => return packed::read_binary(ty, typmod, bytes),
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_row() => return crate::record::checked(ty, bytes).ok_or_else(too_short),
         _ if ty.is_array() => {

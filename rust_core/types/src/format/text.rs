@@ -17,7 +17,9 @@ use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
 use crate::format::datetime::{write_date, write_instant, write_time_of_day, write_timestamp};
 use crate::json::{self, Json};
 use crate::lexical::{TO_STRING, invalid_input, is_space};
-use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, vector};
+use crate::{
+    Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, packed, vector,
+};
 
 /// Appends a value's text; NULL has none.
 pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut String) {
@@ -42,7 +44,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Packed(ty, row) if ty.is_row() => {
             crate::record::forms::write_text(row, format, out);
         }
-        ValueRef::Packed(ty, value) => vector::write_packed_text(ty, value, out),
+        ValueRef::Packed(ty, value) => packed::write_text(ty, value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
         ValueRef::Timestamp(micros) => write_timestamp(micros, format, out),
@@ -96,8 +98,7 @@ pub fn read_literal(
         TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
-        TypeId::HALFVEC => vector::half::read_text(text, typmod)?,
-        TypeId::SPARSEVEC => vector::sparse::read_text(text, typmod)?,
+        _ if ty.is_packed() => packed::read_text(ty, typmod, text, &cx.meter)?,
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {
             Datum::TimestampTz(fit_instant(read_instant(text, today())?, typmod))

@@ -4,6 +4,13 @@
 //! Each function is written once, over values (`fn(a, b) -> Result<r>`), and `lanes` derives its
 //! scalar and batch forms. `catalog::procedures` lists them.
 
+/// Defines kernels that are evaluated row by row.
+macro_rules! kernels {
+    ($($name:ident = |$arguments:tt, $cx:tt| $body:expr;)+) => { $(
+        pub(crate) const $name: Kernel = Kernel::scalar(|$arguments, $cx| $body);
+    )+ };
+}
+
 pub(crate) mod arrays;
 pub(crate) mod bytes;
 pub mod cache;

@@ -1,6 +1,7 @@
 //! Functions of text. Lengths and positions count characters, from 1.
 
 use phantom_base::{Error, Result, sqlstate};
+pub use phantom_text::characters::{lower, upper};
 
 use super::lanes::{Int4, Kind, Text, binary, unary};
 use crate::{Datum, EvalContext, Kernel, format};
@@ -103,40 +104,6 @@ pub(crate) const TEXT_CONCAT: Kernel = Kernel::scalar(|arguments, cx| {
     }
     Ok(Datum::text(&out))
 });
-
-/// Converts to lower case, character by character, as ctype `C.UTF-8` does.
-pub fn lower(text: &str) -> String {
-    if text.is_ascii() {
-        return text.to_ascii_lowercase();
-    }
-    text.chars().map(|c| simple(c, c.to_lowercase())).collect()
-}
-
-/// Converts to upper case, character by character, as ctype `C.UTF-8` does.
-pub fn upper(text: &str) -> String {
-    if text.is_ascii() {
-        return text.to_ascii_uppercase();
-    }
-    text.chars().map(|c| simple(c, c.to_uppercase())).collect()
-}
-
-/// The simple case mapping of `c`, given its full mapping. If that has several characters, `c` is
-/// unchanged, except for one Turkish letter and the Greek letters with iota.
-fn simple(c: char, mut mapped: impl Iterator<Item = char>) -> char {
-    match (mapped.next(), mapped.next()) {
-        (Some(one), None) => one,
-        (Some('i'), _) => 'i',
-        _ => match c {
-            '\u{1f80}'..='\u{1f87}' | '\u{1f90}'..='\u{1f97}' | '\u{1fa0}'..='\u{1fa7}' => {
-                char::from_u32(u32::from(c) + 8).unwrap_or(c)
-            }
-            '\u{1fb3}' => '\u{1fbc}',
-            '\u{1fc3}' => '\u{1fcc}',
-            '\u{1ff3}' => '\u{1ffc}',
-            _ => c,
-        },
-    }
-}
 
 fn length(text: &str) -> usize {
     text.chars().count()

@@ -37,7 +37,7 @@ pub(crate) const FIELD: Kernel = Kernel::typed(|_, arguments, _| {
 pub(crate) const TO_RECORD: Kernel = Kernel::scalar(|arguments, _| {
     let mut bytes = bytes_of(&arguments[0]).to_vec();
     bytes.extend(elements(&arguments[1]).iter().flat_map(|name| Text::of(name).bytes().chain([0])));
-    Ok(Datum::Packed(TypeId::RECORD, bytes.into()))
+    Ok(Datum::packed(TypeId::RECORD, bytes))
 });
 
 /// `row IS NULL` if the second argument is true, and otherwise `row IS NOT NULL`.

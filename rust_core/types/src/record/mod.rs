@@ -12,8 +12,6 @@
 pub(crate) mod forms;
 pub(crate) mod kernels;
 
-use std::sync::Arc;
-
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
@@ -108,7 +106,7 @@ pub fn pack(ty: TypeId, types: &[TypeId], values: &[Datum], names: &[&str]) -> R
         write_field(*ty, value, &mut out, |out| format::write_binary(value, out));
     }
     out.extend(names.iter().flat_map(|name| name.bytes().chain([0])));
-    Ok(Datum::Packed(ty, Arc::from(out)))
+    Ok(Datum::packed(ty, out))
 }
 
 /// The types and values of a row value's fields.
@@ -130,7 +128,7 @@ pub(crate) fn checked(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     };
     let is_whole = (1..=DEPTH_MAX).contains(bytes.first()?)
         && Encoded::read(bytes)?.fields.into_iter().all(is_valid);
-    is_whole.then(|| Datum::Packed(ty, bytes.into()))
+    is_whole.then(|| Datum::packed(ty, bytes))
 }
 
 /// Bytes that compare as the row value does: the keys of its fields.

@@ -69,6 +69,14 @@ arrays! {
     JSONB_ARRAY = 3807 of JSONB, "_jsonb", "jsonb[]";
     REGNAMESPACE_ARRAY = 4090 of REGNAMESPACE, "_regnamespace", "regnamespace[]";
     REGROLE_ARRAY = 4097 of REGROLE, "_regrole", "regrole[]";
+    TSVECTOR_ARRAY = 3643 of TSVECTOR, "_tsvector", "tsvector[]";
+    TSQUERY_ARRAY = 3645 of TSQUERY, "_tsquery", "tsquery[]";
+    REGCONFIG_ARRAY = 3735 of REGCONFIG, "_regconfig", "regconfig[]";
+    INET_ARRAY = 1041 of INET, "_inet", "inet[]";
+    CIDR_ARRAY = 651 of CIDR, "_cidr", "cidr[]";
+    MACADDR_ARRAY = 1040 of MACADDR, "_macaddr", "macaddr[]";
+    BIT_ARRAY = 1561 of BIT, "_bit", "bit[]";
+    VARBIT_ARRAY = 1563 of VARBIT, "_varbit", "bit varying[]";
     VECTOR_ARRAY = 9401 of VECTOR, "_vector", "vector[]";
     HALFVEC_ARRAY = 9403 of HALFVEC, "_halfvec", "halfvec[]";
     SPARSEVEC_ARRAY = 9405 of SPARSEVEC, "_sparsevec", "sparsevec[]";

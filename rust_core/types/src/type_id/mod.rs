@@ -4,6 +4,7 @@
 //! travels in `RowDescription`: numeric `(precision << 16 | scale & 0x7ff) + 4`, varchar and character `n + 4`,
 //! time and timestamps `p`, interval its fields and `p`. -1 is none.
 
+mod additions;
 mod arrays;
 pub(crate) mod interval;
 
@@ -11,6 +12,7 @@ use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
 
+pub use additions::Addition;
 use interval::{interval_fields, interval_typmod, pack_interval};
 
 /// The first OID of user-defined objects, as in PostgreSQL.
@@ -58,6 +60,8 @@ pub enum Category {
     DateTime,
     /// `E`
     Enum,
+    /// `I`
+    Network,
     /// `N`
     Numeric,
     /// `P`
@@ -68,6 +72,8 @@ pub enum Category {
     TimeSpan,
     /// `U`
     User,
+    /// `V`
+    BitString,
     /// `Z`
     Internal,
     /// `X`
@@ -83,11 +89,13 @@ impl Category {
             Self::Composite => 'C',
             Self::DateTime => 'D',
             Self::Enum => 'E',
+            Self::Network => 'I',
             Self::Numeric => 'N',
             Self::Pseudo => 'P',
             Self::String => 'S',
             Self::TimeSpan => 'T',
             Self::User => 'U',
+            Self::BitString => 'V',
             Self::Internal => 'Z',
             Self::Unknown => 'X',
         }
@@ -216,7 +224,7 @@ impl TypeId {
     };
 
     /// All value types except arrays.
-    pub const PLAIN: [Self; 34] = [
+    pub const PLAIN: [Self; 42] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -251,6 +259,14 @@ impl TypeId {
         Self::REGPROCEDURE,
         Self::HALFVEC,
         Self::SPARSEVEC,
+        Self::TSVECTOR,
+        Self::TSQUERY,
+        Self::REGCONFIG,
+        Self::INET,
+        Self::CIDR,
+        Self::MACADDR,
+        Self::BIT,
+        Self::VARBIT,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -309,7 +325,7 @@ impl TypeId {
             _ if self.is_enum() => ("enum", "enum", 4, Enum, false),
             _ => match arrays::names(self) {
                 Some((name, sql_name)) => (name, sql_name, -1, Array, false),
-                None => return None,
+                None => return self.facts_of_addition(),
             },
         };
         Some(Facts { name, sql_name, length, category, preferred })
@@ -414,6 +430,7 @@ impl TypeId {
                 | Self::REGTYPE
                 | Self::REGNAMESPACE
                 | Self::REGROLE
+                | Self::REGCONFIG
         ) || self.is_enum()
     }
 
@@ -452,11 +469,6 @@ impl TypeId {
         (Self::VECTOR..=Self::SPARSEVEC_ARRAY).contains(&self)
     }
 
-    /// Whether its values are `Datum::Packed`, and are not rows.
-    pub fn is_packed(self) -> bool {
-        matches!(self, Self::HALFVEC | Self::SPARSEVEC)
-    }
-
     /// Whether values of the type are whole numbers of 2, 4 or 8 bytes.
     pub fn is_integer(self) -> bool {
         matches!(self, Self::INT2 | Self::INT4 | Self::INT8)
@@ -476,6 +488,8 @@ impl TypeId {
                 | Self::VECTOR
                 | Self::HALFVEC
                 | Self::SPARSEVEC
+                | Self::BIT
+                | Self::VARBIT
         )
     }
 
@@ -510,7 +524,7 @@ impl TypeId {
             Self::TIMESTAMP => format!("timestamp({typmod}) without time zone"),
             Self::TIME => format!("time({typmod}) without time zone"),
             Self::INTERVAL => format_interval(typmod),
-            _ if self.has_vectors() => format!("{}({typmod})", self.sql_name()),
+            _ if self.has_vectors() || self.is_bits() => format!("{}({typmod})", self.sql_name()),
             _ => self.sql_name().to_owned(),
         }
     }
@@ -528,9 +542,12 @@ impl TypeId {
             (Self::NUMERIC, &[precision]) => pack_numeric(precision, 0),
             (Self::NUMERIC, &[precision, scale]) => pack_numeric(precision, scale),
             (Self::NUMERIC, _) => Err(invalid("invalid NUMERIC type modifier")),
-            (Self::VARCHAR, &[length]) => pack_length(length, "varchar"),
+            (Self::VARCHAR, &[length]) => pack_length(length, "varchar", LENGTH_MAX),
+            (Self::BIT | Self::VARBIT, &[length]) => {
+                Ok(pack_length(length, self.name(), 8 * LENGTH_MAX)? - HEADER)
+            }
             (_, &[dimensions]) if self.has_vectors() => pack_dimensions(self, dimensions),
-            (Self::BPCHAR, &[length]) => pack_length(length, "char"),
+            (Self::BPCHAR, &[length]) => pack_length(length, "char", LENGTH_MAX),
             (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) if digits < 0 => {
                 let (name, zone) = match self {
                     Self::TIMESTAMPTZ => ("TIMESTAMP", " WITH TIME ZONE"),
@@ -601,12 +618,12 @@ fn format_interval(typmod: i32) -> String {
     format!("interval{fields}{digits}")
 }
 
-fn pack_length(length: i32, type_name: &str) -> Result<i32> {
+fn pack_length(length: i32, type_name: &str, most: i32) -> Result<i32> {
     if length < 1 {
         return Err(invalid(format!("length for type {type_name} must be at least 1")));
     }
-    if length > LENGTH_MAX {
-        return Err(invalid(format!("length for type {type_name} cannot exceed {LENGTH_MAX}")));
+    if length > most {
+        return Err(invalid(format!("length for type {type_name} cannot exceed {most}")));
     }
     Ok(length + HEADER)
 }

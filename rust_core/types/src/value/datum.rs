@@ -65,11 +65,15 @@ pub enum Datum {
     Jsonb(Arc<[u8]>),
     /// `vector`
     Vector(Arc<[f32]>),
-    /// `halfvec` or `sparsevec`, as the `vector` module packs them, or a row value (`record`).
-    Packed(TypeId, Arc<[u8]>),
+    /// A row value (`record`), or a type such as `tsvector` or `inet` (`packed`). The box keeps a
+    /// `Datum` at 24 bytes.
+    Packed(TypeId, Box<Arc<[u8]>>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
 }
+
+// Rows are slices of values, so a larger variant would slow every statement down.
+const _: () = assert!(size_of::<Datum>() <= 24);
 
 /// A borrowed value from a `Datum` or a `Column`. Codecs and formats take this type.
 #[derive(Clone, Copy, Debug)]
@@ -123,7 +127,7 @@ pub enum ValueRef<'a> {
     Jsonb(&'a Arc<[u8]>),
     /// `vector`
     Vector(&'a Arc<[f32]>),
-    /// `halfvec`, `sparsevec` or a row value
+    /// A row value, or a type such as `tsvector` or `inet`.
     Packed(TypeId, &'a Arc<[u8]>),
     /// An OID of an alias type such as `regclass`, or an enum label's position.
     Registered(TypeId, u32),
@@ -194,7 +198,7 @@ impl ValueRef<'_> {
             Self::Array(value) => Datum::Array(Arc::clone(value)),
             Self::Json(text) => Datum::Json(Arc::from(text)),
             Self::Jsonb(bytes) => Datum::Jsonb(Arc::clone(bytes)),
-            Self::Packed(ty, bytes) => Datum::Packed(ty, Arc::clone(bytes)),
+            Self::Packed(ty, bytes) => Datum::packed(ty, Arc::clone(bytes)),
             Self::Vector(vector) => Datum::Vector(Arc::clone(vector)),
             Self::Registered(ty, oid) => Datum::Registered(ty, oid),
         }
@@ -260,6 +264,11 @@ impl Datum {
         Self::Text(Arc::from(text))
     }
 
+    /// A value of a packed type.
+    pub fn packed(ty: TypeId, bytes: impl Into<Arc<[u8]>>) -> Self {
+        Self::Packed(ty, Box::new(bytes.into()))
+    }
+
     /// Whether this is NULL.
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
@@ -269,7 +278,8 @@ impl Datum {
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Text(text) | Self::Padded(text) | Self::Json(text) => text.len(),
-            Self::Bytes(bytes) | Self::Jsonb(bytes) | Self::Packed(_, bytes) => bytes.len(),
+            Self::Bytes(bytes) | Self::Jsonb(bytes) => bytes.len(),
+            Self::Packed(_, bytes) => bytes.len(),
             Self::Array(array) => array.size_bytes(),
             Self::Vector(vector) => vector.len() * 4,
             Self::Numeric(value) => value.size_bytes() - size_of::<Numeric>(),
@@ -360,9 +370,8 @@ impl PartialEq for Datum {
             (Self::Text(a), Self::Text(b))
             | (Self::Padded(a), Self::Padded(b))
             | (Self::Json(a), Self::Json(b)) => a == b,
-            (Self::Bytes(a), Self::Bytes(b))
-            | (Self::Jsonb(a), Self::Jsonb(b))
-            | (Self::Packed(_, a), Self::Packed(_, b)) => a == b,
+            (Self::Bytes(a), Self::Bytes(b)) | (Self::Jsonb(a), Self::Jsonb(b)) => a == b,
+            (Self::Packed(_, a), Self::Packed(_, b)) => a == b,
             (Self::Uuid(a), Self::Uuid(b)) => a == b,
             (Self::Lsn(a), Self::Lsn(b)) => a == b,
             (Self::Array(a), Self::Array(b)) => a == b,

@@ -67,7 +67,7 @@ pub(crate) fn pack(elements: &[f32]) -> Result<Datum> {
         })?;
         packed.extend(if half & SIGN == 0 { half | SIGN } else { !half }.to_be_bytes());
     }
-    Ok(Datum::Packed(TypeId::HALFVEC, packed.into()))
+    Ok(Datum::packed(TypeId::HALFVEC, packed))
 }
 
 /// Rounds the finite results of a computation.
@@ -80,7 +80,7 @@ pub fn computed(elements: &[f32]) -> Result<Datum> {
 }
 
 /// Whether bytes are a packed value.
-pub(super) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_whole(packed: &[u8]) -> bool {
     packed.len().is_multiple_of(2)
         && (1..=DIMENSIONS_MAX).contains(&(packed.len() / 2))
         && halves(packed).all(|it| it & !SIGN < INFINITY)
@@ -97,7 +97,7 @@ pub(crate) fn read_binary(reader: &mut Reader<'_>, typmod: i32) -> Result<Datum>
     pack(&renamed(elements.collect::<Result<Vec<_>>>(), TypeId::HALFVEC)?)
 }
 
-pub(super) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&((packed.len() / 2) as u16).to_be_bytes());
     out.extend_from_slice(&[0; 2]);
     out.extend(halves(packed).flat_map(u16::to_be_bytes));

@@ -5,8 +5,7 @@
 //! half      `halfvec`              sparse  `sparsevec`
 //! ```
 //!
-//! A type's modifier is the number of dimensions. Values of `halfvec` and `sparsevec` are *packed* into bytes that
-//! compare like the values, so keys, hashes and columns treat them as they do `bytea`.
+//! A type's modifier is the number of dimensions. Values of `halfvec` and `sparsevec` are `packed`.
 
 pub mod distance;
 pub(crate) mod forms;
@@ -17,14 +16,10 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use self::sparse::Sparse;
 use crate::TypeId;
 
 /// The most dimensions of a vector.
 pub const DIMENSIONS_MAX: usize = crate::type_id::VECTOR_DIMENSIONS_MAX;
-
-/// The OID of `bit`. No value has that type here, but pgvector's clients fail unless they can look it up.
-pub const BIT_OID: u32 = 1560;
 
 /// The schema whose existence records that a database has the extension `vector`.
 pub const EXTENSION_MARKER: &str = "pg_vector";
@@ -56,27 +51,6 @@ pub(crate) fn renamed<T>(result: Result<T>, ty: TypeId) -> Result<T> {
         let message = error.message.replacen("vector", ty.sql_name(), 1);
         Error::new(error.sqlstate, message).with_detail(error.detail.clone())
     })
-}
-
-/// Whether bytes are a packed value of a type.
-pub(crate) fn is_packed_value(ty: TypeId, bytes: &[u8]) -> bool {
-    if ty == TypeId::HALFVEC { half::is_whole(bytes) } else { sparse::is_whole(bytes) }
-}
-
-/// Appends the text form of a packed value.
-pub(crate) fn write_packed_text(ty: TypeId, packed: &[u8], out: &mut String) {
-    match ty {
-        TypeId::HALFVEC => forms::write_text(&half::unpack(packed), out),
-        _ => Sparse::unpack(packed).write_text(out),
-    }
-}
-
-/// Appends the binary form of a packed value.
-pub(crate) fn write_packed_binary(ty: TypeId, packed: &[u8], out: &mut Vec<u8>) {
-    match ty {
-        TypeId::HALFVEC => half::write_binary(packed, out),
-        _ => Sparse::unpack(packed).write_binary(out),
-    }
 }
 
 /// Checks that a vector may have this many dimensions. Fails with 22000 or 54000.

@@ -97,7 +97,7 @@ impl Sparse {
         check_count(packed.len() / 9)?;
         packed.push(END);
         packed.extend((self.dimensions as u32).to_be_bytes());
-        Ok(Datum::Packed(TypeId::SPARSEVEC, packed.into()))
+        Ok(Datum::packed(TypeId::SPARSEVEC, packed))
     }
 
     /// The elements of two vectors in each dimension in which either has one.
@@ -113,7 +113,7 @@ impl Sparse {
         (values(self), values(other))
     }
 
-    pub(super) fn write_text(&self, out: &mut String) {
+    pub(crate) fn write_text(&self, out: &mut String) {
         out.push('{');
         for (at, (index, value)) in self.elements.iter().enumerate() {
             write!(out, "{}{}:", if at > 0 { "," } else { "" }, index + 1).expect(TO_STRING);
@@ -122,7 +122,7 @@ impl Sparse {
         write!(out, "}}/{}", self.dimensions).expect(TO_STRING);
     }
 
-    pub(super) fn write_binary(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write_binary(&self, out: &mut Vec<u8>) {
         let header = [self.dimensions as u32, self.elements.len() as u32, 0];
         let (indexes, values) = (self.elements.iter(), self.elements.iter());
         let words = indexes.map(|it| it.0).chain(values.map(|it| it.1.to_bits()));
@@ -131,12 +131,12 @@ impl Sparse {
 }
 
 /// Whether bytes are a packed value.
-pub(super) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_whole(packed: &[u8]) -> bool {
     let Sparse { dimensions, elements } = Sparse::unpack(packed);
     let again = Sparse::new(dimensions, elements.iter().map(|it| (it.0.into(), it.1)));
     (1..=SPARSE_DIMENSIONS_MAX).contains(&dimensions)
         && elements.iter().all(|it| it.1.is_finite())
-        && matches!(again.and_then(|it| it.pack()), Ok(Datum::Packed(_, it)) if *it == *packed)
+        && matches!(again.and_then(|it| it.pack()), Ok(Datum::Packed(_, it)) if **it == *packed)
 }
 
 pub(crate) fn read_text(text: &str, typmod: i32) -> Result<Datum> {

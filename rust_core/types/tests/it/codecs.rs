@@ -69,6 +69,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
                 read_text(ty, NO_TYPMOD, &text, &crate::golden::context()).unwrap()
             })
             .boxed(),
+        _ if ty.is_packed() => packed(ty),
         TypeId::PG_LSN => any::<u64>().prop_map(Datum::Lsn).boxed(),
         TypeId::UUID => any::<[u8; 16]>().prop_map(Datum::Uuid).boxed(),
         TypeId::VOID => Just(Datum::Text("".into())).boxed(),
@@ -114,6 +115,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::REGPROC
         | TypeId::REGPROCEDURE
         | TypeId::REGCLASS
+        | TypeId::REGCONFIG
         | TypeId::REGNAMESPACE
         | TypeId::REGROLE => prop_oneof![Just(0), 1_u32 << 20..]
             .prop_map(move |oid| Datum::Registered(ty, oid))
@@ -302,4 +304,18 @@ let mut rest = bytes.as_slice();
         a.write_stored(&mut stored);
         prop_assert_eq!(Numeric::read_stored(&stored), Some(a));
     }
+}
+
+/// Values of a packed type other than a vector, drawn by their text.
+fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
+    let pattern = match ty {
+        TypeId::TSVECTOR => "([ab]{1,2}(:[1-3][AB]?)? ){0,3}",
+        TypeId::TSQUERY => "!?[ab](:A)?( (&|<->) [ab]){0,2}",
+        TypeId::INET => "1[01][.]0[.][01][.]1(/[12]?[0-9])?|[a-f]::[01](/[1-9])?",
+        TypeId::CIDR => "1[01][.][01]/(16|24)|[a-f]::/(16|64)",
+        TypeId::MACADDR => "[0f]{12}",
+        _ => "[01]{0,16}",
+    };
+    let read = move |text: String| read_text(ty, NO_TYPMOD, &text, &crate::golden::context());
+    pattern.prop_map(move |text| read(text).unwrap()).boxed()
 }

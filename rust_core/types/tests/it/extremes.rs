@@ -70,6 +70,7 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         TypeId::SPARSEVEC => ["{}/1", "{1:3e38}/1", "{1:1e-45,1000000000:-3e38}/1000000000"]
             .map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap())
             .into(),
+        _ if ty.is_packed() => packed(ty),
         TypeId::PG_LSN => [0, u64::MAX].map(Datum::Lsn).into(),
         TypeId::UUID => [[0; 16], [0xFF; 16]].map(Datum::Uuid).into(),
         TypeId::BPCHAR => ["", " ", "a  ", "%"].map(|text| Datum::Padded(text.into())).into(),
@@ -103,6 +104,7 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
         TypeId::REGPROC
         | TypeId::REGCLASS
         | TypeId::REGTYPE
+        | TypeId::REGCONFIG
         | TypeId::REGNAMESPACE
         | TypeId::REGPROCEDURE
         | TypeId::REGROLE
@@ -333,4 +335,16 @@ fn no_modifier_ends_the_process() {
         }
         let _ = ty.format(NO_TYPMOD);
     }
+}
+
+/// The extreme values of a packed type other than a vector.
+fn packed(ty: TypeId) -> Vec<Datum> {
+    let texts: &[&str] = match ty {
+        TypeId::TSVECTOR => &["", "a b", "a:1,16383A b:16383"],
+        TypeId::TSQUERY => &["", "!a", "a:* <16384> !b <16384> (a | b)"],
+        TypeId::INET | TypeId::CIDR => &["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff"],
+        TypeId::MACADDR => &["000000000000", "ffffffffffff"],
+        _ => &["", "1", "xffffffffffffffff0"],
+    };
+    texts.iter().map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap()).collect()
 }

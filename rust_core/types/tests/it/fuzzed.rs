@@ -44,6 +44,12 @@ const SAMPLES: &[(TypeId, &[&str])] = &[
     (TypeId::VECTOR, &["[1, -2.5, 3e10]"]),
     (TypeId::HALFVEC, &["[1, -2.5, 65504]"]),
     (TypeId::SPARSEVEC, &["{1:1.5, 3:-2}/5"]),
+    (TypeId::TSVECTOR, &["a:1,2B 'b c':3 d\\e"]),
+    (TypeId::TSQUERY, &["!a:*B & ('b c' <2> d | e <-> f)"]),
+    (TypeId::INET, &["10.1.2.3/8", "2001:db8::1.2.3.4/64"]),
+    (TypeId::CIDR, &["10.1/16", "0x0a01"]),
+    (TypeId::MACADDR, &["08:00:2b:01:02:03", "0800.2b01.0203"]),
+    (TypeId::VARBIT, &["b101100111", "x1f"]),
     (TypeId::PG_LSN, &["16/B374D848"]),
     (TypeId::REGTYPE, &["numeric(10, 2)[]", "pg_catalog.\"int4\"", "timestamp(3) with time zone"]),
 ];

@@ -110,6 +110,7 @@ impl Enforce {
 
     fn add(&mut self, batch: &Batch, cx: &StepContext<'_>) -> Result<()> {
         let mut values = vec![Datum::Null; self.parts.table.columns.len()];
+        let before = self.entries.size_bytes();
         for row in 0..batch.rows() {
             let ValueRef::Bytes(key) = batch.column(self.parts.key).value(row) else {
                 return Err(Error::internal("a stored row has a key"));
@@ -129,13 +130,15 @@ impl Enforce {
                     return Err(missing_parent(table, key, parent, &values, &cx.eval.format));
                 }
             }
-            for (at, (index, taken)) in self.parts.indexes.iter().zip(&mut self.taken).enumerate() {
-                let Some(entry) = index.entry(&values, key, cx.eval)? else { continue };
-                if entry.is_contended && !taken.insert(&entry.key).1 {
+            for entry in self.parts.indexes.entries(&values, key, cx.eval)? {
+                if entry.is_contended && !self.taken[entry.index].insert(&entry.key).1 {
+                    let index = self.parts.indexes.get(entry.index);
                     return Err(cannot_create(&self.parts.table, index, &values, cx.eval));
                 }
-                self.entries.push(at, &entry.key, key);
+                self.entries.push(entry.index, &entry.key, key);
             }
+            // A row can have thousands of entries.
+            cx.eval.meter.afford(self.entries.size_bytes() - before)?;
         }
         Ok(())
     }

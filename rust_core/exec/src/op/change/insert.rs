@@ -160,8 +160,8 @@ impl InsertRows {
                 Some(at) => self.entries.indexes.get(*at).duplicate(&table, &values, cx.eval),
             });
         }
-        for (at, entry) in entries.into_iter().enumerate() {
-            self.entries.arrive(at, entry, key.as_slice().into());
+        for entry in entries {
+            self.entries.arrive(entry, key.as_slice().into());
         }
         self.write(key, &values, Seen::Nothing, cx)?;
         self.report(None, &values, cx)?;
@@ -172,7 +172,7 @@ impl InsertRows {
     fn find_conflict(
         &self,
         key: &[u8],
-        entries: &[Option<Entry>],
+        entries: &[Entry],
         cx: &StepContext<'_>,
     ) -> Result<Vec<KeyConflict>> {
         if self.vacated.find(key).is_some() {
@@ -187,9 +187,9 @@ impl InsertRows {
         } else if earlier.is_none() && cx.newest().get(&self.parts.table, key)?.is_some() {
             found.push((None, Holder::Stored(key.to_vec())));
         }
-        for (at, entry) in entries.iter().enumerate() {
-            let holder = self.entries.holder(at, entry.as_ref(), cx.newest())?;
-            found.extend(holder.map(|holder| (Some(at), holder)));
+        for entry in entries {
+            let holder = self.entries.holder(entry, cx.newest())?;
+            found.extend(holder.map(|holder| (Some(entry.index), holder)));
         }
         Ok(found)
     }
@@ -316,7 +316,7 @@ impl InsertRows {
         if new_key != key && !self.find_conflict(&new_key, &[], cx)?.is_empty() {
             return Err(duplicate_key(&self.parts.table, &new, &cx.eval.format));
         }
-        self.move_entries((&old, &key), (&new, &new_key), cx)?;
+        self.entries.replace(&self.parts.table, (&old, &key), Some((&new, &new_key)), cx)?;
         let mut seen = Seen::Version(version);
         if new_key != key {
             if !self.parts.table.referenced_by.is_empty() {
@@ -340,29 +340,6 @@ impl InsertRows {
             return Ok(());
         }
         cx.eval.draws.report(event((self.parts.table.oid, &self.layout), old, Some(new))?)
-    }
-
-    /// Replaces a row's index entries with those of its new values.
-    fn move_entries(
-        &mut self,
-        (old, old_key): (&[Datum], &[u8]),
-        (new, key): (&[Datum], &[u8]),
-        cx: &StepContext<'_>,
-    ) -> Result<()> {
-        let table = self.parts.table.clone();
-        let before = self.entries.indexes.entries(old, old_key, cx.eval)?;
-        let after = self.entries.indexes.entries(new, key, cx.eval)?;
-        for (at, (before, after)) in before.into_iter().zip(after).enumerate() {
-            if before == after && old_key == key {
-                continue;
-            }
-            self.entries.leave(at, before, (&table, cx.storage))?;
-            if self.entries.holder(at, after.as_ref(), cx.newest())?.is_some() {
-                return Err(self.entries.indexes.get(at).duplicate(&table, new, cx.eval));
-            }
-            self.entries.arrive(at, after, key.into());
-        }
-        Ok(())
     }
 
     /// Inserts the next rows, and returns them for RETURNING; `None` at the end.

@@ -44,9 +44,14 @@ struct Moved {
 
 /// A new index entry that awaits insertion, and the key of its row.
 struct Arrival {
-    at: usize,
     entry: Entry,
     row: Arc<[u8]>,
+}
+
+impl Arrival {
+    fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.entry.key.len()
+    }
 }
 
 /// The configuration of a `Modify`.
@@ -89,6 +94,7 @@ pub(crate) struct Modify {
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
     arriving: Vec<Arrival>,
+    arriving_bytes: usize,
     written_bytes: usize,
     /// The keys of writes that were taken before the end.
     taken: KeyTable,
@@ -110,6 +116,7 @@ impl Modify {
             layout: layout_of(&parts.table),
             entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
             arriving: Vec::new(),
+            arriving_bytes: 0,
             parts,
             changes_key,
             is_read: false,
@@ -127,9 +134,10 @@ impl Modify {
 
     /// Changes the rows of a batch, and returns the batch for RETURNING.
     fn change(&mut self, mut batch: Batch, cx: &mut StepContext<'_>) -> Result<Batch> {
-        let mut entries = self.entries_of(&batch, cx)?.into_iter();
-        let watched = if self.parts.is_watched { batch.rows() } else { 0 };
-        let old: Vec<Vec<Datum>> = (0..watched).map(|row| self.values(&batch, row)).collect();
+        // Only triggers and indexes need the old values.
+        let needs_old = self.parts.is_watched || !self.entries.indexes.is_empty();
+        let rows = if needs_old { batch.rows() } else { 0 };
+        let old: Vec<Vec<Datum>> = (0..rows).map(|row| self.values(&batch, row)).collect();
         if let Change::Update(assignments) = &mut self.parts.change {
             batch = updated(batch, assignments, &self.parts.columns, cx)?;
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
@@ -142,7 +150,7 @@ impl Modify {
             ) else {
                 return Err(Error::internal("a row that is changed has a key and a version"));
             };
-            let entries = entries.next().unwrap_or_default();
+            let old = old.get(row).map_or(&[][..], Vec::as_slice);
             let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
             if is_changed || self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
                 continue;
@@ -150,7 +158,7 @@ impl Modify {
             let seen = Seen::Version(Timestamp(version.cast_unsigned()));
             kept.push(row as u32);
             let is_delete = matches!(self.parts.change, Change::Delete);
-            if let Some(old) = old.get(row) {
+            if self.parts.is_watched {
                 let new = (!is_delete).then(|| self.values(&batch, row));
                 let table = (self.parts.table.oid, &self.layout);
                 cx.eval.draws.report(event(table, Some(old), new.as_deref())?)?;
@@ -158,17 +166,13 @@ impl Modify {
             if is_delete {
                 self.written_bytes += RowWrite::OWN_BYTES + key.len();
                 self.hold(key.len() + WRITE_BYTES, cx)?;
+                self.move_entries((old, &key), None, cx)?;
                 self.writes.insert(key, (None, seen));
-                for (at, entry) in entries.into_iter().enumerate() {
-                    self.entries.leave(at, entry, (&self.parts.table, cx.storage))?;
-                }
             } else {
                 let values = self.values(&batch, row);
-                self.update((values, entries), key, seen, cx)?;
+                self.update((old, values), key, seen, cx)?;
             }
         }
-        let bytes = self.entry_bytes();
-        cx.memory.resize(&mut self.held_entries, bytes)?;
         self.count += kept.len() as u64;
         batch.select(kept);
         let batch = batch.compact();
@@ -188,63 +192,55 @@ impl Modify {
         self.parts.columns.iter().map(|at| batch.column(*at).datum(row)).collect()
     }
 
-    /// The current entries of each row in the indexes that may change; empty if there are no such
-    /// indexes.
-    fn entries_of(&self, batch: &Batch, cx: &StepContext<'_>) -> Result<Vec<Vec<Option<Entry>>>> {
-        if self.entries.indexes.is_empty() {
-            return Ok(Vec::new());
-        }
-        let entries = |row| match batch.column(self.parts.key).datum(row) {
-            Datum::Bytes(key) => {
-                self.entries.indexes.entries(&self.values(batch, row), &key, cx.eval)
-            }
-            _ => Err(Error::internal("a row that is changed has a key")),
-        };
-        (0..batch.rows()).map(entries).collect()
-    }
-
     /// The memory use of the entries in bytes.
     fn entry_bytes(&self) -> usize {
-        let arriving = |it: &Arrival| size_of::<Arrival>() + it.entry.key.len();
-        self.entries.size_bytes() + self.arriving.iter().map(arriving).sum::<usize>()
+        self.entries.size_bytes() + self.arriving_bytes
     }
 
     /// Deletes the entries of a row that change, and queues their replacements.
     fn move_entries(
         &mut self,
-        values: &[Datum],
-        before: Vec<Option<Entry>>,
-        (old_key, new_key): (&Arc<[u8]>, &Arc<[u8]>),
-        cx: &StepContext<'_>,
+        old: (&[Datum], &[u8]),
+        new: Option<(&[Datum], &Arc<[u8]>)>,
+        cx: &mut StepContext<'_>,
     ) -> Result<()> {
-        let after = self.entries.indexes.entries(values, new_key, cx.eval)?;
-        for (at, (before, entry)) in before.into_iter().zip(after).enumerate() {
-            if before != entry || old_key != new_key {
-                self.entries.leave(at, before, (&self.parts.table, cx.storage))?;
-                let row = Arc::clone(new_key);
-                self.arriving.extend(entry.map(|entry| Arrival { at, entry, row }));
-            }
+        if self.entries.indexes.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let changed = new.map(|(values, key)| (values, &**key));
+        let (before, after) = self.entries.indexes.difference(old, changed, cx.eval)?;
+        for entry in before {
+            self.entries.leave(entry, (&self.parts.table, cx.storage))?;
+        }
+        if let Some((_, key)) = new {
+            let first = self.arriving.len();
+            self.arriving
+                .extend(after.into_iter().map(|it| Arrival { entry: it, row: key.clone() }));
+            self.arriving_bytes +=
+                self.arriving[first..].iter().map(Arrival::size_bytes).sum::<usize>();
+        }
+        let bytes = self.entry_bytes();
+        cx.memory.resize(&mut self.held_entries, bytes)
     }
 
     /// Inserts a queued entry, after checking that its key is free.
     fn enter(&mut self, arrival: Arrival, cx: &StepContext<'_>) -> Result<()> {
-        let Arrival { at, entry, row } = arrival;
-        if self.entries.holder(at, Some(&entry), cx.newest())?.is_none() {
-            self.entries.arrive(at, Some(entry), row);
+        self.arriving_bytes -= arrival.size_bytes();
+        let Arrival { entry, row } = arrival;
+        if self.entries.holder(&entry, cx.newest())?.is_none() {
+            self.entries.arrive(entry, row);
             return Ok(());
         }
         let Some((Some(bytes), _)) = self.writes.get(&row) else {
             return Err(Error::internal("an entry comes with its row"));
         };
         let values = self.layout.open(bytes)?.values(self.layout.defaults())?;
-        Err(self.entries.indexes.get(at).duplicate(&self.parts.table, &values, cx.eval))
+        Err(self.entries.indexes.get(entry.index).duplicate(&self.parts.table, &values, cx.eval))
     }
 
     fn update(
         &mut self,
-        (values, entries): (Vec<Datum>, Vec<Option<Entry>>),
+        (old, values): (&[Datum], Vec<Datum>),
         key: Arc<[u8]>,
         seen: Seen,
         cx: &mut StepContext<'_>,
@@ -260,7 +256,7 @@ impl Modify {
         } else {
             Arc::clone(&key)
         };
-        self.move_entries(&values, entries, (&key, &new_key), cx)?;
+        self.move_entries((old, &key), Some((&values, &new_key)), cx)?;
         if new_key == key {
             self.writes.insert(key, (Some(bytes), seen));
             return Ok(());

@@ -35,6 +35,7 @@ fn path_of(feed: &KeyFeed, lookup: &Lookup, keys: Vec<Vec<u8>>) -> Path {
         is_index: lookup.is_index,
         places: keys.into_iter().map(place).collect(),
         direction: Direction::Any,
+        search: None,
     });
     // The entries have been paid for by then, so the limit is generous.
     let rows_max = (2.0 * feed.scan_cost / GET) as usize;

@@ -21,7 +21,8 @@ pub(super) fn new_indexes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Ve
     let mut new = Vec::new();
     for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
         let old = catalog.table_by_oid(table.oid).map_or(&[][..], |old| &old.indexes);
-        let ids = table.indexes.iter().filter(|it| it.hnsw.is_some()).map(|it| it.storage_id);
+        let ids =
+            table.indexes.iter().filter(|it| it.method.hnsw().is_some()).map(|it| it.storage_id);
         new.extend(ids.filter(|id| old.iter().all(|old| old.storage_id != *id)));
     }
     new

@@ -213,7 +213,7 @@ impl Sessions {
         let mut tables = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
         let database = change.catalog.database().oid;
         if let Err(error) = tables.try_for_each(|it| {
-            it.check_hnsw().and_then(|()| change.catalog.check_prefixes(it, role, database))
+            it.check_methods().and_then(|()| change.catalog.check_prefixes(it, role, database))
         }) {
             return self.fail_running(services, id, error);
         }
@@ -303,7 +303,7 @@ impl Sessions {
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
         let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
-        let needed = if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        let needed = planned.additions | if planned.has_migration_sql { KEY_CASTS } else { 0 };
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return Some(Outcome::Failed(refused.to_client_error()));
         }
@@ -371,8 +371,11 @@ impl Sessions {
 /// `SEARCH_TYPES`, if a table needs it. The mapping's format is its first member.
 fn search_types(table: &phantom_query::catalog::Table) -> u64 {
     let has_new = table.search_mapping.as_ref().is_some_and(|it| it.starts_with(r#"{"format":"#))
-        || table.columns.iter().any(|it| it.ty.element().unwrap_or(it.ty).is_packed())
-        || table.indexes.iter().any(|index| index.hnsw.is_some_and(|it| it.is_ivfflat));
+        || table
+            .columns
+            .iter()
+            .any(|it| it.ty.has_vectors() && it.ty.element().unwrap_or(it.ty).is_packed())
+        || table.indexes.iter().any(|index| index.method.hnsw().is_some_and(|it| it.is_ivfflat));
     if has_new { phantom_replication::features::SEARCH_TYPES } else { 0 }
 }
 
@@ -400,6 +403,7 @@ fn needs(objects: &OwnObjects) -> u64 {
             };
             of_search
                 | search_types(table)
+                | table.additions()
                 | of_vectors
                 | of_keys
                 | of_options
@@ -436,8 +440,12 @@ fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u
     let of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
         let is_new = |index: &&Index| old.indexes.iter().all(|old| old.oid != index.oid);
-        let indexes =
-            new.indexes.iter().filter(|it| it.hnsw.is_none()).filter(is_new).map(|index| index.oid);
+        let indexes = new
+            .indexes
+            .iter()
+            .filter(|it| it.method.has_entries())
+            .filter(is_new)
+            .map(|index| index.oid);
         let held = |key: &ForeignKey| {
             old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_unproven)
         };

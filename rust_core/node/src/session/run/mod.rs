@@ -168,7 +168,8 @@ impl Sessions {
         parameters: &[Datum],
     ) {
         let of_forms = if planned.has_application_sql { APPLICATION_SQL } else { 0 };
-        let needed = of_forms | if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        let needed =
+            of_forms | planned.additions | if planned.has_migration_sql { KEY_CASTS } else { 0 };
         if needed != 0
             && let Err(refused) = require_features(needed, services.leaders.common_features())
         {

@@ -136,18 +136,17 @@ impl Hnsw {
 impl Table {
     /// Whether it has an `hnsw` index.
     pub fn has_hnsw(&self) -> bool {
-        self.indexes.iter().any(|index| index.hnsw.is_some())
+        self.indexes.iter().any(|index| index.method.hnsw().is_some())
     }
 
     /// Checks that the columns of its `hnsw` indexes fit them, as they may not after ALTER COLUMN.
     ///
     /// # Errors
     /// Errors from `Hnsw::check_column`.
-    pub fn check_hnsw(&self) -> Result<()> {
-        let indexed = self
-            .indexes
-            .iter()
-            .filter_map(|index| Some((index.hnsw?, self.column(index.columns().next()?)?)));
+    pub(super) fn check_hnsw(&self) -> Result<()> {
+        let indexed = self.indexes.iter().filter_map(|index| {
+            Some((index.method.hnsw()?, self.column(index.columns().next()?)?))
+        });
         indexed.into_iter().try_for_each(|(hnsw, column)| hnsw.check_column(column))
     }
 }

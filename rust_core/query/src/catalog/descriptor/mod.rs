@@ -6,6 +6,7 @@
 
 mod hints;
 mod hnsw;
+mod method;
 mod prefixes;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use super::{
 };
 pub use hints::Hint;
 pub use hnsw::Hnsw;
+pub use method::{Inverted, Kind as InvertedKind, Method, NamedClass, class_refuses};
 pub use prefixes::KeyPrefixes;
 
 /// The format number of a table without indexes or constraints.
@@ -43,6 +45,8 @@ const FORMAT_WITH_MAPPING: u32 = 6;
 const FORMAT_WITH_GENERATED: u32 = 7;
 /// The format of a table with triggers, or with expressions that call routines.
 const FORMAT_WITH_ROUTINES: u32 = 8;
+/// The format of a table with an inverted index, which an older release would take for a B-tree.
+const FORMAT_WITH_INVERTED: u32 = 9;
 
 /// The kind tag of a table's descriptor.
 const TABLE: u8 = 0;
@@ -341,17 +345,20 @@ impl Table {
         out
     }
 
+    fn kind_tag(&self) -> u8 {
+        match (&self.sequence, &self.view) {
+            (Some(_), _) => SEQUENCE,
+            (_, Some(_)) => VIEW,
+            _ => TABLE,
+        }
+    }
+
     fn write(
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
         let has_rules = self.has_rules();
-        let kind = match (&self.sequence, &self.view) {
-            (Some(_), _) => SEQUENCE,
-            (_, Some(_)) => VIEW,
-            _ => TABLE,
-        };
-        let says_triggers = !self.routines().is_empty();
+        let says_triggers = self.has_inverted() || !self.routines().is_empty();
         let says_hints = says_triggers || !self.hints.is_empty();
         let says_mapping = self.search_mapping.is_some() || self.has_generated() || says_hints;
         let says_prefixes = says_mapping || !self.prefixes.is_empty();
@@ -366,6 +373,7 @@ impl Table {
             more.into_iter().chain([says_hints, says_triggers]).map(u64::from).sum();
         let fields = if says_all { 16 + appended } else { 11 + u64::from(self.sequence.is_some()) };
         let format = match () {
+            () if self.has_inverted() => FORMAT_WITH_INVERTED,
             () if says_triggers => FORMAT_WITH_ROUTINES,
             () if self.has_generated() || says_hints => FORMAT_WITH_GENERATED,
             () if says_mapping => FORMAT_WITH_MAPPING,
@@ -376,7 +384,7 @@ impl Table {
             () => FORMAT,
         };
         out.array(fields)?.u32(format)?.u32(self.oid)?.u32(self.version)?.u32(self.storage_id)?;
-        out.u32(self.colocation)?.u8(kind)?;
+        out.u32(self.colocation)?.u8(self.kind_tag())?;
         out.str(&self.schema)?.str(&self.name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
@@ -426,7 +434,7 @@ impl Table {
         if format >= FORMAT_WITH_MAPPING {
             out.encode(self.search_mapping.as_deref())?;
         }
-        if format == FORMAT_WITH_ROUTINES {
+        if format >= FORMAT_WITH_ROUTINES {
             Hint::write_all(&self.hints, out)?;
             out.array(self.triggers.len() as u64)?;
             return self.triggers.iter().try_for_each(|trigger| trigger.write(out));
@@ -529,9 +537,9 @@ impl Table {
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_WITH_ROUTINES {
+        if format > FORMAT_WITH_INVERTED {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_WITH_ROUTINES}, it"
+                "table descriptor of format {format}; this release reads {FORMAT_WITH_INVERTED}, it"
             );
             return Ok(Err(Error::unsupported(what)));
         }

@@ -8,6 +8,7 @@
 //! row without one                            the hash bits, which are appended to the hidden row id
 //! index with the distribution column         the hash of that column inside the entry's key
 //! other index, not unique                    as the row key behind the index columns
+//! inverted index                             as the row key behind the position and the item
 //! other index, unique (a *global* index)     the hash of the entry's whole key
 //! ```
 //!
@@ -119,7 +120,13 @@ impl Distribution {
         let types = index.parts().map(|(key, expression)| {
             expression.map_or_else(|| table.column_type(key.column), |expression| expression.ty)
         });
-        let route = match index.columns().position(|column| column == sharding.column) {
+        let own = index.columns().position(|column| column == sharding.column);
+        let (types, own) = match index.method.inverted() {
+            Some(_) => (vec![TypeId::INT2, TypeId::BYTEA], None),
+            None => (types.collect(), own),
+        };
+        let types = types.into_iter();
+        let route = match own {
             Some(at) => EntryRoute::Column(types.take(at + 1).collect()),
             None if index.is_unique => EntryRoute::Global(types.collect()),
             None if table.primary_key.is_empty() => EntryRoute::HiddenId,

@@ -77,7 +77,8 @@ impl Binder<'_> {
             // Types, labels and routines can be renamed, so store them by number.
             let text = shown(&bound, false, &|_| String::new());
             if self.default_of_text(&text, column).is_err() {
-                let what = "a DEFAULT with a user-defined type or routine that cannot be read again";
+                let what =
+                    "a DEFAULT with a user-defined type or routine that cannot be read again";
                 return Err(self.unsupported(location_of(value), what));
             }
             return Ok(Some(text));

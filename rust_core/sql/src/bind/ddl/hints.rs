@@ -4,7 +4,7 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType, DefElem};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Hint, Table};
+use phantom_query::catalog::{Hint, InvertedKind, Table};
 
 use super::table_options::is_own;
 use crate::bind::{Binder, inner, strings_of};
@@ -56,6 +56,12 @@ const OF_INDEXES: Known = &[
     ("fillfactor", Values::Integer(10, 100)),
     ("vacuum_cleanup_index_scale_factor", Values::Real(0.0, 1e10)),
 ];
+const OF_GIN: Known =
+    &[("fastupdate", Values::Bool), ("gin_pending_list_limit", Values::Integer(64, i32::MAX))];
+const OF_GIST: Known = &[("buffering", Values::Auto), ("fillfactor", Values::Integer(10, 100))];
+const OF_HASH: Known = &[("fillfactor", Values::Integer(10, 100))];
+const OF_BRIN: Known =
+    &[("autosummarize", Values::Bool), ("pages_per_range", Values::Integer(1, 131_072))];
 const OF_COLUMNS: Known = &[
     ("n_distinct", Values::Real(-1.0, f64::MAX)),
     ("n_distinct_inherited", Values::Real(-1.0, f64::MAX)),
@@ -162,8 +168,26 @@ pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
 }
 
 /// The storage parameters of a new index.
-pub(super) fn of_new_index(options: &[protobuf::Node]) -> Result<Vec<(String, String)>> {
-    parameters(options, OF_INDEXES, true)
+pub(super) fn of_new_index(
+    options: &[protobuf::Node],
+    kind: Option<InvertedKind>,
+) -> Result<Vec<(String, String)>> {
+    parameters(options, known_of_index(kind), true)
+}
+
+fn known_of_index(kind: Option<InvertedKind>) -> Known {
+    kind.map_or(OF_INDEXES, |kind| [OF_GIN, OF_GIST, OF_HASH, OF_BRIN][kind as usize])
+}
+
+/// Like `actions`, for the index with this name and access method.
+pub(super) fn of_index(
+    (index, kind): (&str, Option<InvertedKind>),
+    options: &[protobuf::Node],
+    has_values: bool,
+) -> Result<Vec<Action>> {
+    let on = Hinted::Index(index.to_owned());
+    let action = |(name, value)| Action::SetHint(on.clone(), name, has_values.then_some(value));
+    Ok(parameters(options, known_of_index(kind), has_values)?.into_iter().map(action).collect())
 }
 
 /// The actions of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise.

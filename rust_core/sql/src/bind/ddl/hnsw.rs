@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::Hnsw;
+use phantom_query::catalog::{Hnsw, Method};
 
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange};
@@ -115,7 +115,7 @@ fn options_of(mut hnsw: Hnsw, options: &[protobuf::Node]) -> Result<Hnsw> {
 }
 
 impl Binder<'_> {
-    /// The column's type is checked with the new descriptor (`Table::check_hnsw`).
+    /// The column's type is checked with the new descriptor (`Table::check_methods`).
     pub(super) fn create_hnsw(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
         let table =
             self.changed_name(create.relation.as_ref().expect("CREATE INDEX names a table"))?;
@@ -127,7 +127,10 @@ impl Binder<'_> {
                 descending: false,
                 nulls_first: false,
             }],
-            hnsw: Some(options_of(class_of(key, &create.access_method)?, &create.options)?),
+            method: Method::Hnsw(options_of(
+                class_of(key, &create.access_method)?,
+                &create.options,
+            )?),
             ..NewIndex::default()
         };
         let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);

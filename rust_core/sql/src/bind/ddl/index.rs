@@ -10,7 +10,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_exec::bare;
 use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Relation, depth, is_call, shown};
-use phantom_query::catalog::{Collation, Formula, Index, KeyExpression, Table};
+use phantom_query::catalog::{
+    Collation, Formula, Index, Inverted, InvertedKind, KeyExpression, Method, Table,
+};
 use phantom_types::{Datum, TypeId};
 
 use super::check::parsed;
@@ -27,7 +29,8 @@ pub(in crate::bind) const EXPRESSIONS: &str = "index expressions";
 pub(in crate::bind) const PREDICATES: &str = "index predicates";
 
 /// Operator classes that order texts by their bytes, as all indexes do.
-const OF_BYTES: [&str; 3] = ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
+pub(super) const OF_BYTES: [&str; 3] =
+    ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
 
 impl Key {
     /// The index of a UNIQUE constraint.
@@ -58,11 +61,12 @@ struct Over {
 
 impl Binder<'_> {
     pub(in crate::bind) fn create_index(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
+        let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
         let absent = match create {
             _ if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") => {
                 return self.create_hnsw(create);
             }
-            _ if !matches!(create.access_method.as_str(), "" | "btree") => {
+            _ if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") => {
                 return Err(self.absent_method(&create.access_method));
             }
             _ if !create.table_space.is_empty() => "TABLESPACE",
@@ -74,13 +78,18 @@ impl Binder<'_> {
         let range = create.relation.as_ref().expect("CREATE INDEX names a table");
         let name = self.changed_name(range)?;
         let table = self.context.catalog.table(&name.0, &name.1).cloned();
+        kind.map_or(Ok(()), |kind| super::inverted::check_form(kind, create))?;
+        let inverted = kind.map(|kind| Inverted { kind, classes: Vec::new() });
         let mut index = NewIndex {
             name: create.idxname.clone(),
+            method: inverted.map_or(Method::BTree, Method::Inverted),
             is_unique: create.unique,
             nulls_are_equal: create.nulls_not_distinct,
-            parameters: super::hints::of_new_index(&create.options)?,
+            parameters: super::hints::of_new_index(&create.options, kind)?,
             ..NewIndex::default()
         };
+        // The operator classes depend on the table's columns, and on the extensions.
+        self.is_single_use |= kind.is_some();
         let mut formulas = IndexFormulas::default();
         if let Some(condition) = inner(create.where_clause.as_deref()) {
             let over = self.index_formula(known(table.as_ref(), &name)?, condition, PREDICATES)?;
@@ -106,7 +115,7 @@ impl Binder<'_> {
     }
 
     fn absent_method(&self, name: &str) -> Error {
-        if ["hash", "gist", "gin", "spgist", "brin"].contains(&name) {
+        if name == "spgist" {
             return Error::unsupported(format!("an index USING {name}"));
         }
         let message = format!("access method \"{name}\" does not exist");
@@ -148,14 +157,18 @@ impl Binder<'_> {
             })?;
             of = Some((own.ty, own.collation));
         }
-        if let Some((ty, _)) = of {
-            check_order(ty)?;
+        match (&mut index.method, of) {
+            (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
+                classes.push(self.inverted_class(*kind, element, ty)?);
+            }
+            (_, Some((ty, _))) => check_order(ty)?,
+            (_, None) => {}
         }
         if !element.collation.is_empty() {
             let wanted = Collation::named(&strings_of(&element.collation), self.database())?;
             of.map_or(Ok(()), |(_, collation)| check_collation(collation, wanted))?;
         }
-        if !element.opclass.is_empty() {
+        if !element.opclass.is_empty() && index.method.is_ordered() {
             let name = strings_of(&element.opclass).join(".");
             if !OF_BYTES.contains(&name.as_str()) {
                 return Err(Error::unsupported(format!("operator class {name}")));

@@ -130,7 +130,7 @@ impl Like {
             nulls_are_equal: index.nulls_are_equal,
             expressions: expressions.collect(),
             condition: index.condition.as_ref().map(|condition| condition.renumbered(&number)),
-            hnsw: index.hnsw,
+            method: index.method.clone(),
             included: index.included.iter().map(|attnum| self.name(*attnum)).collect(),
         }
     }

@@ -18,6 +18,7 @@ mod hnsw;
 mod identity;
 pub(super) mod index;
 mod into;
+mod inverted;
 mod key;
 mod labels;
 mod like;

@@ -14,7 +14,7 @@ use super::alter::{absent_command, altered_kind};
 use super::hints;
 use super::retype::filling;
 use crate::bind::{Binder, inner, words};
-use crate::schema::{Action, AlterTable, Hinted, Kind, SchemaChange, Step, TableName};
+use crate::schema::{Action, AlterTable, Kind, SchemaChange, Step, TableName};
 use crate::statement::Body;
 
 /// The passes, in order.
@@ -172,7 +172,9 @@ impl Binder<'_> {
         name: &str,
     ) -> Result<Vec<Action>> {
         self.is_single_use = true;
-        let is_hnsw = table.indexes.iter().any(|index| index.name == name && index.hnsw.is_some());
+        let method = table.indexes.iter().find(|index| index.name == name).map(|it| &it.method);
+        let is_hnsw = method.is_some_and(|method| method.hnsw().is_some());
+        let inverted = method.and_then(|method| method.inverted()).map(|it| it.kind);
         let mut actions = Vec::new();
         for command in commands {
             actions.extend(match (command.subtype(), inner(command.def.as_deref())) {
@@ -181,11 +183,7 @@ impl Binder<'_> {
                     return Err(error.with_hint("Drop the index, and create it again."));
                 }
                 (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
-                    hints::actions(
-                        &Hinted::Index(name.to_owned()),
-                        &list.items,
-                        kind == At::AtSetRelOptions,
-                    )?
+                    hints::of_index((name, inverted), &list.items, kind == At::AtSetRelOptions)?
                 }
                 (At::AtChangeOwner | At::AtSetTableSpace, _) => {
                     self.actions(command, table, &mut Vec::new())?

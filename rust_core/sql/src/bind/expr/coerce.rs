@@ -156,6 +156,11 @@ impl Binder<'_> {
                     return Err(self.error(sqlstate::CANNOT_COERCE, location, message));
                 };
                 let kind = match method {
+                    // The length of a bit string decides which bits of an integer it takes.
+                    Method::Call(oid) if ty == TypeId::BIT && from.is_integer() => {
+                        let length = Expr::constant(Datum::Int4(typmod), TypeId::INT4);
+                        ExprKind::Call(oid, vec![value, length])
+                    }
                     Method::Call(oid) => ExprKind::Call(oid, vec![value]),
                     Method::Relabel => ExprKind::Relabel(Box::new(value)),
                     Method::ByText => ExprKind::CastByText(Box::new(value)),

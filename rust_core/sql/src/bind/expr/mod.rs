@@ -147,8 +147,10 @@ impl Binder<'_> {
                 typmod: constant.location,
                 ..Expr::constant(Datum::text(&value.sval), TypeId::UNKNOWN)
             },
-            Some(Val::Bsval(_)) => {
-                return Err(self.unsupported(constant.location, "a bit string"));
+            Some(Val::Bsval(value)) => {
+                let (ty, eval) = (TypeId::BIT, self.context.eval);
+                let bits = phantom_types::format::read_text(ty, NO_TYPMOD, &value.bsval, eval);
+                Expr::constant(self.at(constant.location, bits)?, ty)
             }
         })
     }
@@ -191,10 +193,16 @@ impl Binder<'_> {
         let words = strings_of(&expr.name);
         match names::qualified(&words, self.database())? {
             (None | Some("pg_catalog"), name) => return self.named_operator(name, expr),
-            // The only operators in `public` are those of vectors.
+            // The only operators in `public` are those of extensions.
             (Some("public"), name) if super::ddl::extension::has_operator(name) => {
                 let bound = self.named_operator(name, expr)?;
-                if bound.any(&mut |it| it.ty == TypeId::VECTOR || it.ty.is_packed()) {
+                let is_own = |it: &Expr| match it.kind {
+                    ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
+                        phantom_types::catalog::is_of_extension(procedure)
+                    }
+                    _ => false,
+                };
+                if bound.any(&mut |it| is_own(it) || it.ty.has_vectors() && !it.ty.is_array()) {
                     return Ok(bound);
                 }
             }

@@ -146,7 +146,6 @@ pub(super) fn shown(ty: TypeId) -> &'static str {
 pub(super) fn shown_name(name: &str) -> &str {
     match name {
         "timetz" => "time with time zone",
-        "varbit" => "bit varying",
         name => name,
     }
 }

@@ -9,13 +9,18 @@ use phantom_query::catalog::Database;
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
     BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, SessionFormat,
-    TimeZone,
+    TextSettings, TimeZone,
 };
 
 use crate::cbor::{Out, Read, Written, counted, list};
 
 /// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
-pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Written {
+/// Those of searches in texts are sent only if it `has_additions`, which no older peer runs.
+pub fn write_eval(
+    eval: &EvalContext,
+    (has_hnsw, has_additions): (bool, bool),
+    out: &mut Out<'_>,
+) -> Written {
     let output = match eval.format.date_output {
         DateOutput::Iso => 0,
         DateOutput::Sql => 1,
@@ -36,12 +41,14 @@ pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Writ
     };
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
-    let hnsw = Some(eval.format.hnsw).filter(|it| has_hnsw && *it != SearchSettings::default());
+    let text = Some(eval.format.text).filter(|it| has_additions && *it != TextSettings::default());
+    let hnsw = Some(eval.format.hnsw);
+    let hnsw = hnsw.filter(|it| has_hnsw && *it != SearchSettings::default() || text.is_some());
     let has_database = database.is_some() || hnsw.is_some();
     let has_path = path.is_some() || asker.is_some() || has_database;
     let has_more = eval.format.bytea_output != BytesOutput::Hex || interval != 0 || has_path;
     out.array(if hnsw.is_some() {
-        12
+        12 + u64::from(text.is_some())
     } else if database.is_some() {
         11
     } else if asker.is_some() {
@@ -83,12 +90,12 @@ pub fn write_eval(eval: &EvalContext, has_hnsw: bool, out: &mut Out<'_>) -> Writ
     if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index }) = hnsw {
         out.encode((ef_search, max_scan_tuples, uses_index))?;
     }
-    Ok(())
+    text.map_or(Ok(()), |text| write_text_settings(&text, out))
 }
 
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let fields = counted(input)?;
-    if ![6, 8, 9, 10, 11, 12].contains(&fields) {
+    if ![6, 8, 9, 10, 11, 12, 13].contains(&fields) {
         return Err(Wrong::message(format!("settings of {fields} fields")));
     }
     let (transaction_time, statement_time) = (input.i64()?, input.i64()?);
@@ -149,6 +156,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             interval_output,
             bytea_output,
             hnsw,
+            text: if fields > 12 { read_text_settings(input)? } else { TextSettings::default() },
             names: CatalogView::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.
@@ -157,6 +165,18 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         meter: phantom_types::Meter::default(),
         draws: phantom_types::Draws::default(),
     })
+}
+
+/// Writes [thresholds, configuration].
+fn write_text_settings(settings: &TextSettings, out: &mut Out<'_>) -> Written {
+    out.encode((settings.thresholds, settings.config)).map(drop)
+}
+
+fn read_text_settings(input: &mut Decoder<'_>) -> Read<TextSettings> {
+    let fields = counted(input)?;
+    let settings = TextSettings { thresholds: input.decode()?, config: input.u32()? };
+    (2..fields).try_for_each(|_| input.skip())?;
+    Ok(settings)
 }
 
 fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {

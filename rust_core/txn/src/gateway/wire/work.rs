@@ -25,7 +25,9 @@ pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
             write_call(&query.call, has_tree, out)?;
             let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
                 if planned.tables.iter().any(|table| table.has_hnsw()));
-            write_eval(&query.eval, has_hnsw, out)?;
+            let has_additions =
+                matches!(&query.call, Call::Local { planned, .. } if planned.additions != 0);
+            write_eval(&query.eval, (has_hnsw, has_additions), out)?;
             if query.values.is_empty() {
                 Ok(())
             } else {

@@ -146,7 +146,7 @@ impl GroupLeader {
                 prepared.is_in_flight = true;
                 match (commit, prepared.part()) {
                     (Some(at), Part { intents, rows, .. }) if intents.is_empty() => {
-                        self.recent.wrote(at, rows.iter().map(|(key, _)| key));
+                        self.recent.wrote(at, rows.iter().map(|(key, _)| key), context.shared);
                     }
                     (Some(at), _) => self.recent.wrote_much(at),
                     (None, _) => mark!("a_prepared_part_is_aborted"),

@@ -8,11 +8,15 @@
 use std::collections::VecDeque;
 
 use phantom_base::Timestamp;
+use phantom_mvcc::key::RelationId;
 
 use super::reads::ReadSet;
+use crate::leader::shared::Shared;
 
 /// The limit on remembered keys.
 const KEYS_MAX: usize = 64 << 10;
+/// A commit of so few keys is recorded without consulting the catalog.
+const UNFILTERED_MAX: usize = 4;
 
 /// Written keys, by commit timestamp.
 #[derive(Default)]
@@ -65,12 +69,23 @@ impl Recent {
         *self = Self { last: self.last, ..Self::default() };
     }
 
-    /// Records the keys of a proposed commit.
-    pub fn wrote<'a>(&mut self, commit: Timestamp, keys: impl Iterator<Item = &'a Vec<u8>>) {
+    /// Records the keys of a proposed commit, except the entries of inverted indexes. A few hundred
+    /// documents would fill the history with those, and a search is recorded as a read of its table.
+    pub fn wrote<'a>(
+        &mut self,
+        commit: Timestamp,
+        keys: impl ExactSizeIterator<Item = &'a Vec<u8>>,
+        shared: &Shared,
+    ) {
         // A commit across groups may lie below earlier entries.
         self.last = self.last.max(commit);
         let Some(since) = &mut self.since else { return };
-        let keys: Vec<Vec<u8>> = keys.cloned().collect();
+        let catalog = (keys.len() > UNFILTERED_MAX).then(|| shared.catalog.snapshot());
+        let is_entry = |key: &[u8]| {
+            let relation = catalog.as_ref().and_then(|it| Some((it, RelationId::parse(key)?.0)));
+            relation.is_some_and(|(catalog, relation)| catalog.is_inverted(relation.number))
+        };
+        let keys: Vec<Vec<u8>> = keys.filter(|key| !is_entry(key)).cloned().collect();
         self.keys += keys.len();
         self.writes.push_back((commit, keys));
         while self.keys > KEYS_MAX {

@@ -296,7 +296,11 @@ impl Gather {
             // An older peer cannot read these settings.
             Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
         }
-        let has_feature = flows.context.replication.common_features() & PINNED != 0;
+        let features = flows.context.replication.common_features();
+        if features & phantom_replication::features::INVERTED == 0 {
+            Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
+        }
+        let has_feature = features & PINNED != 0;
         Order {
             fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
             catalog_version: flows.context.node.catalog.version(),

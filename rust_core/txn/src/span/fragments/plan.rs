@@ -234,7 +234,8 @@ fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
     let key = table.sharding().map(|sharding| sharding.column).or(first).unwrap_or(0);
     let column = table.column(key);
     out.u16(key)?.str(column.map_or("", |it| &it.name))?.u32(column.map_or(0, |it| it.ty.0))?;
-    let leading = |index: &Index| index.columns().next();
+    let leading =
+        |index: &Index| index.columns().next().filter(|_| index.method.inverted().is_none());
     let indexed: Vec<u16> = table.indexes.iter().filter_map(leading).chain(first).collect();
     let global = table.indexes.iter().filter(|index| index.is_global(table));
     let global: Vec<u16> = global.filter_map(leading).collect();

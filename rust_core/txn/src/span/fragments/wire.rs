@@ -137,7 +137,7 @@ impl Order {
     fn write(&self, out: &mut Out<'_>) -> Written {
         out.u64(self.catalog_version)?.u64(self.read_ts.0)?.bytes(&self.query)?;
         write_list(&self.parameters, out, |value, out| write_maybe(value.as_deref(), out))?;
-        write_eval(&self.eval, true, out)?;
+        write_eval(&self.eval, (true, true), out)?;
         out.encode(&self.sets)?.encode(&self.split)?.u16(self.driver)?;
         out.encode(self.shard_count)?.encode(self.workers_max)?;
         if self.fenced.is_empty() { Ok(()) } else { write_fenced(&self.fenced, out) }

@@ -1,13 +1,17 @@
 //! The supported part of `pg_operator`, with one file per subject.
 
+mod addresses;
 mod arrays;
+mod bits;
 mod json;
 mod logs;
 mod names;
 mod numbers;
 mod records;
+mod text_search;
 mod texts;
 mod times;
+mod trigrams;
 mod vectors;
 
 use super::Operator;
@@ -17,14 +21,18 @@ use crate::TypeId as T;
 pub static OPERATORS: &[Operator] = merged!(
     Operator,
     [
+        addresses::ROWS,
         arrays::ROWS,
+        bits::ROWS,
         json::ROWS,
         logs::ROWS,
         names::ROWS,
         numbers::ROWS,
         records::ROWS,
+        text_search::ROWS,
         texts::ROWS,
         times::ROWS,
+        trigrams::ROWS,
         vectors::ROWS
     ]
 );

@@ -1,8 +1,10 @@
-//! The functions of the extensions `uuid-ossp` and `pgcrypto`.
+//! The functions of the extensions `uuid-ossp`, `pgcrypto` and `pg_trgm`.
 
-use super::{Procedure, immutable, volatile};
+use super::{Procedure, immutable, stable, volatile};
 use crate::TypeId as T;
-use crate::functions::extensions::{pgcrypto, uuid_ossp};
+use crate::functions::extensions::{pg_trgm, pgcrypto, uuid_ossp};
+
+const TEXTS: &[T] = &[T::TEXT, T::TEXT];
 
 /// By OID.
 #[rustfmt::skip] // A line a row.
@@ -22,4 +24,20 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(9572, "hmac", &[T::TEXT, T::TEXT, T::TEXT], T::BYTEA, pgcrypto::HMAC),
     immutable(9573, "hmac", &[T::BYTEA, T::BYTEA, T::TEXT], T::BYTEA, pgcrypto::HMAC),
     volatile(9574, "gen_random_bytes", &[T::INT4], T::BYTEA, pgcrypto::GEN_RANDOM_BYTES),
+    immutable(9575, "similarity", TEXTS, T::FLOAT4, pg_trgm::SIMILARITY),
+    immutable(9576, "word_similarity", TEXTS, T::FLOAT4, pg_trgm::WORD_SIMILARITY),
+    immutable(9577, "strict_word_similarity", TEXTS, T::FLOAT4, pg_trgm::STRICT_SIMILARITY),
+    stable(9578, "similarity_op", TEXTS, T::BOOL, pg_trgm::SIMILARITY_OP),
+    stable(9579, "word_similarity_op", TEXTS, T::BOOL, pg_trgm::WORD_OP),
+    stable(9580, "word_similarity_commutator_op", TEXTS, T::BOOL, pg_trgm::WORD_COMMUTATOR_OP),
+    stable(9581, "strict_word_similarity_op", TEXTS, T::BOOL, pg_trgm::STRICT_OP),
+    stable(9582, "strict_word_similarity_commutator_op", TEXTS, T::BOOL, pg_trgm::STRICT_COMMUTATOR_OP),
+    immutable(9583, "similarity_dist", TEXTS, T::FLOAT4, pg_trgm::SIMILARITY_DIST),
+    immutable(9584, "word_similarity_dist_op", TEXTS, T::FLOAT4, pg_trgm::WORD_DIST_OP),
+    immutable(9585, "word_similarity_dist_commutator_op", TEXTS, T::FLOAT4, pg_trgm::WORD_DIST_COMMUTATOR_OP),
+    immutable(9586, "strict_word_similarity_dist_op", TEXTS, T::FLOAT4, pg_trgm::STRICT_DIST_OP),
+    immutable(9587, "strict_word_similarity_dist_commutator_op", TEXTS, T::FLOAT4, pg_trgm::STRICT_DIST_COMMUTATOR_OP),
+    immutable(9588, "show_trgm", &[T::TEXT], T::TEXT_ARRAY, pg_trgm::SHOW_TRGM),
+    stable(9589, "show_limit", &[], T::FLOAT4, pg_trgm::SHOW_LIMIT),
+    volatile(9590, "set_limit", &[T::FLOAT4], T::FLOAT4, pg_trgm::SET_LIMIT),
 ];

@@ -1,6 +1,8 @@
 //! The supported part of `pg_proc`, with one file per subject.
 
+mod addresses;
 mod arrays;
+mod bits;
 mod cache;
 mod citus;
 mod extensions;
@@ -12,6 +14,7 @@ mod patterns;
 mod records;
 mod rows;
 mod system;
+mod text_search;
 mod texts;
 mod times;
 mod vectors;
@@ -24,7 +27,9 @@ use crate::{Kernel, TypeId as T};
 pub static PROCEDURES: &[Procedure] = merged!(
     Procedure,
     [
+        addresses::ROWS,
         arrays::ROWS,
+        bits::ROWS,
         cache::ROWS,
         citus::ROWS,
         extensions::ROWS,
@@ -36,6 +41,7 @@ pub static PROCEDURES: &[Procedure] = merged!(
         records::ROWS,
         rows::ROWS,
         system::ROWS,
+        text_search::ROWS,
         texts::ROWS,
         times::ROWS,
         vectors::ROWS,

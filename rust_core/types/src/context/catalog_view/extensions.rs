@@ -8,6 +8,12 @@ pub const PGCRYPTO_MARKER: &str = "pg_pgcrypto";
 /// The same for `uuid-ossp`.
 pub const UUID_OSSP_MARKER: &str = "pg_uuid_ossp";
 
+/// The same for `pg_trgm`.
+pub const PG_TRGM_MARKER: &str = "pg_trgm";
+
+/// The same for `btree_gin`.
+pub const BTREE_GIN_MARKER: &str = "pg_btree_gin";
+
 /// Puts `public.` before the calls in an expression that go to functions of an installed extension.
 pub(super) fn qualify_calls(
     text: &str,
@@ -17,6 +23,7 @@ pub(super) fn qualify_calls(
     let marker = |name| match procedures.oids(name).first()? {
         9560..=9569 => Some(UUID_OSSP_MARKER),
         9570..=9574 => Some(PGCRYPTO_MARKER),
+        9575..=9590 => Some(PG_TRGM_MARKER),
         _ => None,
     };
     let (mut qualified, mut quote) = (String::with_capacity(text.len()), None);

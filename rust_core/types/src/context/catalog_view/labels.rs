@@ -64,7 +64,7 @@ impl CatalogView {
     }
 
     /// Whether the extension that the schema `marker` records is installed outside the search path.
-    pub(super) fn hides(&self, marker: &str) -> bool {
+    pub fn hides(&self, marker: &str) -> bool {
         self.path.as_ref().is_some_and(|path| path.iter().all(|schema| schema != "public"))
             && self.schema("public").and(self.schema(marker)).is_some()
     }

@@ -587,6 +587,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
             .user_function_name(oid)
             .or_else(|| function_name(oid, catalog_view.procedures)),
         TypeId::REGPROCEDURE => catalog_view.routine_name(oid),
+        TypeId::REGCONFIG => phantom_text::config::Config::of(oid).map(|it| it.name.to_owned()),
         TypeId::REGNAMESPACE => catalog_view.schema_name(oid).map(|name| quoted(&name)),
         _ => catalog_view.role_name(oid).map(|name| quoted(&name)),
     };

@@ -1,6 +1,7 @@
 //! Resolves names to OIDs: `'public.t'::regclass`, `'int4[]'::regtype`.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_text::config::Config as TextConfig;
 
 use super::labels::{read_label, read_type};
 use super::{CatalogView, support};
@@ -40,6 +41,10 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
             .relation(schema, name)
             .ok_or_else(|| missing(sqlstate::UNDEFINED_TABLE, "relation", &shown)),
         TypeId::REGPROC => function((schema, name), &shown, catalog_view),
+        TypeId::REGCONFIG => {
+            let is_built_in = schema.is_none_or(|schema| schema == "pg_catalog");
+            TextConfig::named(if is_built_in { name } else { &shown }).map(|config| config.oid)
+        }
         TypeId::REGNAMESPACE => catalog_view
             .schema(name)
             .ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &shown)),

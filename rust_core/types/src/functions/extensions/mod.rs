@@ -1,5 +1,6 @@
-//! The functions of the extensions `pgcrypto` and `uuid-ossp`.
+//! The functions of the extensions `pg_trgm`, `pgcrypto` and `uuid-ossp`.
 
+pub(crate) mod pg_trgm;
 pub(crate) mod pgcrypto;
 pub(crate) mod uuid_ossp;
 
@@ -8,7 +9,9 @@ use std::sync::OnceLock;
 use super::digest::Algorithm;
 use crate::EvalContext;
 
-pub use crate::context::catalog_view::extensions::{PGCRYPTO_MARKER, UUID_OSSP_MARKER};
+pub use crate::context::catalog_view::extensions::{
+    BTREE_GIN_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UUID_OSSP_MARKER,
+};
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();
 

@@ -129,9 +129,7 @@ impl Values {
             TypeId::FLOAT4 => Self::Float4(Vec::with_capacity(rows)),
             TypeId::FLOAT8 => Self::Float8(Vec::with_capacity(rows)),
             TypeId::NUMERIC => Self::Numeric(Vec::with_capacity(rows)),
-            TypeId::BYTEA | TypeId::HALFVEC | TypeId::SPARSEVEC => {
-                Self::Bytes(Vec::with_capacity(rows))
-            }
+            _ if ty == TypeId::BYTEA || ty.is_packed() => Self::Bytes(Vec::with_capacity(rows)),
             TypeId::UUID => Self::Uuid(Vec::with_capacity(rows)),
             TypeId::PG_LSN => Self::Lsn(Vec::with_capacity(rows)),
             TypeId::DATE => Self::Date(Vec::with_capacity(rows)),
@@ -377,7 +375,8 @@ impl Column {
             (Values::Text(values), Datum::Text(value))
             | (Values::Padded(values), Datum::Padded(value))
             | (Values::Json(values), Datum::Json(value)) => values.push(value),
-            (Values::Bytes(values), Datum::Bytes(value) | Datum::Packed(_, value))
+            (Values::Bytes(values), Datum::Packed(_, value)) => values.push(Arc::clone(value)),
+            (Values::Bytes(values), Datum::Bytes(value))
             | (Values::Jsonb(values), Datum::Jsonb(value)) => values.push(Arc::clone(value)),
             (Values::Uuid(values), Datum::Uuid(value)) => values.push(*value),
             (Values::Lsn(values), Datum::Lsn(value)) => values.push(*value),

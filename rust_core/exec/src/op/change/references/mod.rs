@@ -319,7 +319,7 @@ impl References {
         let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
         if cx.newest().is_as_new_as(&table)? {
             // A partial index may miss some of the rows.
-            let has_all = |index: &&Index| index.condition.is_none() && index.hnsw.is_none();
+            let has_all = |index: &&Index| index.condition.is_none() && index.method.is_ordered();
             for index in table.indexes.iter().filter(has_all) {
                 let other = prefix(&mut index.columns());
                 if other.len() > best.0.len() {
@@ -565,13 +565,14 @@ impl References {
                 None => cx.storage.get(parent, &key)?.is_some(),
             },
             Some(at) => {
-                let entry = crate::entries::Entry { key: key.clone(), is_contended: true };
-                match rows.entries.holder(at, Some(&entry), cx.storage)? {
+                let entry =
+                    crate::entries::Entry { index: at, key: key.clone(), is_contended: true };
+                match rows.entries.holder(&entry, cx.storage)? {
                     Some(Holder::Own) => return Ok(true),
                     Some(Holder::Stored(_)) => true,
                     // An index that is newer than the snapshot has no entries in it.
                     None if !cx.storage.is_as_new_as(parent)?
-                        && rows.entries.holder(at, Some(&entry), cx.newest())?.is_some() =>
+                        && rows.entries.holder(&entry, cx.newest())?.is_some() =>
                     {
                         return Err(concurrent_update());
                     }

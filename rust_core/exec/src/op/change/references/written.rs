@@ -58,21 +58,7 @@ impl Rows {
         new: Option<(&Vec<Datum>, &Key)>,
         cx: &StepContext<'_>,
     ) -> Result<()> {
-        let before = self.entries.indexes.entries(old, key, cx.eval)?;
-        let after = new.map(|(new, key)| self.entries.indexes.entries(new, key, cx.eval));
-        let mut after = after.transpose()?.into_iter().flatten();
-        for (at, before) in before.into_iter().enumerate() {
-            let after = after.next().flatten();
-            if after == before && new.is_some_and(|(_, at_key)| at_key == key) {
-                continue;
-            }
-            self.entries.leave(at, before, (&self.table, cx.storage))?;
-            let Some((new, key)) = new else { continue };
-            if self.entries.holder(at, after.as_ref(), cx.newest())?.is_some() {
-                return Err(self.entries.indexes.get(at).duplicate(&self.table, new, cx.eval));
-            }
-            self.entries.arrive(at, after, Arc::clone(key));
-        }
-        Ok(())
+        let new = new.map(|(new, key)| (new.as_slice(), &**key));
+        self.entries.replace(&self.table, (old, key), new, cx)
     }
 }

@@ -1,12 +1,11 @@
 //! The functions, operators and casts of `halfvec` and `sparsevec`. They compute with the elements as `f32`.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::lanes::{Int4, Kind};
-use super::vectors;
+use crate::functions::lanes::{Int4, Kind};
+use crate::functions::vectors;
 use crate::vector::sparse::Sparse;
 use crate::vector::{check_dimensions, check_same, check_typmod, distance, half, renamed};
 use crate::{Datum, EvalContext, Kernel, TypeId};
@@ -88,16 +87,6 @@ fn normalize(value: &Datum) -> Result<Datum> {
     }
 }
 
-fn order(arguments: &[Datum]) -> Ordering {
-    packed(&arguments[0]).1.cmp(packed(&arguments[1]).1)
-}
-
-macro_rules! kernels {
-    ($($name:ident = |$arguments:ident, $cx:tt| $body:expr;)+) => { $(
-        pub(crate) const $name: Kernel = Kernel::scalar(|$arguments, $cx| $body);
-    )+ };
-}
-
 kernels! {
     L2_DISTANCE = |it, cx| measure(it, cx, |a, b| f64::from(distance::l2_squared(a, b)).sqrt());
     INNER_PRODUCT = |it, cx| measure(it, cx, |a, b| distance::inner_product(a, b).into());
@@ -112,13 +101,6 @@ kernels! {
     SUB = |it, _| computed(vectors::pairwise(&halves(&it[0]), &halves(&it[1]), |a, b| a - b));
     MUL = |it, _| multiply(&halves(&it[0]), &halves(&it[1]));
     CONCAT = |it, _| computed(vectors::concat(&halves(&it[0]), &halves(&it[1])));
-    EQ = |it, _| Ok(Datum::Bool(order(it).is_eq()));
-    NE = |it, _| Ok(Datum::Bool(order(it).is_ne()));
-    LT = |it, _| Ok(Datum::Bool(order(it).is_lt()));
-    LE = |it, _| Ok(Datum::Bool(order(it).is_le()));
-    GT = |it, _| Ok(Datum::Bool(order(it).is_gt()));
-    GE = |it, _| Ok(Datum::Bool(order(it).is_ge()));
-    CMP = |it, _| Ok(Datum::Int4(order(it) as i32));
     // The cast that applies a modifier.
     FIT = |it, _| check_typmod(listed(&it[0]).dimensions, Int4::of(&it[1])).map(|()| it[0].clone());
     TO_HALF = |it, _| half::pack(&dense(&it[0], TypeId::HALFVEC)?);

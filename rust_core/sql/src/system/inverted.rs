@@ -1,0 +1,64 @@
+//! The operator classes of `gin`, `gist`, `hash` and `brin` in the system catalogs.
+
+use phantom_base::Result;
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{CatalogSnapshot, InvertedKind as Kind, NamedClass};
+use phantom_types::TypeId;
+use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
+use phantom_types::inverted::Class;
+
+use super::types::{OPERATOR_CLASSES, add_ordered_classes, operator_class};
+
+/// The first OID of these classes. Each access method has 100: its named classes, and from 10 on
+/// one for each class of B-trees.
+const FIRST_CLASS: u32 = 13_000;
+
+/// The position in `OPERATOR_CLASSES` of the class that orders a type.
+fn position(ty: TypeId) -> Option<usize> {
+    OPERATOR_CLASSES.iter().position(|class| class.0 == operator_class(ty))
+}
+
+/// The name of an access method's default class for a type.
+pub(crate) fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
+    let name = OPERATOR_CLASSES[kind.default_class(ty).and(position(ty))?].1;
+    Some(if kind == Kind::Brin { name.replace("_ops", "_minmax_ops") } else { name.to_owned() })
+}
+
+/// The OID of a key's class, and of its family.
+pub(super) fn class_oid(kind: Kind, named: Option<NamedClass>, ty: TypeId) -> u32 {
+    let own = named.map_or_else(|| 10 + position(ty).unwrap_or(0) as u32, |it| it as u32);
+    FIRST_CLASS + 100 * kind as u32 + own
+}
+
+/// The classes of an extension appear once it is created.
+pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    add_ordered_classes(rows)?;
+    for kind in Kind::ALL {
+        let named = NamedClass::ALL.into_iter().filter_map(|class| {
+            (class != NamedClass::Trigram || catalog.has_schema(PG_TRGM_MARKER)).then_some(())?;
+            let ty = class.facts().0;
+            Some((class_oid(kind, Some(class), ty), class.name(kind)?.to_owned(), ty, false))
+        });
+        let defaults = OPERATOR_CLASSES.iter().filter_map(|&(_, _, _, taken)| {
+            let ty = match taken {
+                TypeId::ANYARRAY => TypeId::INT4_ARRAY,
+                TypeId::ANYENUM => TypeId(phantom_types::FIRST_USER_OID),
+                ty => ty,
+            };
+            let is_of_extension = kind == Kind::Gin && kind.default_class(ty)? == Class::Value;
+            (!is_of_extension || catalog.has_schema(BTREE_GIN_MARKER)).then_some(())?;
+            Some((class_oid(kind, None, ty), default_class_name(kind, ty)?, taken, true))
+        });
+        for (oid, name, ty, is_default) in named.chain(defaults) {
+            rows.add(&[
+                ("oid", oid.into()),
+                ("opcmethod", kind.oid().into()),
+                ("opcname", name.as_str().into()),
+                ("opcfamily", oid.into()),
+                ("opcintype", ty.into()),
+                ("opcdefault", is_default.into()),
+            ])?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,152 @@
+//! Text search configurations, which turn tokens into lexemes. All are built in.
+//!
+//! The files in `stop_words` are the Snowball project's lists, as PostgreSQL 15 ships them.
+
+use std::sync::OnceLock;
+
+use phantom_base::{Error, Result, Set, sqlstate};
+use rust_stemmers::{Algorithm, Stemmer};
+
+use crate::Budget;
+use crate::characters::lower;
+use crate::tokens::{self, Kind};
+use crate::vector::LEXEME_BYTES_MAX;
+
+/// Longer words are not stemmed.
+const STEMMED_BYTES_MAX: usize = 1000;
+
+/// A configuration.
+pub struct Config {
+    /// Its OID, which values of `regconfig` store.
+    pub oid: u32,
+    /// Its name.
+    pub name: &'static str,
+    /// `None` only folds case.
+    algorithm: Option<Algorithm>,
+    stop_text: &'static str,
+    stop_words: OnceLock<Set<&'static str>>,
+}
+
+const fn config(oid: u32, name: &'static str, of: Algorithm, stop_text: &'static str) -> Config {
+    Config { oid, name, algorithm: Some(of), stop_text, stop_words: OnceLock::new() }
+}
+
+/// The OID of `english`, the default configuration.
+pub const ENGLISH: u32 = 13_164;
+
+/// All configurations.
+#[rustfmt::skip] // A line a row.
+pub static CONFIGS: [Config; 19] = [
+    Config { oid: 3748, name: "simple", algorithm: None, stop_text: "", stop_words: OnceLock::new() },
+    config(13_152, "arabic", Algorithm::Arabic, ""),
+    config(13_160, "danish", Algorithm::Danish, include_str!("stop_words/danish.txt")),
+    config(13_162, "dutch", Algorithm::Dutch, include_str!("stop_words/dutch.txt")),
+    config(ENGLISH, "english", Algorithm::English, include_str!("stop_words/english.txt")),
+    config(13_166, "finnish", Algorithm::Finnish, include_str!("stop_words/finnish.txt")),
+    config(13_168, "french", Algorithm::French, include_str!("stop_words/french.txt")),
+    config(13_170, "german", Algorithm::German, include_str!("stop_words/german.txt")),
+    config(13_172, "greek", Algorithm::Greek, ""),
+    config(13_176, "hungarian", Algorithm::Hungarian, include_str!("stop_words/hungarian.txt")),
+    config(13_182, "italian", Algorithm::Italian, include_str!("stop_words/italian.txt")),
+    config(13_188, "norwegian", Algorithm::Norwegian, include_str!("stop_words/norwegian.txt")),
+    config(13_190, "portuguese", Algorithm::Portuguese, include_str!("stop_words/portuguese.txt")),
+    config(13_192, "romanian", Algorithm::Romanian, ""),
+    config(13_194, "russian", Algorithm::Russian, include_str!("stop_words/russian.txt")),
+    config(13_198, "spanish", Algorithm::Spanish, include_str!("stop_words/spanish.txt")),
+    config(13_200, "swedish", Algorithm::Swedish, include_str!("stop_words/swedish.txt")),
+    config(13_202, "tamil", Algorithm::Tamil, ""),
+    config(13_204, "turkish", Algorithm::Turkish, include_str!("stop_words/turkish.txt")),
+];
+
+/// The configurations of PostgreSQL 15 for which the stemmer has no algorithm.
+const ABSENT: &str =
+    "armenian basque catalan hindi indonesian irish lithuanian nepali serbian yiddish";
+
+/// What a configuration makes of a token.
+pub enum Lexized {
+    /// Nothing: it is blank, markup, or too long. It takes no position.
+    Ignored,
+    /// A stop word, which only takes a position.
+    Stop,
+    /// A lexeme.
+    Lexeme(String),
+}
+
+impl Config {
+    /// The configuration with an OID.
+    pub fn of(oid: u32) -> Option<&'static Self> {
+        CONFIGS.iter().find(|config| config.oid == oid)
+    }
+
+    /// The configuration with a name.
+    ///
+    /// # Errors
+    /// `0A000` for another of PostgreSQL's configurations, and else `42704`.
+    pub fn named(name: &str) -> Result<&'static Self> {
+        CONFIGS.iter().find(|config| config.name == name).ok_or_else(|| {
+            let what = format!("text search configuration \"{name}\"");
+            if ABSENT.split(' ').any(|absent| absent == name) {
+                return Error::unsupported(what)
+                    .with_hint("The configuration simple fits any language.");
+            }
+            Error::new(sqlstate::UNDEFINED_OBJECT, what + " does not exist")
+        })
+    }
+
+    /// Turns a token into its lexeme.
+    pub fn lexize(&self, kind: Kind, token: &str) -> Lexized {
+        match kind {
+            _ if token.len() > LEXEME_BYTES_MAX => Lexized::Ignored,
+            Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => Lexized::Ignored,
+            // Russian texts quote English words.
+            Kind::AsciiWord | Kind::AsciiHyphenated | Kind::AsciiPart if self.name == "russian" => {
+                Self::of(ENGLISH).expect("it is built in").stem(token)
+            }
+            Kind::AsciiWord
+            | Kind::AsciiHyphenated
+            | Kind::AsciiPart
+            | Kind::Word
+            | Kind::Hyphenated
+            | Kind::Part => self.stem(token),
+            _ => lexeme(lower(token)),
+        }
+    }
+
+    fn stem(&self, word: &str) -> Lexized {
+        let lowered = lower(word);
+        let algorithm = self.algorithm.filter(|_| word.len() <= STEMMED_BYTES_MAX);
+        let Some(algorithm) = algorithm else { return lexeme(lowered) };
+        let stop_words =
+            self.stop_words.get_or_init(|| self.stop_text.split_whitespace().collect());
+        if stop_words.contains(lowered.as_str()) {
+            return Lexized::Stop;
+        }
+        lexeme(Stemmer::create(algorithm).stem(&lowered).into_owned())
+    }
+
+    /// Calls `take` with each lexeme of a text and its position. Positions go on from `last`, and the
+    /// new last one is returned.
+    ///
+    /// # Errors
+    /// Those of the budget and of `take`.
+    pub fn lexemes(
+        &self,
+        (text, mut last): (&str, usize),
+        budget: &dyn Budget,
+        mut take: impl FnMut(String, usize) -> Result<()>,
+    ) -> Result<usize> {
+        tokens::split(text, budget, |kind, token| {
+            let lexized = self.lexize(kind, token);
+            last += usize::from(!matches!(lexized, Lexized::Ignored));
+            let Lexized::Lexeme(lexeme) = lexized else { return Ok(()) };
+            budget.spend(256)?;
+            take(lexeme, last)
+        })?;
+        Ok(last)
+    }
+}
+
+/// Folding and stemming can make a word longer, or leave nothing of it.
+fn lexeme(text: String) -> Lexized {
+    if (1..=LEXEME_BYTES_MAX).contains(&text.len()) { Lexized::Lexeme(text) } else { Lexized::Stop }
+}
