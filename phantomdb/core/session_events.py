@@ -27,7 +27,7 @@ class SchemaWanted:
 
 @dataclass(frozen=True, slots=True)
 class CallWanted:
-    """A call of a cluster function (`rust_core/sql/src/statement/cluster_calls.rs`).
+    """A call of a cluster function (`rust_core/statements/src/statement/cluster_calls.rs`).
 
     `arguments` has those that are not NULL, as text. The core has checked the role's rights.
     """

@@ -107,7 +107,7 @@ def test_each_admin_route_is_in_the_reference() -> None:
 
 
 def test_each_setting_of_our_own_is_in_the_reference() -> None:
-    sources = (ROOT / "rust_core" / "settings" / "src").glob("*.rs")
+    sources = (ROOT / "rust_core" / "settings" / "src").rglob("*.rs")
     declared = re.compile(r'const \w+: &str = "(phantom\.\w+)"')
     names = {name for path in sources for name in declared.findall(path.read_text())}
     assert names

@@ -46,7 +46,7 @@ class CreateOfColumns:
 
 @dataclass(frozen=True, slots=True)
 class AlterDomain:
-    """ALTER DOMAIN. `action` is as `rust_core/sql/src/schema/domain.rs` writes it.
+    """ALTER DOMAIN. `action` is as `rust_core/statements/src/schema/domain.rs` writes it.
 
     The tables in `related` that use the domain get new versions, so that their writers see the
     new rules. The core then checks their rows.
@@ -98,7 +98,7 @@ def decode(
     existing: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
 ) -> CreateOfColumns | AlterDomain | None:
-    """Decode a change from `rust_core/sql/src/schema/enumeration.rs`, or return `None`."""
+    """Decode a change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_composite", schema, name, columns:
             made = Enumeration(COMPOSITE_BITS, 1, schema, name, ())

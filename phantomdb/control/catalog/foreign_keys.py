@@ -112,7 +112,7 @@ class NewForeignKey:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewForeignKey":
-        """Decode the fields that `rust_core/sql/src/schema/foreign_keys.rs` writes."""
+        """Decode the fields that `rust_core/statements/src/schema/foreign_keys.rs` writes."""
         name, columns, parent, parent_columns, on_delete, on_update, set_columns, *others = fields
         named = (name, tuple(columns), parent, tuple(parent_columns))
         return cls(*named, on_delete, on_update, tuple(set_columns), *others)

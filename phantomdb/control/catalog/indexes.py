@@ -55,7 +55,7 @@ class NewIndex:
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "NewIndex":
-        """Decode the fields that `rust_core/sql/src/schema/write.rs` writes."""
+        """Decode the fields that `rust_core/statements/src/schema/write.rs` writes."""
         if isinstance(fields[-1], dict):
             return replace(cls.read(fields[:-1]), parameters=tuple(fields[-1].items()))
         name, keys, *flags = fields[:5]

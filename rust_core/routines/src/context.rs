@@ -4,13 +4,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::Expr;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_sql::routine::staged::{Firing, Watched};
-use phantom_sql::routine::{Binding, Callee, Fields, Shape};
-use phantom_sql::statement::{Body, Prepared};
+use phantom_statements::routine::staged::{Firing, Watched};
+use phantom_statements::routine::{Binding, Callee, Fields, Shape};
+use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 
+use crate::code::Code;
 use crate::host::{Action, Host};
-use crate::routine::Code;
 use crate::rows::Rows;
 
 /// The limit on the entries of each map of the cache. A full one is emptied.
@@ -86,7 +86,7 @@ pub(crate) type Step<T = ()> = std::result::Result<T, Stop>;
 /// The answer that a frame has waited for.
 pub(crate) enum Reply {
     None,
-    Bound(phantom_sql::routine::Bound),
+    Bound(phantom_statements::routine::Bound),
     Compiled(String),
     /// Rows, and the changed rows that a statement has reported.
     Rows(Rows, Vec<RowEvent>),

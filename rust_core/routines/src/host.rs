@@ -2,12 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_sql::routine::{Binding, Bound};
-use phantom_sql::settings::{Replaced, Settings};
-use phantom_sql::statement::Prepared;
+use phantom_statements::routine::{Binding, Bound};
+use phantom_statements::settings::{Replaced, Settings};
+use phantom_statements::statement::Prepared;
 use phantom_types::{Datum, EvalContext, RowEvent};
 
-use crate::machine::Finished;
 use crate::rows::Rows;
 
 /// The operations of a session that complete at once.
@@ -59,6 +58,15 @@ pub enum Action {
     Yield,
     /// The statement has ended. All savepoints and settings of its routines are gone.
     Done(Result<Finished>),
+}
+
+/// The result of a staged statement.
+#[derive(Debug)]
+pub struct Finished {
+    /// Its rows and their count.
+    pub rows: Rows,
+    /// The changed rows whose AFTER triggers are still to fire, for a batch of a COPY.
+    pub events: Vec<RowEvent>,
 }
 
 /// The answer to an `Action`.

@@ -8,9 +8,10 @@
 //! machine    the stack, and the way of an error through it    statement  the frame of a staged statement
 //! host       the session, as the machine sees it              triggers   the AFTER and statement triggers to fire
 //! context    bound code, and the budget of a turn             routine    the frame of a routine
-//! rows       rows that a frame holds
+//! rows       rows that a frame holds                          code       a loaded routine
 //! ```
 
+mod code;
 mod context;
 mod host;
 mod machine;
@@ -20,7 +21,7 @@ mod statement;
 mod triggers;
 
 pub use context::Cache;
-pub use host::{Action, Host, Input};
-pub use machine::{Finished, Machine};
+pub use host::{Action, Finished, Host, Input};
+pub use machine::Machine;
 pub use rows::Rows;
 pub use statement::Course;

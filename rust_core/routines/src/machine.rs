@@ -2,29 +2,20 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_sql::routine::{Binding, Bound};
-use phantom_sql::statement::{Body, Prepared};
+use phantom_statements::routine::{Binding, Bound};
+use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent};
 
 use crate::context::{Cache, Context, Reply, Stop};
-use crate::host::{Action, Host, Input};
+use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
 use crate::rows::Rows;
-use crate::statement::{Course, StatementFrame};
+use crate::statement::{Course, StatementFrame, has_effects};
 
 /// The limit on routines that run inside each other.
 const DEPTH_MAX: usize = 1_000;
 /// The limit on how often the client's statement is bound again after schema changes.
 const RENEWALS_MAX: u32 = 8;
-
-/// The result of a staged statement.
-#[derive(Debug)]
-pub struct Finished {
-    /// Its rows and their count.
-    pub rows: Rows,
-    /// The changed rows whose AFTER triggers are still to fire, for a batch of a COPY.
-    pub events: Vec<RowEvent>,
-}
 
 enum Frame {
     Statement(Box<StatementFrame>),
@@ -184,7 +175,7 @@ impl Machine {
                 let events = self.pop(cx);
                 Reply::Rows(rows, events)
             }
-            Stop::Fail(error) if phantom_sql::routine::is_stale(&error) => {
+            Stop::Fail(error) if phantom_statements::routine::is_stale(&error) => {
                 return self.bind_again(error, cx);
             }
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
@@ -272,13 +263,4 @@ impl Machine {
         }
         Err(Action::Done(Err(error)))
     }
-}
-
-/// Whether a statement changes anything that running it again would change twice.
-pub(crate) fn has_effects(statement: &Prepared) -> bool {
-    statement.query().is_none_or(|planned| {
-        planned.query.is_write()
-            || planned.has_internal_requests
-            || planned.sequences.is_empty() && planned.query.draws()
-    })
 }

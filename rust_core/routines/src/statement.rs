@@ -4,14 +4,13 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::SubqueryKind;
 use phantom_query::catalog::{Table, layout_of};
-use phantom_sql::routine::staged::{
+use phantom_statements::routine::staged::{
     Event, Op, Part, RESULT, Reduction, Slot, Staged, Verb, Watched, When,
 };
-use phantom_sql::statement::{Body, Prepared};
+use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent, codec, pack_rows};
 
 use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
-use crate::machine::has_effects;
 use crate::rows::Rows;
 use crate::triggers::{Queue, has_passed, perform_action};
 
@@ -350,5 +349,14 @@ fn reduced(rows: &Rows, how: &Reduction) -> Result<Datum> {
         Reduction::Subquery(SubqueryKind::Scalar) => {
             values().next().cloned().unwrap_or(Datum::Null)
         }
+    })
+}
+
+/// Whether a statement changes anything that running it again would change twice.
+pub(crate) fn has_effects(statement: &Prepared) -> bool {
+    statement.query().is_none_or(|planned| {
+        planned.query.is_write()
+            || planned.has_internal_requests
+            || planned.sequences.is_empty() && planned.query.draws()
     })
 }

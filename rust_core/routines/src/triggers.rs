@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::catalog::{Timing, layout_of};
-use phantom_sql::routine::staged::{Event, Firing, KeyAction, Watched};
+use phantom_statements::routine::staged::{Event, Firing, KeyAction, Watched};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, RowEvent, TypeId, codec, pack_rows};
 

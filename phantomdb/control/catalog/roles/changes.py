@@ -1,7 +1,7 @@
 """CREATE, ALTER and DROP ROLE, and GRANT of one role to another, with their permission checks.
 
 A change arrives with the roles that it names, all roles that those belong to, and the calling role.
-`rust_core/sql/src/schema/role.rs` writes what `decode` reads.
+`rust_core/statements/src/schema/role.rs` writes what `decode` reads.
 
 - A membership is stored in the member. Changing one gives both roles a new version, so two
   concurrent changes cannot create a cycle.

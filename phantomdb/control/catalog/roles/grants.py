@@ -158,7 +158,7 @@ class GrantRights:
 def decode(
     fields: Sequence[Any], existing: Sequence[Table | Namespace | Database | Routine | None]
 ) -> GrantRights:
-    """Decode the fields that `rust_core/sql/src/schema/grant.rs` writes."""
+    """Decode the fields that `rust_core/statements/src/schema/grant.rs` writes."""
     kind, names, rights, grantees, *flags, caller, acts_for, accesses = fields
     is_option, revokes, cascades = flags
     return GrantRights(

@@ -141,7 +141,7 @@ def decode(
     related: tuple[Table, ...],
     check_syntax: SyntaxCheck | None,
 ) -> RoutineChange:
-    """Decode the fields that `rust_core/sql/src/schema/routine.rs` writes."""
+    """Decode the fields that `rust_core/statements/src/schema/routine.rs` writes."""
     oids, notices, (kind, *own) = fields
     by_oid = {it.oid: it for it in routines}
     targets = tuple(by_oid[oid] for oid in oids)

@@ -5,17 +5,17 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
-use phantom_sql::routine::program::{Instruction, Op, Query, Raise, Target};
-use phantom_sql::routine::{self, Shape};
-use phantom_sql::statement;
+use phantom_statements::routine::program::{Instruction, Op, Query, Raise, Target};
+use phantom_statements::routine::{self, Shape};
+use phantom_statements::statement;
 use phantom_types::{Datum, TypeId};
 
-use super::code::{Code, query_of};
 use super::errors::{self, matches};
 use super::loops::{Cursor, Loop, rows_of};
 use super::operands::{Answer, Operands};
 use super::result;
 use super::variables::{Value, Variables};
+use crate::code::{Code, query_of};
 use crate::context::{Context, Invocation, Reply, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;

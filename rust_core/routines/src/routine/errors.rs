@@ -1,7 +1,7 @@
 //! RAISE, the matching of handlers, and the items of GET STACKED DIAGNOSTICS.
 
 use phantom_base::{Error, Result, Severity, SqlState, sqlstate};
-use phantom_sql::routine::program::Raise;
+use phantom_statements::routine::program::Raise;
 
 pub(super) const RAISE_EXCEPTION: SqlState = SqlState(*b"P0001");
 pub(super) const NO_DATA_FOUND: SqlState = SqlState(*b"P0002");

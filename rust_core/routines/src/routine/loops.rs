@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_sql::routine::program::{Over, Target};
+use phantom_statements::routine::program::{Over, Target};
 use phantom_types::{Array, Datum, TypeId};
 
 use super::operands::Answer;

@@ -8,7 +8,6 @@
 //! ```
 
 mod body;
-mod code;
 mod errors;
 mod loops;
 mod operands;
@@ -18,13 +17,13 @@ mod variables;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_query::catalog::Volatility;
-use phantom_sql::routine::{self, Binding, Bound, Callee};
-use phantom_sql::settings::Replaced;
+use phantom_statements::routine::{self, Binding, Bound, Callee};
+use phantom_statements::settings::Replaced;
 
+use crate::code::Code;
 use crate::context::{Context, Invocation, Reply, Stamp, Step, Stop};
 use crate::host::Action;
 use body::Body;
-pub(crate) use code::Code;
 
 /// A running call.
 pub(crate) struct RoutineFrame {
@@ -109,7 +108,7 @@ impl RoutineFrame {
     }
 
     /// Whether the routine is declared not to change anything, and the statement does.
-    fn forbids(&self, statement: &phantom_sql::statement::Prepared) -> bool {
+    fn forbids(&self, statement: &phantom_statements::statement::Prepared) -> bool {
         let is_volatile =
             self.callee.routine().is_none_or(|it| it.volatility == Volatility::Volatile);
         !is_volatile && (statement.is_write() || statement.takes_locks())

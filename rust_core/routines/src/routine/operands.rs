@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_sql::needs;
-use phantom_sql::routine::{Binding, Bound, Environment, Fields, Shape, Source, Usage};
-use phantom_sql::statement::Prepared;
+use phantom_statements::needs;
+use phantom_statements::routine::{Binding, Bound, Environment, Fields, Shape, Source, Usage};
+use phantom_statements::statement::Prepared;
 use phantom_types::Datum;
 
-use super::code::{Code, Operand};
 use super::variables::{Value, Variables};
+use crate::code::{Code, Operand};
 use crate::context::{Context, Plan, Reply, Stamp, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;
@@ -82,7 +82,7 @@ impl Operands {
             return Some(format!("SQL statement \"{text}\""));
         }
         // Only a call of a routine keeps an expression waiting long enough to appear in a trace.
-        matches!(plan.statement.body, phantom_sql::statement::Body::Staged(_))
+        matches!(plan.statement.body, phantom_statements::statement::Body::Staged(_))
             .then(|| format!("SQL expression \"{}\"", text.strip_prefix("SELECT ").unwrap_or(text)))
     }
 
@@ -309,7 +309,9 @@ fn new_plan(
     cx: &Context<'_>,
 ) -> Step<Arc<Plan>> {
     // The session checks those of the statements that it runs. The stamp changes with any privilege.
-    if statement.is_inline() || matches!(statement.body, phantom_sql::statement::Body::Staged(_)) {
+    if statement.is_inline()
+        || matches!(statement.body, phantom_statements::statement::Body::Staged(_))
+    {
         needs::check(&statement.needs, &cx.host.settings().format().names)?;
     }
     let (fields, is_inline) = (statement.columns.as_slice().into(), statement.is_inline());

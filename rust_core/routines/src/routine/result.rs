@@ -1,8 +1,8 @@
 //! The result of a routine: converts the values of RETURN, RETURN NEXT and RETURN QUERY to its columns.
 
 use phantom_base::{Error, sqlstate};
-use phantom_sql::routine::{Code, Loaded};
-use phantom_sql::statement::ResultColumn;
+use phantom_statements::routine::{Code, Loaded};
+use phantom_statements::statement::ResultColumn;
 use phantom_types::{Datum, TypeId};
 
 use super::errors::INVALID_FUNCTION_DEFINITION;

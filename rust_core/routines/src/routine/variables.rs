@@ -4,9 +4,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
-use phantom_sql::routine::program::Target;
-use phantom_sql::routine::{Fields, Loaded, Shape, no_field, not_assigned};
-use phantom_sql::statement::ResultColumn;
+use phantom_statements::routine::program::Target;
+use phantom_statements::routine::{Fields, Loaded, Shape, no_field, not_assigned};
+use phantom_statements::statement::ResultColumn;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use crate::context::{Context, Step};
@@ -192,7 +192,7 @@ impl Variables {
                 Value::Row(Arc::clone(fields), value.to_row(fields, cx)?)
             }
             (_, Value::Scalar(datum, _))
-                if variable.kind != phantom_sql::routine::program::Kind::Inferred =>
+                if variable.kind != phantom_statements::routine::program::Kind::Inferred =>
             {
                 if !datum.is_null() {
                     let message = "cannot assign non-composite value to a record variable";

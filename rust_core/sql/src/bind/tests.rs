@@ -30,6 +30,7 @@ fn table(oid: u32, name: &str, columns: &[(&str, TypeId)], primary_key: &[u16]) 
                 missing: None,
                 is_dropped: false,
                 generated: None,
+                domain: None,
             })
             .collect(),
         primary_key: primary_key.to_vec(),

@@ -9,12 +9,11 @@ use phantom_query::catalog::{Firing as Enabled, ForeignKey, Referential, Table, 
 use phantom_types::{Datum, TypeId, always_quoted};
 
 use super::inline::{Symbolic, either, is_repeatable};
-use super::load::program_of;
 use super::rows::RowValue;
 use super::variables::{Held, Variables};
 use crate::bind::Binder;
 use crate::bind::ddl::{check::parsed, generated};
-use crate::routine::program::{Conflict, Op};
+use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
 use crate::simplify::{Values, replace};
@@ -29,51 +28,6 @@ struct Change {
     event: Event,
     assigned: Set<u16>,
     is_cascade: bool,
-}
-
-impl Watched {
-    /// Its BEFORE ROW triggers.
-    pub fn before_rows(&self) -> impl Iterator<Item = &Firing> {
-        self.firings
-            .iter()
-            .filter(|it| it.trigger.is_for_each_row && it.trigger.timing == Timing::Before)
-    }
-
-    /// Whether the session needs the changed rows.
-    pub(super) fn needs_events(&self) -> bool {
-        let needs = |it: &Trigger| {
-            it.timing == Timing::After
-                && (it.is_for_each_row || it.old_table.is_some() || it.new_table.is_some())
-        };
-        self.is_cascade || self.firings.iter().any(|it| needs(&it.trigger))
-    }
-
-    /// The columns that its BEFORE ROW triggers may change.
-    pub(super) fn assignable(&self) -> Set<u16> {
-        let all = || self.fields.iter().map(|it| it.attnum);
-        let mut columns = Set::new();
-        for routine in self.before_rows().filter_map(|it| it.callee.routine()) {
-            let Ok(program) = program_of(routine) else { continue };
-            let rows = [program.special("new"), program.special("old")];
-            for instruction in &program.code {
-                if let Op::Return { value: Some(value) } = &instruction.op
-                    && !["new", "old", "null"]
-                        .contains(&value.text.trim().to_ascii_lowercase().as_str())
-                {
-                    columns.extend(all());
-                }
-                for target in
-                    instruction.op.targets().iter().filter(|it| rows.contains(&Some(it.slot)))
-                {
-                    match &target.field {
-                        Some(name) => columns.extend(self.table.attnum(name)),
-                        None => columns.extend(all()),
-                    }
-                }
-            }
-        }
-        columns
-    }
 }
 
 impl Binder<'_> {
@@ -318,38 +272,6 @@ impl Binder<'_> {
         }
         let both = values.into_iter().zip(&new.values);
         Ok(both.map(|(yes, (_, no))| either(condition.clone(), yes, no.clone())).collect())
-    }
-}
-
-impl Firing {
-    /// The value of a variable such as `tg_op`.
-    pub fn variable(&self, name: &str, watched: &Watched) -> Option<Datum> {
-        let Self { trigger, .. } = self;
-        Some(match name {
-            "tg_name" => Datum::text(&trigger.name),
-            "tg_when" => {
-                Datum::text(if trigger.timing == Timing::Before { "BEFORE" } else { "AFTER" })
-            }
-            "tg_level" => Datum::text(if trigger.is_for_each_row { "ROW" } else { "STATEMENT" }),
-            "tg_op" => Datum::text(watched.event.name()),
-            "tg_relid" => Datum::Oid(watched.table.oid),
-            "tg_relname" | "tg_table_name" => Datum::text(&watched.table.name),
-            "tg_table_schema" => Datum::text(&watched.table.schema),
-            "tg_nargs" => Datum::Int4(i32::try_from(trigger.arguments.len()).ok()?),
-            "tg_argv" if !trigger.arguments.is_empty() => {
-                let texts: Vec<Datum> =
-                    trigger.arguments.iter().map(|it| Datum::text(it)).collect();
-                let dimension =
-                    phantom_types::Dimension { length: i32::try_from(texts.len()).ok()?, lower: 0 };
-                let elements = phantom_types::Column::from_datums(TypeId::TEXT, &texts);
-                Datum::Array(
-                    phantom_types::Array::new(TypeId::TEXT_ARRAY, vec![dimension], elements)
-                        .ok()?
-                        .into(),
-                )
-            }
-            _ => return None,
-        })
     }
 }
 

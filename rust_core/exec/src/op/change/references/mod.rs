@@ -8,6 +8,7 @@
 //! concurrent write the group's leader retries the statement under its locks
 //! (`LockedRows::looked_for_children`).
 
+mod columns;
 mod due;
 mod written;
 
@@ -19,7 +20,7 @@ use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTa
 use phantom_query::catalog::{ForeignKey, Index, Referential, Table};
 use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, codec, format};
+use phantom_types::Datum;
 
 use super::lock::LockedRows;
 use crate::check::{check_row, generate};
@@ -34,6 +35,7 @@ use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::referring::{following, referenced_key};
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
+use columns::{encoded, is_identical};
 use due::{All, Due};
 use written::Rows;
 
@@ -622,28 +624,6 @@ impl References {
 
 fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
     table.foreign_keys.get(at).ok_or_else(|| Error::internal("a foreign key that is not there"))
-}
-
-/// The key of some columns of a row; `None` with a NULL among them.
-fn encoded(row: &[Datum], columns: &[u16]) -> Option<Vec<u8>> {
-    let mut key = Vec::new();
-    for column in columns {
-        let value = row.get(usize::from(*column) - 1).filter(|value| !value.is_null())?;
-        codec::key::encode_column(value, &mut key);
-    }
-    Some(key)
-}
-
-/// Whether two rows have the same bytes in some columns.
-fn is_identical(one: &[Datum], other: &[Datum], columns: &[u16]) -> bool {
-    let bytes = |row: &[Datum], column: u16| {
-        let mut bytes = Vec::new();
-        if let Some(value) = row.get(usize::from(column) - 1).filter(|value| !value.is_null()) {
-            format::write_binary(value, &mut bytes);
-        }
-        bytes
-    };
-    columns.iter().all(|column| bytes(one, *column) == bytes(other, *column))
 }
 
 impl Operator for References {

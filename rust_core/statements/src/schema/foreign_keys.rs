@@ -76,7 +76,7 @@ impl ResolvedKey {
 }
 
 /// The reserved pseudo-schema in which foreign keys are named by OID.
-pub(crate) const BY_OID: &str = "pg_constraint";
+pub const BY_OID: &str = "pg_constraint";
 
 /// The step that checks these foreign keys against the transaction's writes.
 pub fn due(keys: &Set<u32>) -> Step {
@@ -314,7 +314,7 @@ fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {
 }
 
 /// Checks that values of a column can be looked up in the referenced column.
-pub(crate) fn check_types(
+pub fn check_types(
     name: &str,
     column: &Column,
     referenced: &Column,

@@ -36,10 +36,7 @@ pub enum DomainAction {
 
 impl AlterDomain {
     /// The tables with columns of a domain.
-    pub(crate) fn users_of(
-        domain: u32,
-        catalog: &CatalogSnapshot,
-    ) -> impl Iterator<Item = &Arc<Table>> {
+    pub fn users_of(domain: u32, catalog: &CatalogSnapshot) -> impl Iterator<Item = &Arc<Table>> {
         catalog
             .tables()
             .filter(move |table| table.columns.iter().any(|it| it.domain == Some(domain)))

@@ -6,11 +6,13 @@
 //! - Single values live in *slots*. The statement's parameters fill the first ones.
 //! - Rows live in *buffers*, which are queues. Buffer 0 is the statement's result.
 
+use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_query::bound::SubqueryKind;
-use phantom_query::catalog::{Table, Trigger};
-use phantom_types::TypeId;
+use phantom_query::catalog::{Table, Timing, Trigger};
+use phantom_types::{Datum, TypeId};
 
+use super::program::{self, Program};
 use super::{Callee, Fields};
 use crate::statement::Prepared;
 
@@ -42,7 +44,7 @@ pub struct Staged {
 
 impl Staged {
     /// A plan that needs no slots, and no buffer but its result.
-    pub(crate) fn of(verb: Verb, ops: Vec<Op>) -> Self {
+    pub fn of(verb: Verb, ops: Vec<Op>) -> Self {
         let (watched, actions, outputs) = Default::default();
         Self { verb, ops, slots: 0, buffers: 1, watched, actions, outputs }
     }
@@ -215,4 +217,83 @@ pub enum Op {
     /// Fails unless the last write has changed the row of `table` that is in the slots from `old` on. A routine
     /// may have changed it since it was read.
     Verify { table: Arc<Table>, old: Slot, event: Event },
+}
+
+impl Watched {
+    /// Its BEFORE ROW triggers.
+    pub fn before_rows(&self) -> impl Iterator<Item = &Firing> {
+        self.firings
+            .iter()
+            .filter(|it| it.trigger.is_for_each_row && it.trigger.timing == Timing::Before)
+    }
+
+    /// Whether the session needs the changed rows.
+    pub fn needs_events(&self) -> bool {
+        let needs = |it: &Trigger| {
+            it.timing == Timing::After
+                && (it.is_for_each_row || it.old_table.is_some() || it.new_table.is_some())
+        };
+        self.is_cascade || self.firings.iter().any(|it| needs(&it.trigger))
+    }
+
+    /// The columns that its BEFORE ROW triggers may change.
+    pub fn assignable(&self) -> Set<u16> {
+        let all = || self.fields.iter().map(|it| it.attnum);
+        let mut columns = Set::new();
+        for routine in self.before_rows().filter_map(|it| it.callee.routine()) {
+            let Some(Ok(program)) = routine.program.as_deref().map(Program::decode) else {
+                continue;
+            };
+            let rows = [program.special("new"), program.special("old")];
+            for instruction in &program.code {
+                if let program::Op::Return { value: Some(value) } = &instruction.op
+                    && !["new", "old", "null"]
+                        .contains(&value.text.trim().to_ascii_lowercase().as_str())
+                {
+                    columns.extend(all());
+                }
+                for target in
+                    instruction.op.targets().iter().filter(|it| rows.contains(&Some(it.slot)))
+                {
+                    match &target.field {
+                        Some(name) => columns.extend(self.table.attnum(name)),
+                        None => columns.extend(all()),
+                    }
+                }
+            }
+        }
+        columns
+    }
+}
+
+impl Firing {
+    /// The value of a variable such as `tg_op`.
+    pub fn variable(&self, name: &str, watched: &Watched) -> Option<Datum> {
+        let Self { trigger, .. } = self;
+        Some(match name {
+            "tg_name" => Datum::text(&trigger.name),
+            "tg_when" => {
+                Datum::text(if trigger.timing == Timing::Before { "BEFORE" } else { "AFTER" })
+            }
+            "tg_level" => Datum::text(if trigger.is_for_each_row { "ROW" } else { "STATEMENT" }),
+            "tg_op" => Datum::text(watched.event.name()),
+            "tg_relid" => Datum::Oid(watched.table.oid),
+            "tg_relname" | "tg_table_name" => Datum::text(&watched.table.name),
+            "tg_table_schema" => Datum::text(&watched.table.schema),
+            "tg_nargs" => Datum::Int4(i32::try_from(trigger.arguments.len()).ok()?),
+            "tg_argv" if !trigger.arguments.is_empty() => {
+                let texts: Vec<Datum> =
+                    trigger.arguments.iter().map(|it| Datum::text(it)).collect();
+                let dimension =
+                    phantom_types::Dimension { length: i32::try_from(texts.len()).ok()?, lower: 0 };
+                let elements = phantom_types::Column::from_datums(TypeId::TEXT, &texts);
+                Datum::Array(
+                    phantom_types::Array::new(TypeId::TEXT_ARRAY, vec![dimension], elements)
+                        .ok()?
+                        .into(),
+                )
+            }
+            _ => return None,
+        })
+    }
 }

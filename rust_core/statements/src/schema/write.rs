@@ -13,7 +13,7 @@ use super::{
 };
 
 pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
-pub(crate) type Written = Result<(), minicbor::encode::Error<Infallible>>;
+pub type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
 impl SchemaChange {
     /// Writes the change as an array that starts with its kind. Generated names are chosen to be

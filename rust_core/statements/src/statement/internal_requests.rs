@@ -91,12 +91,12 @@ fn of_call(oid: u32) -> Option<InternalRequest> {
 }
 
 /// Whether an expression is a call of an internal request.
-pub(crate) fn is_internal_request(expr: &Expr) -> bool {
+pub fn is_internal_request(expr: &Expr) -> bool {
     matches!(&expr.kind, ExprKind::Call(oid, _) if of_call(*oid).is_some())
 }
 
 /// Whether a query requests a lock that lasts until its transaction ends.
-pub(crate) fn locks_for_transaction(query: &Query) -> bool {
+pub fn locks_for_transaction(query: &Query) -> bool {
     let mut found = false;
     let mut look = |expr: &Expr| {
         let ExprKind::Call(oid, _) = &expr.kind else { return false };

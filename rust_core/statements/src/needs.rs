@@ -47,7 +47,7 @@ pub struct Seen {
 
 impl Seen {
     /// Requires UPDATE on a derived relation whose rows are locked, if it is a view.
-    pub(crate) fn lock_view(&mut self, relation: u16) {
+    pub fn lock_view(&mut self, relation: u16) {
         if let Some(need) = self.view_places.get(&relation).and_then(|at| self.views.get_mut(*at)) {
             need.rights |= Right::Update as u16;
         }

@@ -1,13 +1,13 @@
 //! A loaded routine, with the texts that each instruction evaluates before it acts.
 
 use phantom_base::sync::Arc;
-use phantom_sql::routine::program::{Op, Over, Query, Sql, Target};
-use phantom_sql::routine::{Loaded, Usage};
+use phantom_statements::routine::program::{Op, Over, Query, Sql, Target};
+use phantom_statements::routine::{Loaded, Usage};
 use phantom_types::always_quoted;
 
 /// A text of a routine.
 #[derive(Debug)]
-pub(super) struct Operand {
+pub struct Operand {
     /// Its number in the routine.
     pub number: usize,
     pub text: Arc<str>,
@@ -20,17 +20,17 @@ pub(super) struct Operand {
 /// A routine that is ready to run.
 #[derive(Debug)]
 pub(crate) struct Code {
-    pub(super) loaded: Arc<Loaded>,
+    pub loaded: Arc<Loaded>,
     /// The operands of each instruction, in the order of their evaluation.
-    pub(super) operands: Vec<Vec<Operand>>,
+    pub operands: Vec<Vec<Operand>>,
     /// The number of all operands.
-    pub(super) count: usize,
+    pub count: usize,
     /// The slot of `found`.
-    pub(super) found: Option<usize>,
+    pub found: Option<usize>,
 }
 
 /// The statement of an instruction, if it has one, with the number of its rows that suffice.
-pub(super) fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
+pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
     match op {
         // A second row is read only to refuse it.
         Op::Run { query, into: Some(_), .. } => Some((query, 2)),
@@ -80,7 +80,7 @@ fn element_text(target: &Target, value: &Sql, loaded: &Loaded) -> String {
 }
 
 impl Code {
-    pub(super) fn new(loaded: Arc<Loaded>) -> Self {
+    pub fn new(loaded: Arc<Loaded>) -> Self {
         let mut count = 0;
         let mut operand = |text: &str, scope, usage, rows_max| {
             count += 1;

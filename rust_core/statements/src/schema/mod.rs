@@ -11,7 +11,7 @@ mod enumeration;
 mod extension;
 pub mod foreign_keys;
 mod grant;
-pub(crate) mod labels;
+pub mod labels;
 mod namespace;
 mod rights;
 mod role;
@@ -42,7 +42,7 @@ pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers};
 pub use trigger::{TriggerAction, TriggerChange};
-pub(crate) use write::Written;
+pub use write::Written;
 
 /// A schema and an object name. Schemas themselves are named under the empty schema.
 pub type TableName = (String, String);
@@ -153,7 +153,7 @@ pub struct NewIndex {
 
 impl NewIndex {
     /// Whether the index has neither expressions nor a predicate.
-    pub(crate) fn is_plain(&self) -> bool {
+    pub fn is_plain(&self) -> bool {
         self.expressions.is_empty() && self.condition.is_none()
     }
 
@@ -174,7 +174,7 @@ impl NewIndex {
     }
 
     /// Gives its expressions names that no other key has.
-    pub(crate) fn name_expressions(&mut self) {
+    pub fn name_expressions(&mut self) {
         let names = self.key_names().into_iter().zip(&self.keys);
         let names = names.filter(|(_, key)| key.column.is_empty()).map(|(name, _)| name);
         for (expression, name) in self.expressions.iter_mut().zip(names) {
@@ -243,7 +243,7 @@ pub struct CreateTable {
 
 impl CreateTable {
     /// A provisional descriptor, sufficient to bind expressions over its columns.
-    pub(crate) fn described(&self) -> Table {
+    pub fn described(&self) -> Table {
         let (schema, name) = self.name.clone();
         Table { schema, name, columns: self.columns.clone(), ..Table::default() }
     }

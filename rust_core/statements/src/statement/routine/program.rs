@@ -315,19 +315,19 @@ impl Program {
     }
 
     /// Adds a variable that all instructions can see.
-    pub(crate) fn declare(&mut self, name: &str, kind: Kind) {
+    pub fn declare(&mut self, name: &str, kind: Kind) {
         self.add_name(name, Some(self.variables.len()));
         self.variables.push(Variable { name: name.to_owned(), not_null: false, kind });
     }
 
     /// Appends a name to the only chain.
-    pub(crate) fn add_name(&mut self, name: &str, slot: Option<usize>) {
+    pub fn add_name(&mut self, name: &str, slot: Option<usize>) {
         let previous = self.names.len().checked_sub(1);
         self.names.push(Name { previous, name: name.to_owned(), slot });
     }
 
     /// A text that sees all names added so far.
-    pub(crate) fn sql(&self, text: &str) -> Sql {
+    pub fn sql(&self, text: &str) -> Sql {
         Sql { text: text.to_owned(), scope: self.names.len().checked_sub(1) }
     }
 

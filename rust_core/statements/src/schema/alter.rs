@@ -199,7 +199,7 @@ pub enum Hinted {
 impl Action {
     /// Applies the action to a draft of its table, as far as later actions of the statement depend on it. New
     /// objects get no OIDs. The control plane makes the real descriptor, and reports invalid actions.
-    pub(crate) fn apply(&self, table: &mut Table) {
+    pub fn apply(&self, table: &mut Table) {
         match self {
             Self::AddColumn { column, .. } if table.attnum(&column.name).is_none() => {
                 table.columns.push(column.clone());
@@ -246,7 +246,7 @@ impl Action {
     }
 
     /// Whether it drops a column or a constraint.
-    pub(crate) fn is_drop(&self) -> bool {
+    pub fn is_drop(&self) -> bool {
         matches!(self, Self::DropColumn { .. } | Self::DropConstraint { .. })
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod cluster_calls;
 pub mod internal_requests;
+pub mod routine;
 mod session_calls;
 
 use phantom_base::Error;
@@ -18,14 +19,14 @@ use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::Need;
-use crate::routine::NestedUse;
-use crate::routine::staged::{Staged, Verb};
 use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
 use crate::settings::Constraints;
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
+use routine::NestedUse;
+use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, SessionRequest};
-pub(crate) use session_calls::{RAW, is_asked};
+pub use session_calls::{RAW, is_asked};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;
@@ -121,7 +122,7 @@ pub struct LockTables {
 
 impl LockTables {
     /// The privileges that LOCK TABLE needs on each table; any one of them is enough.
-    pub(crate) fn needs(&self) -> Vec<Need> {
+    pub fn needs(&self) -> Vec<Need> {
         let changes = Right::Update as u16 | Right::Delete as u16 | Right::Truncate as u16;
         let rights = match self.mode {
             TableLockMode::AccessShare => Right::Select as u16,
@@ -543,7 +544,7 @@ pub enum Discard {
 }
 
 impl Prepared {
-    pub(crate) fn new(
+    pub fn new(
         text: &str,
         body: Body,
         parameters: Vec<TypeId>,
@@ -578,7 +579,7 @@ impl Prepared {
     }
 
     /// The DECLARE of a cursor for this query.
-    pub(crate) fn declared(self, declared: Declared) -> Self {
+    pub fn declared(self, declared: Declared) -> Self {
         let Declared { name, is_binary, outlives, query, locking } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
         let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query, locking }));
@@ -808,7 +809,7 @@ impl TransactionVerb {
 }
 
 /// The options and query of a DECLARE.
-pub(crate) struct Declared {
+pub struct Declared {
     pub name: String,
     pub is_binary: bool,
     pub outlives: bool,

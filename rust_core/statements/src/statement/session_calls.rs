@@ -20,7 +20,7 @@ use crate::statement::{Body, Planned, Prepared};
 const CALLS: [u32; 7] = [2077, 3294, SET_CONFIG, SET_LIMIT, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
 /// The OID of the call that returns a setting as `pg_settings` shows it.
-pub(crate) const RAW: u32 = 9063;
+pub const RAW: u32 = 9063;
 /// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,
 /// `pg_postmaster_start_time()`, `txid_current()` and `phantom_session_token()`. Then those about
 /// its node, such as `pg_is_in_recovery()` and `pg_current_wal_lsn()`.
@@ -94,7 +94,7 @@ pub enum SessionRequest<'a> {
 }
 
 /// Whether an expression is a call that depends on the session.
-pub(crate) fn is_asked(expr: &Expr) -> bool {
+pub fn is_asked(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return false };
     let is_looked_up = || !matches!(arguments.as_slice(), [Expr { kind: ExprKind::Const(_), .. }]);
     CALLS.contains(oid)

@@ -87,7 +87,7 @@ impl Forced {
     }
 
     /// The options that are given, with their names.
-    pub(crate) fn options(&self) -> impl Iterator<Item = (&'static str, &Vec<String>)> {
+    pub fn options(&self) -> impl Iterator<Item = (&'static str, &Vec<String>)> {
         let all = [
             ("FORCE_QUOTE", &self.quote),
             ("FORCE_NOT_NULL", &self.not_null),
@@ -96,7 +96,7 @@ impl Forced {
         all.into_iter().filter_map(|(option, names)| Some((option, names.as_ref()?)))
     }
 
-    pub(crate) fn option_mut(&mut self, name: &str) -> Option<&mut Option<Vec<String>>> {
+    pub fn option_mut(&mut self, name: &str) -> Option<&mut Option<Vec<String>>> {
         match name {
             "force_quote" => Some(&mut self.quote),
             "force_not_null" => Some(&mut self.not_null),

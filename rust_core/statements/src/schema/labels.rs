@@ -6,10 +6,10 @@ use phantom_base::Set;
 use phantom_query::catalog::{CatalogSnapshot, Table};
 
 /// The provider of these labels.
-pub(crate) const PROVIDER: &str = "phantom";
+pub const PROVIDER: &str = "phantom";
 
 /// How a table is distributed.
-pub(crate) enum Label<'a> {
+pub enum Label<'a> {
     Reference,
     /// `colocation` counts from 1 among the `colocations` of this many shards.
     Hash {
@@ -46,7 +46,7 @@ impl fmt::Display for Label<'_> {
 }
 
 /// The first table of each colocation of `count` shards, in the order of a dump.
-pub(crate) fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
+pub fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
     let has_count = |table: &&Table| table.sharding().is_some_and(|it| it.count == count);
     let mut tables: Vec<&Table> =
         catalog.tables().map(|table| &**table).filter(has_count).collect();

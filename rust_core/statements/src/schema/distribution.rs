@@ -163,7 +163,7 @@ enum Colocation {
 type Changed = (Vec<(Arc<Table>, u16)>, Target);
 
 impl DistributionChange {
-    pub(crate) fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
+    pub fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
         Self { function, arguments, plan: None }
     }
 
