@@ -51,7 +51,7 @@ impl Binder<'_> {
         };
         refuse_absent_options(&like)?;
         let Selected { columns, .. } = self.inner_select(query, true)?;
-        if !self.parameters.is_empty() {
+        if !self.parameters.is_empty() && !self.routines.has_variables() {
             return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
         }
         let name = (self.creation_schema(range)?, range.relname.clone());

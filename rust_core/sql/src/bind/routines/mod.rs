@@ -80,6 +80,11 @@ impl Routines {
             && !self.inlining.contains(&routine)
     }
 
+    /// Whether the statement is one of a routine, whose variables are its parameters.
+    pub fn has_variables(&self) -> bool {
+        self.variables.is_some()
+    }
+
     /// Whether the statement calls a volatile routine.
     fn may_write(&self) -> bool {
         let mut routines = self.callees.iter().filter_map(|it| it.routine());

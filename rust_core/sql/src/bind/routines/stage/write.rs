@@ -12,7 +12,7 @@ use phantom_query::bound::{
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
-use super::emitter::{Emitter, Jump, column_at, select, slot_of};
+use super::emitter::{Each, Emitter, Jump, column_at, select, slot_of};
 use super::lift::{self, evaluate, lift};
 use super::rows::{self, Inputs, conjunction, conjuncts, placeholder, row_of};
 use super::{has_call, query_has_call, sources};
@@ -81,6 +81,18 @@ fn fire(emitter: &mut Emitter<'_, '_>, watched: usize, old: &[Expr], new: &[Expr
     emitter.forward(Op::Before { watched, old, new, to: 0 })
 }
 
+/// Emits `each` for the rows that a write takes its values from. If no call is volatile, all calls come first,
+/// because a stable function must not see the statement's own writes.
+fn for_each_input(emitter: &mut Emitter<'_, '_>, source: Query, each: Each<'_>) -> Result<()> {
+    if emitter.binder.routines.may_write() || source.from.is_empty() || !query_has_call(&source) {
+        return rows::for_each_row(emitter, source, each);
+    }
+    let types: Vec<TypeId> = source.targets.iter().map(|it| it.expr.ty).collect();
+    let from = emitter.buffer();
+    rows::emit(emitter, source, from)?;
+    emitter.for_each(from, &types, each)
+}
+
 /// A query of the rows that an INSERT writes.
 fn new_rows(
     emitter: &mut Emitter<'_, '_>,
@@ -125,7 +137,7 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         updates_by_row
             || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(has_call)
     });
-    rows::for_each_row(emitter, source, &mut |emitter, mut row| {
+    for_each_input(emitter, source, &mut |emitter, mut row| {
         if triggers.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery) {
             row = evaluate(emitter, row)?;
         }
@@ -240,7 +252,7 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         event,
         assigned: assignments.iter().map(|(attnum, _)| *attnum).collect(),
     };
-    rows::for_each_row(emitter, source, &mut |emitter, mut values| {
+    for_each_input(emitter, source, &mut |emitter, mut values| {
         let assigned = values.split_off(values.len() - assignments.len());
         let mut old = evaluate(emitter, values)?;
         let row = joined.row(old.split_off(change.table.columns.len()));
