@@ -9,7 +9,6 @@ use phantom_types::{Datum, RowEvent};
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
-use crate::rows::Rows;
 use crate::statement::{Course, StatementFrame, has_effects};
 
 /// The limit on routines that run inside each other.

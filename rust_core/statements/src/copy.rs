@@ -96,6 +96,7 @@ impl Forced {
         all.into_iter().filter_map(|(option, names)| Some((option, names.as_ref()?)))
     }
 
+    /// The option of this name that lists columns.
     pub fn option_mut(&mut self, name: &str) -> Option<&mut Option<Vec<String>>> {
         match name {
             "force_quote" => Some(&mut self.quote),

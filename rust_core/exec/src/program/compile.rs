@@ -140,13 +140,16 @@ struct Builder<'a> {
     previous: Option<(Operand, TypeId)>,
 }
 
+/// Refuses a type that no value has.
+fn check_known(ty: TypeId) -> Result<()> {
+    let is_known = TypeId::ALL.contains(&ty) || ty.enumeration().is_some() || ty.has_rows();
+    is_known.then_some(()).ok_or_else(|| Error::internal(format!("no value has {ty}")))
+}
+
 impl Builder<'_> {
     /// Emits the code that computes an expression for the rows of a slot.
     fn expr(&mut self, expr: &Expr, at: usize) -> Result<Operand> {
-        if !TypeId::ALL.contains(&expr.ty) && expr.ty.enumeration().is_none() && !expr.ty.has_rows()
-        {
-            return Err(Error::internal(format!("no value has {}", expr.ty)));
-        }
+        check_known(expr.ty)?;
         match &expr.kind {
             ExprKind::Const(value) => self.typed_constant(value.clone(), expr.ty),
             ExprKind::Param(index) => {

@@ -95,6 +95,7 @@ impl Database {
                     missing: None,
                     is_dropped: false,
                     generated: None,
+                    domain: None,
                 })
                 .collect(),
             primary_key: primary_key.to_vec(),

@@ -163,6 +163,7 @@ enum Colocation {
 type Changed = (Vec<(Arc<Table>, u16)>, Target);
 
 impl DistributionChange {
+    /// A call whose arguments are not evaluated yet.
     pub fn new(function: DistributionFunction, arguments: Vec<Expr>) -> Self {
         Self { function, arguments, plan: None }
     }

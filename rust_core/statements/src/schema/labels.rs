@@ -10,16 +10,21 @@ pub const PROVIDER: &str = "phantom";
 
 /// How a table is distributed.
 pub enum Label<'a> {
+    /// A reference table.
     Reference,
-    /// `colocation` counts from 1 among the `colocations` of this many shards.
+    /// A table that is distributed by a column.
     Hash {
+        /// The number of shards.
         count: u16,
+        /// Counts from 1 among the `colocations` of this many shards.
         colocation: usize,
+        /// The distribution column.
         column: &'a str,
     },
 }
 
 impl<'a> Label<'a> {
+    /// Parses a security label.
     pub fn read(text: &'a str) -> Option<Self> {
         if text == "reference" {
             return Some(Self::Reference);

@@ -13,6 +13,7 @@ use super::{
 };
 
 pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
+/// The result of encoding into memory.
 pub type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
 impl SchemaChange {

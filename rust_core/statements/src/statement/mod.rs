@@ -544,6 +544,7 @@ pub enum Discard {
 }
 
 impl Prepared {
+    /// A statement without dependencies or required privileges.
     pub fn new(
         text: &str,
         body: Body,
@@ -579,6 +580,7 @@ impl Prepared {
     }
 
     /// The DECLARE of a cursor for this query.
+    #[must_use]
     pub fn declared(self, declared: Declared) -> Self {
         let Declared { name, is_binary, outlives, query, locking } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
@@ -810,9 +812,13 @@ impl TransactionVerb {
 
 /// The options and query of a DECLARE.
 pub struct Declared {
+    /// The cursor's name.
     pub name: String,
+    /// BINARY.
     pub is_binary: bool,
+    /// WITH HOLD.
     pub outlives: bool,
+    /// The statements that lock its rows, if the query has a locking clause.
     pub locking: Option<Arc<LockingCursor>>,
     /// The text of its query alone.
     pub query: String,

@@ -101,6 +101,7 @@ pub(crate) fn table() -> Table {
         missing: None,
         is_dropped: false,
         generated: None,
+        domain: None,
     };
     Table {
         oid: 16_400,

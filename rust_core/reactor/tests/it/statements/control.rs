@@ -24,6 +24,7 @@ pub fn table(n: u32, name: &str, columns: &[(&str, TypeId, i32)]) -> Table {
         missing: None,
         is_dropped: false,
         generated: None,
+        domain: None,
     };
     Table {
         oid: FIRST_OID + 2 * n,

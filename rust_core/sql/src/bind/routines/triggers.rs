@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Query};
 use phantom_query::catalog::{Firing as Enabled, ForeignKey, Referential, Table, Timing, Trigger};
-use phantom_types::{Datum, TypeId, always_quoted};
+use phantom_types::{TypeId, always_quoted};
 
 use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;

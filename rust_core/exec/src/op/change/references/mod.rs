@@ -20,7 +20,7 @@ use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTa
 use phantom_query::catalog::{ForeignKey, Index, Referential, Table};
 use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::Datum;
+use phantom_types::{Datum, codec};
 
 use super::lock::LockedRows;
 use crate::check::{check_row, generate};
