@@ -122,7 +122,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(UUID);
             out.extend_from_slice(&value);
         }
-        ValueRef::Packed(ty, row) if ty.is_row() => encode_bytes(&crate::record::key_of(row), out),
+        ValueRef::Packed(ty, row) if ty.is_row() => encode_bytes(&key_of_row(row), out),
         ValueRef::Bytes(bytes) | ValueRef::Packed(_, bytes) => encode_bytes(bytes, out),
         ValueRef::Text(text) => {
             debug_assert!(!text.contains('\0'), "text has no NUL");
@@ -384,6 +384,15 @@ impl Column {
             hashes[row] = mix(self.value(row), hashes[row], &mut bytes);
         }
     }
+}
+
+/// Bytes that compare as the row value does: the keys of its fields.
+pub(crate) fn key_of_row(bytes: &[u8]) -> Vec<u8> {
+    let mut key = Vec::new();
+    for (_, value) in crate::record::unpack(bytes) {
+        encode_column(&value, &mut key);
+    }
+    key
 }
 
 #[cfg(test)]

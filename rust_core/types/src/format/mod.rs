@@ -6,6 +6,7 @@ pub mod binary;
 mod bytes;
 pub(crate) mod characters;
 pub(crate) mod datetime;
+pub mod record;
 mod text;
 
 pub use crate::float::{parse_float, write_float};

@@ -28,6 +28,7 @@ pub(crate) mod like;
 pub(crate) mod names;
 pub(crate) mod numeric;
 pub(crate) mod packed;
+pub(crate) mod records;
 pub(crate) mod regex;
 pub(crate) mod rows;
 pub(crate) mod session;

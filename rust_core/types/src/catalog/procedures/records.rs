@@ -4,7 +4,7 @@ use super::{Procedure, Volatility, immutable, loose, stable};
 use crate::TypeId as T;
 use crate::catalog::{DOMAIN_CAST, DOMAIN_TEST, MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
 use crate::functions::{domains, json};
-use crate::record::kernels;
+use crate::functions::records as kernels;
 
 const RECORDS: &[T] = &[T::RECORD, T::RECORD];
 

@@ -173,7 +173,7 @@ pub trait Relations: Send + Sync {
     fn enumeration_name(&self, oid: u32) -> Option<(String, String)>;
 
     /// The attributes of a composite type.
-    fn attributes(&self, oid: u32) -> Option<Vec<crate::record::Attribute>>;
+    fn attributes(&self, oid: u32) -> Option<Vec<Attribute>>;
 
     /// The labels of an enumerated type, by their positions.
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>>;
@@ -626,3 +626,15 @@ fn function_name(oid: u32, procedures: &dyn ProcedureNames) -> Option<String> {
     let is_only = procedures.oids(name).len() == 1;
     Some(if is_only { quoted(name) } else { format!("pg_catalog.{}", quoted(name)) })
 }
+
+/// An attribute of a composite type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Attribute {
+    /// Its name.
+    pub name: String,
+    /// Its type.
+    pub ty: TypeId,
+    /// Its type's modifier.
+    pub typmod: i32,
+}
+

@@ -4,7 +4,8 @@ use std::cmp::Ordering;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{Encoded, decode, key_of, pack};
+use crate::codec::key::key_of_row;
+use crate::record::{Encoded, decode, pack};
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
 use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
 
@@ -72,7 +73,7 @@ fn compare(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
             ));
         }
     }
-    Ok(key_of(left).cmp(&key_of(right)))
+    Ok(key_of_row(left).cmp(&key_of_row(right)))
 }
 
 macro_rules! comparisons {

@@ -10,31 +10,19 @@
 //! Only an anonymous record may have names, each of which ends with a zero byte.
 
 pub(crate) mod forms;
-pub(crate) mod kernels;
 
 use phantom_base::bytes::Reader;
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::codec::key::encode_column;
+pub use crate::context::catalog_view::Attribute;
 use crate::{Datum, NO_TYPMOD, TypeId, ValueRef, format};
 
 /// The most levels of rows and arrays in a row value. Each level doubles the quotes in its text.
 pub const DEPTH_MAX: u8 = 8;
 
-/// An attribute of a composite type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Attribute {
-    /// Its name.
-    pub name: String,
-    /// Its type.
-    pub ty: TypeId,
-    /// Its type's modifier.
-    pub typmod: i32,
-}
-
 /// The fields of a row value, still encoded.
-struct Encoded<'a> {
-    fields: Vec<(TypeId, Option<&'a [u8]>)>,
+pub(crate) struct Encoded<'a> {
+    pub fields: Vec<(TypeId, Option<&'a [u8]>)>,
     names: &'a [u8],
 }
 
@@ -46,7 +34,7 @@ impl<'a> Encoded<'a> {
         Some(Self { fields, names: reader.rest() })
     }
 
-    fn of(bytes: &'a [u8]) -> Self {
+    pub fn of(bytes: &'a [u8]) -> Self {
         Self::read(bytes).expect("a row value was checked when it was made")
     }
 }
@@ -72,7 +60,7 @@ fn write_field(ty: TypeId, value: &Datum, out: &mut Vec<u8>, write: impl FnOnce(
     }
 }
 
-fn decode((ty, bytes): (TypeId, Option<&[u8]>)) -> Result<Datum> {
+pub(crate) fn decode((ty, bytes): (TypeId, Option<&[u8]>)) -> Result<Datum> {
     bytes.map_or(Ok(Datum::Null), |bytes| format::read_binary(ty, NO_TYPMOD, bytes, 0))
 }
 
@@ -129,15 +117,6 @@ pub(crate) fn checked(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
     let is_whole = (1..=DEPTH_MAX).contains(bytes.first()?)
         && Encoded::read(bytes)?.fields.into_iter().all(is_valid);
     is_whole.then(|| Datum::packed(ty, bytes))
-}
-
-/// Bytes that compare as the row value does: the keys of its fields.
-pub(crate) fn key_of(bytes: &[u8]) -> Vec<u8> {
-    let mut key = Vec::new();
-    for (_, value) in unpack(bytes) {
-        encode_column(&value, &mut key);
-    }
-    key
 }
 
 #[cfg(test)]
