@@ -149,3 +149,23 @@ def test_pipelines_that_fill_several_rounds_at_once_lose_no_write(cache_node, ra
                 client.socket.sendall(b"".join(frame("SET", it, value) for it in ("hot", *keys)))
         assert {it.read() for it in clients for _ in range(4 * 21)} == {"+OK"}
     assert raw("MGET", "hot", *(it for keys in own for it in keys)) == [b"3"] * 601
+
+
+@pytest.mark.parametrize(
+    "words", [("LRANGE", "l", 0, 99), ("EVAL", "return redis.call('incr', KEYS[1])", 1, "n")]
+)
+def test_a_pipeline_of_one_command_shares_its_statements(cache_node, raw, words):
+    raw("RPUSH", "l", *range(1_000))
+    counts = []
+    for total in (60, 120, 180):
+        before = metric(cache_node, "phantomdb_statements_total")
+        assert raw.pipeline([words] * 60)[-1] in ([b"%d" % it for it in range(100)], f":{total}")
+        counts.append(metric(cache_node, "phantomdb_statements_total") - before)
+    assert min(counts) < 60
+
+
+def test_a_repeated_range_of_a_list_sees_the_writes_between(raw):
+    raw("RPUSH", "l", *range(1_000))
+    first = ["LRANGE", "l", 0, 9]
+    replies = raw.pipeline([first, ["LRANGE", "l", 1, 10], first, ["LPOP", "l"], first])
+    assert [it[0] for it in replies if isinstance(it, list)] == [b"0", b"1", b"0", b"1"]

@@ -111,6 +111,8 @@ class Items:
         self._sought: set[bytes] = set()
         #: The last scan's arguments and result. A batch often repeats one, such as a top ten.
         self._scanned: tuple[object, list[Item]] | None = None
+        #: The same for `values_at` in a transaction that only reads.
+        self._listed: tuple[range, list[bytes]] | None = None
         #: The bytes that were put since the last flush.
         self.written_bytes = 0
         #: The stored bytes that no request has been charged for. A second read replaces the first.
@@ -216,12 +218,14 @@ class Items:
             found = await self.scan(positions.start.to_bytes(8), positions.stop.to_bytes(8))
             return [value for _, value in found]
         _check_size(len(positions), 0)
-        values: list[bytes] = []
-        for at in range(0, len(positions), RUN_ROWS_MAX):
-            run = await self.rows.values_at(positions[at : at + RUN_ROWS_MAX])
-            self._charge_read(sum(map(len, run)), len(run))
-            values += run
-        return values
+        if self._listed is None or self._listed[0] != positions:
+            values: list[bytes] = []
+            for at in range(0, len(positions), RUN_ROWS_MAX):
+                run = await self.rows.values_at(positions[at : at + RUN_ROWS_MAX])
+                self._charge_read(sum(map(len, run)), len(run))
+                values += run
+            self._listed = positions, values
+        return self._listed[1].copy()
 
     async def count(self, start: bytes, stop: bytes) -> int:
         """Count the items from `start` to before `stop`, in the order of a sorted set."""
