@@ -18,6 +18,7 @@ from phantomdb.core.messages import (  # noqa: F401 - registers
     Message,
     Probe,
     Refusal,
+    activity,
     cache,
     catalog,
     decode,
