@@ -127,3 +127,17 @@ def test_flushall_needs_the_right_before_any_key_was_written(tmp_path):
         with login_role(node) as login, Raw(node.resp.port) as stranger:
             assert authenticate(stranger, login["username"]) == "+OK"
             assert stranger("FLUSHALL").startswith("-NOPERM")
+
+
+def test_only_a_role_that_may_use_keys_creates_the_tables_of_a_database(cache_node, member, db):
+    exists = "SELECT to_regclass('kv.keys13') IS NOT NULL"
+    db.execute("DROP TABLE IF EXISTS kv.keys13, kv.items13")
+    with login_role(cache_node, "phantom_scripts") as login, Raw(cache_node.resp.port) as stranger:
+        assert authenticate(stranger, login["username"]) == "+OK"
+        stranger("SELECT", 13)
+        for words in ["GET", "k"], ["SET", "k", 1], ["DBSIZE"], ["FLUSHDB"], ["EVAL", "", 1, "k"]:
+            assert stranger(*words).startswith("-NOPERM"), words
+    assert db.execute(exists).fetchone() == (False,)
+    assert member[1].pipeline([["SELECT", 13], ["GET", "k"]]) == ["+OK", "$-1"]
+    assert db.execute(exists).fetchone() == (True,)
+    db.execute("DROP TABLE kv.keys13, kv.items13")

@@ -39,8 +39,10 @@ class Result:
 class SqlSession:
     """An open session, made by `Node.connect`. It runs one call at a time."""
 
-    def __init__(self, reactor: Reactor) -> None:
+    def __init__(self, reactor: Reactor, role: str) -> None:
         self._reactor = reactor
+        #: The role that it was opened for.
+        self.role = role
         self._handle = reactor.new_handle()
         self._is_busy = False
         #: Whether a transaction block is open, even a failed one.
@@ -51,7 +53,7 @@ class SqlSession:
     @classmethod
     async def open(cls, reactor: Reactor, role: str, database: str, timeout_s: float) -> Self:
         """Open a session. See `Node.connect`."""
-        session = cls(reactor)
+        session = cls(reactor, role)
         await session._ask([_OPEN, session._handle, role, database, round(timeout_s * 1_000)])
         return session
 

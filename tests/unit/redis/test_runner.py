@@ -16,6 +16,7 @@ class Database:
     """A node and its session, whose commits fail with the given SQLSTATEs."""
 
     in_transaction = is_closed = False
+    role = ""
 
     def __init__(self, *failures):
         self.failures, self.commits = list(failures), 0

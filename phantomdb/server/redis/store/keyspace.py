@@ -176,7 +176,7 @@ class Keyspace:
             return
         if max(map(len, missing)) > KEY_BYTES_MAX:
             raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
-        await self.store.tables.ensure(self.number)
+        await self.store.tables.ensure(self.number, self.transaction.role)
         if len(missing) == 1:
             await self._load_ids([kv_id(missing[0])])
             return
@@ -266,13 +266,13 @@ class Keyspace:
 
     async def sync(self) -> None:
         """Prepare for a statement over the whole table."""
-        await self.store.tables.ensure(self.number)
+        await self.store.tables.ensure(self.number, self.transaction.role)
         if self.transaction.writes:
             await self.flush(is_final=False)
 
     async def truncate(self) -> None:
         """Delete all keys."""
-        await self.store.tables.ensure(self.number)
+        await self.store.tables.ensure(self.number, self.transaction.role)
         await self.transaction.write(f"TRUNCATE {self.table}, kv.items{self.number}", ())
         for entry in self.entries.values():
             entry.reset()

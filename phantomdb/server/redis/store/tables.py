@@ -16,11 +16,11 @@ from typing import TypeVar
 
 import trio
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.errors import PhantomError, by_sqlstate
 from phantomdb.base.retries import WRITE_RACE, SqlStates
 from phantomdb.core.resp import kv_id
 from phantomdb.core.sql import Statement
-from phantomdb.core.sql.pool import Pool, text_rows
+from phantomdb.core.sql.pool import SUPERUSER, Pool, text_rows
 from phantomdb.server.redis.limits import DATABASES
 
 _T = TypeVar("_T")
@@ -50,6 +50,7 @@ _SHARD_COUNTS = """
 SELECT table_name::text, shard_count::text FROM citus_tables
  WHERE table_name::text LIKE 'kv.keys%'"""
 _ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
+_USES_KEYS = f"SELECT pg_has_role($1::name, '{KEYS_ROLE}', 'USAGE')::text"
 _SHARED = (
     "CREATE SCHEMA IF NOT EXISTS kv",
     "CREATE TABLE kv.settings (name text PRIMARY KEY, value text NOT NULL)",
@@ -97,10 +98,11 @@ class Tables:
         if "settings" not in self._known:
             await self._create("settings", _SHARED)
 
-    async def ensure(self, number: int) -> None:
-        """Create the tables of a database."""
+    async def ensure(self, number: int, role: str) -> None:
+        """Create the tables of a database. Raises 42501 if they are absent and `role` may not."""
         if f"keys{number}" not in self._known:
             await self.ensure_shared()
+            await self._check_creator(number, role)
             [[shards]] = text_rows(await self._pool.query(_WANTED_SHARDS)) or [[""]]
             count = int(shards) if shards.isdecimal() else SHARDS
             await self._create(f"keys{number}", _definitions(number, count))
@@ -115,6 +117,13 @@ class Tables:
         """Return the shard of a key's rows. Only speed depends on this."""
         shards = self._shards.get(f"keys{number}", 1)
         return shard_of(key, shards) if shards > 1 else 0
+
+    async def _check_creator(self, number: int, role: str) -> None:
+        if role == SUPERUSER or text_rows(await self._pool.query(_USES_KEYS, role)) == [["true"]]:
+            return
+        if number not in await self.databases():
+            reason = f'role "{role}" is not a member of {KEYS_ROLE}'
+            raise by_sqlstate("42501", f"permission denied for database {number}: {reason}")
 
     async def _look(self) -> None:
         self._known = {name for [name] in text_rows(await self._pool.query(_EXISTING))}

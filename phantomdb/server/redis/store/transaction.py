@@ -54,6 +54,7 @@ class Transaction:
 
     def __init__(self, session: SqlSession, access: Access) -> None:
         self._session = session
+        self.role = session.role
         self.access = access
         self.writes = access in _WRITING
         #: Whether anything other than a lock was written.
