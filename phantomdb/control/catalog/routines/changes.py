@@ -104,6 +104,11 @@ class AlterRoutine:
         assert not numbers
         new = replace(self.change(self.existing), version=self.existing.version + 1)
         _check_unindexed(self.existing, new, self.related)
+        views = [it for it in self.related if it.view and new.oid in it.routines]
+        if views and new.name != self.existing.name:
+            # The view's text may refer to a column that is named after the function.
+            subject = f"function {self.existing.signature}"
+            raise NotSupported(f"cannot rename {subject} because view {shown(views[0])} uses it")
         return Decision(_with_callers(new, self.related))
 
 

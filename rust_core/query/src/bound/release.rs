@@ -56,6 +56,7 @@ fn additions(expr: &Expr) -> u64 {
     let mut bits = 0;
     expr.any(&mut |it| {
         bits |= it.ty.addition().map_or(0, Addition::bit);
+        bits |= if it.ty.has_rows() { Addition::UserTypes.bit() } else { 0 };
         if let ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } = it.kind {
             bits |= catalog::addition_of(procedure).map_or(0, Addition::bit);
         }

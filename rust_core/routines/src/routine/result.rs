@@ -98,14 +98,25 @@ pub(super) fn append(
     result: &mut Rows,
     cx: &mut Context<'_>,
 ) -> Step {
+    const MISMATCH: &str = "structure of query does not match function result type";
     let (fields, columns) = (&answer.plan.fields, &loaded.callee.columns);
+    if let [column] = &**columns
+        && !loaded.callee.is_row
+        && let Some(Value::Row(wanted, _)) = Value::Scalar(Datum::Null, column.ty).expanded(cx)
+        && !matches!(&**fields, [only] if loaded.is_sql && [column.ty, TypeId::RECORD].contains(&only.ty))
+    {
+        // The query has the fields of a composite type.
+        if !loaded.is_sql || fields.len() != wanted.len() {
+            check_structure(fields, &wanted, MISMATCH, cx)?;
+        }
+        while let Some(row) = answer.rows.get(0) {
+            result.push(vec![Value::Row(fields.clone(), Some(row.to_vec())).to(column.ty, cx)?]);
+            answer.rows.pop();
+        }
+        return Ok(());
+    }
     if !loaded.is_sql {
-        check_structure(
-            fields,
-            columns,
-            "structure of query does not match function result type",
-            cx,
-        )?;
+        check_structure(fields, columns, MISMATCH, cx)?;
     } else if fields.len() != columns.len() {
         let message = format!("return type mismatch in function {}", loaded.name);
         let detail = format!(

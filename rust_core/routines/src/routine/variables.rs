@@ -5,9 +5,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_statements::routine::program::Target;
-use phantom_statements::routine::{Fields, Loaded, Shape, no_field, not_assigned};
+use phantom_statements::routine::{Fields, Loaded, Shape, field, no_field, not_assigned};
 use phantom_statements::statement::ResultColumn;
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId, record};
 
 use crate::context::{Context, Step};
 
@@ -80,6 +80,7 @@ impl Value {
     pub fn to_scalar(&self, to: (TypeId, i32), cx: &mut Context<'_>) -> Step<Datum> {
         match self {
             Self::Scalar(value, ty) => cx.convert(value.clone(), *ty, to),
+            Self::Row(..) if to.0.is_composite() => self.packed(to.0, cx),
             row => cx.convert(
                 row.shown(cx).map_or(Datum::Null, |it| Datum::text(&it)),
                 TypeId::TEXT,
@@ -88,9 +89,38 @@ impl Value {
         }
     }
 
+    /// Converts a row to a composite type.
+    fn packed(&self, ty: TypeId, cx: &mut Context<'_>) -> Step<Datum> {
+        let Some(Self::Row(fields, _)) = Self::Scalar(Datum::Null, ty).expanded(cx) else {
+            return Err(Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("type with OID {} does not exist", ty.0),
+            )
+            .into());
+        };
+        let Some(values) = self.to_row(&fields, cx)? else { return Ok(Datum::Null) };
+        let types: Vec<TypeId> = fields.iter().map(|it| it.ty).collect();
+        Ok(record::pack(ty, &types, &values, &[])?)
+    }
+
     /// Converts it to a type without a modifier.
     pub fn to(&self, ty: TypeId, cx: &mut Context<'_>) -> Step<Datum> {
         self.to_scalar((ty, NO_TYPMOD), cx)
+    }
+
+    /// The fields of a value of a composite type, as a row; `None` for other values.
+    pub fn expanded(&self, cx: &Context<'_>) -> Option<Self> {
+        let Self::Scalar(value, ty) = self else { return None };
+        let attributes =
+            ty.is_composite().then(|| cx.host.settings().format().names.attributes(*ty))??;
+        let fields = attributes.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();
+        let values = match value {
+            Datum::Packed(_, bytes) => {
+                Some(record::unpack(bytes).into_iter().map(|it| it.1).collect())
+            }
+            _ => None,
+        };
+        Some(Self::Row(fields, values))
     }
 
     /// Converts it to a row of these fields; `None` for NULL.
@@ -103,6 +133,9 @@ impl Value {
             Self::Row(own, Some(values)) => converted((own, values), fields, cx).map(Some),
             _ if self.is_null() => Ok(None),
             _ => {
+                if let Some(row) = self.expanded(cx) {
+                    return row.to_row(fields, cx);
+                }
                 let message = "cannot assign non-composite value to a row variable";
                 Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).into())
             }
@@ -153,7 +186,7 @@ impl Variables {
     /// Whether a target takes a whole row.
     pub fn is_row(&self, target: &Target) -> bool {
         target.field.is_none()
-            && !matches!(self.loaded.declared[target.slot], Some(Shape::Scalar(..)))
+            && !matches!(self.loaded.declared[target.slot], Some(Shape::Scalar(ty, _)) if !ty.is_composite())
     }
 
     /// Sets a variable that the interpreter maintains. The value has its declared type.
@@ -173,7 +206,8 @@ impl Variables {
         cx: &mut Context<'_>,
     ) -> Step<Assignment> {
         if let Some(name) = field {
-            let Value::Row(fields, _) = &self.values[slot] else {
+            let composite = self.values[slot].expanded(cx);
+            let Value::Row(fields, old) = composite.as_ref().unwrap_or(&self.values[slot]) else {
                 return Err(not_assigned(self.name(slot)).into());
             };
             let at = fields
@@ -181,6 +215,16 @@ impl Variables {
                 .position(|it| it.name == name)
                 .ok_or_else(|| no_field(self.name(slot), name))?;
             let value = value.to_scalar((fields[at].ty, fields[at].typmod), cx)?;
+            if let Value::Scalar(_, ty) = self.values[slot] {
+                let mut values = old.clone().unwrap_or_else(|| vec![Datum::Null; fields.len()]);
+                values[at] = value;
+                let types: Vec<TypeId> = fields.iter().map(|it| it.ty).collect();
+                return Ok(Assignment(
+                    slot,
+                    None,
+                    Value::Scalar(record::pack(ty, &types, &values, &[])?, ty),
+                ));
+            }
             return Ok(Assignment(slot, Some(at), Value::Scalar(value, fields[at].ty)));
         }
         let variable = &self.loaded.program.variables[slot];
@@ -190,6 +234,9 @@ impl Variables {
             }
             (Some(Shape::Row(fields)), _) => {
                 Value::Row(Arc::clone(fields), value.to_row(fields, cx)?)
+            }
+            (_, Value::Scalar(_, ty)) if ty.is_composite() => {
+                value.expanded(cx).unwrap_or(Value::Unassigned)
             }
             (_, Value::Scalar(datum, _))
                 if variable.kind != phantom_statements::routine::program::Kind::Inferred =>

@@ -228,6 +228,7 @@ pub fn addition_of(oid: u32) -> Option<Addition> {
     match oid {
         9575..=SET_LIMIT => Some(Addition::Inverted),
         3760 => Some(Addition::TextSearch),
+        MAKE_ROW..=DOMAIN_TEST => Some(Addition::UserTypes),
         _ => None,
     }
 }

@@ -5,6 +5,8 @@ use super::{Category, Facts, TypeId};
 /// A group of types and functions. Its number is that of its feature bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addition {
+    /// Row values and domains.
+    UserTypes = 49,
     /// Inverted indexes and `pg_trgm`.
     Inverted = 50,
     /// Full-text search.

@@ -56,7 +56,17 @@ impl Binder<'_> {
     /// `0A000` for an expression that is unsupported in a default, `42804` for a value of the wrong
     /// type.
     pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
+        let asked = std::mem::take(&mut self.asks_session);
         let bound = self.for_printing(|binder| binder.default_value(value, column))?;
+        let asks_session = self.asks_session;
+        self.asks_session |= asked;
+        if asks_session && bound.any(&mut |it| matches!(it.kind, ExprKind::Pure(..))) {
+            // The binder has replaced it by its current value, which must not be stored.
+            let what = "the role or the schema of a session beside a routine in a DEFAULT";
+            return Err(self
+                .unsupported(location_of(value), what)
+                .with_hint("Read it in the function."));
+        }
         if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
             // NULL overrides the default of a domain.
             return Ok(column.domain.map(|_| "NULL".to_owned()));

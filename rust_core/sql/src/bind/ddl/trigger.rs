@@ -286,7 +286,7 @@ impl Binder<'_> {
         };
         let written = text_of(node)?;
         let formula = match with_whole_rows(&written, table)? {
-            Some(_) if !self.seen.routines.is_empty() => {
+            Some(_) if !self.routines.called.is_empty() => {
                 let what = "a trigger's WHEN with both a whole row and a user-defined function";
                 return Err(self.unsupported(location, what));
             }

@@ -43,7 +43,7 @@ pub(in crate::bind) fn named_row(fields: Vec<Visible>) -> Expr {
 }
 
 /// `IS NULL` or `IS NOT NULL` of a row value, which tests all of its fields.
-pub(super) fn row_is_null(row: Expr, is_null: bool) -> Expr {
+pub(in crate::bind) fn row_is_null(row: Expr, is_null: bool) -> Expr {
     let is_null = Expr::constant(Datum::Bool(is_null), TypeId::BOOL);
     Expr::condition(ExprKind::Call(ROW_NULL_TEST, vec![row, is_null]))
 }
@@ -97,6 +97,9 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let error = match self.column_reference(column) {
             Err(error) if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED => error,
+            Err(error) if error.sqlstate == sqlstate::UNDEFINED_TABLE => {
+                return self.field_of_variable(column)?.ok_or(error);
+            }
             bound => return bound,
         };
         // A stored expression would not follow the table's later columns.
@@ -110,7 +113,19 @@ impl Binder<'_> {
         self.at(column.location, item.unless_lacking(named_row(fields), "the whole row"))
     }
 
-    /// Casts between a composite type and `record`. Only a row that is written out takes a composite type.
+    /// Binds `variable.field`, if a variable of a routine has that name and a composite type.
+    fn field_of_variable(&mut self, column: &protobuf::ColumnRef) -> Result<Option<Expr>> {
+        let words = strings_of(&column.fields);
+        let split = words.split_last().filter(|_| words.len() == column.fields.len());
+        let found =
+            split.and_then(|(field, name)| Some((*field, self.variables()?.find(name)?.ok()?)));
+        let Some((field, row)) = found.filter(|(_, it)| it.ty.is_composite()) else {
+            return Ok(None);
+        };
+        self.field_named(row, field, column.location).map(Some)
+    }
+
+    /// Casts between a composite type and `record`. A record that is not written out goes by way of its text.
     pub(super) fn coerce_row(
         &mut self,
         value: Expr,
@@ -125,9 +140,12 @@ impl Binder<'_> {
         }
         let message = format!("cannot cast type {} to {}", self.called(value.ty), self.called(ty));
         let refusal = self.error(sqlstate::CANNOT_COERCE, location, message);
-        let (ExprKind::Call(MAKE_ROW, arguments), Some(of)) = (value.kind, self.composite(ty))
-        else {
-            return Err(refusal);
+        let of = self.composite(ty).filter(|_| value.ty == TypeId::RECORD);
+        let Some(of) = of else { return Err(refusal) };
+        let ExprKind::Call(MAKE_ROW, arguments) = value.kind else {
+            let by_text =
+                |of, ty| Expr { kind: ExprKind::CastByText(Box::new(of)), ty, typmod: NO_TYPMOD };
+            return Ok(by_text(by_text(value, TypeId::TEXT), ty));
         };
         let mut given = arguments.into_iter().skip(2);
         let mut fields = Vec::with_capacity(of.columns.len());
@@ -212,6 +230,11 @@ impl Binder<'_> {
         let row = with_parts(of, before);
         if let Some(item) = self.whole_row(inner(Some(&row))).cloned() {
             return self.columns_of_row(&item, location_of(target)).map(Some);
+        }
+        if let Some(Node::FuncCall(call)) = inner(Some(&row))
+            && let Some(fields) = self.fields_of_call(call)?
+        {
+            return Ok(Some(fields));
         }
         let row = self.child(Some(&row))?;
         match self.fields_of_value(&row)? {

@@ -27,9 +27,14 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
     Expr, ExprKind, FIRST_ROUTINE_CALL, Nested, Query, Rows, SetCall, Subquery, SubqueryKind,
+    Target,
 };
+use phantom_query::catalog::{Declared, Language};
 
+use super::expr::composites::{named_row, row_is_null};
+use super::expr::not;
 use super::query::nested::Selected;
+use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::routine::staged::{Op, RESULT, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
@@ -44,6 +49,8 @@ pub(super) struct Routines {
     callees: Vec<Arc<Callee>>,
     /// The OIDs of all routines that the statement calls, inlined ones too.
     pub called: Set<u32>,
+    /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.
+    pub written: phantom_base::Map<i32, (usize, u32)>,
     /// The variables that the text being bound can read.
     variables: Option<Variables>,
     /// The bodies being inlined, innermost last, and the count of all so far.
@@ -132,36 +139,44 @@ impl Binder<'_> {
         resolved: Resolved,
         field: Option<&str>,
     ) -> Result<Expr> {
-        let (rows, columns, is_set, is_row) = match resolved {
-            Resolved::Value(value) if field.is_none() => return Ok(value),
-            Resolved::Rows { call, columns, is_set, is_row } if is_row == field.is_some() => {
+        let (rows, columns, is_set, is_row) = match (resolved, field) {
+            (Resolved::Rows { call, columns, is_set, is_row }, _) if is_row || field.is_none() => {
                 (call, columns, is_set, is_row)
             }
-            _ if field.is_none() => return Err(self.unsupported(call.location, "a row value")),
-            _ => {
-                let message = format!(
-                    "column notation .{} applied to a value that is not of a composite type",
-                    field.unwrap_or_default()
-                );
-                return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+            (Resolved::Value(value), None) => return Ok(value),
+            (resolved, field) => {
+                let value = self.value_of_call(call, resolved, None)?;
+                return self.field_named(value, field.unwrap_or_default(), call.location);
             }
         };
-        let at = columns
-            .iter()
-            .position(|it| !is_row || Some(it.name.as_str()) == field)
-            .ok_or_else(|| {
-                let message = format!(
-                    "could not identify column \"{}\" in record data type",
-                    field.unwrap_or_default()
-                );
-                self.error(sqlstate::UNDEFINED_COLUMN, call.location, message)
-            })?;
+        let mut names: Vec<_> = columns.iter().map(|it| it.name.clone()).enumerate().collect();
+        names.retain(|(_, name)| field.is_none_or(|it| it == name));
+        if let Some(field) = field.filter(|_| names.is_empty()) {
+            let message = format!("could not identify column \"{field}\" in record data type");
+            return Err(self.error(sqlstate::UNDEFINED_COLUMN, call.location, message));
+        }
+        let combined = |mut fields: Vec<Visible>| {
+            if is_row && field.is_none() { named_row(fields) } else { fields.swap_remove(0).value }
+        };
         if is_set {
             self.check_set_allowed(call)?;
-            return self.list_call(call, rows, at);
+            let listed =
+                |(at, name)| Ok(Visible { name, value: self.list_call(call, rows.clone(), at)? });
+            return names.into_iter().map(listed).collect::<Result<_>>().map(combined);
         }
+        let routine = self.routines.callee(rows.procedure).and_then(|it| it.routine());
+        let has_outputs =
+            routine.is_some_and(|it| it.result == Declared::Record && it.language != Language::Sql);
         let mut query = self.inside(|binder| Ok(binder.select_from_call((rows, columns))))?.query;
-        query.targets = vec![query.targets.swap_remove(at)];
+        let selected =
+            |(at, name): (usize, _)| Visible { name, value: query.targets[at].expr.clone() };
+        let value = combined(names.into_iter().map(selected).collect());
+        if is_row && field.is_none() && !has_outputs {
+            // The interpreter returns NULL as a row of NULLs.
+            query.filter = Some(not(row_is_null(value.clone(), true)));
+        }
+        query.targets =
+            vec![Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) }];
         let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
         self.next_subquery += 1;
         let subquery = Subquery {
@@ -180,6 +195,22 @@ impl Binder<'_> {
     ) -> Result<Option<Expr>> {
         let resolved = self.routine_call(call, None)?;
         resolved.map(|it| self.value_of_call(call, it, Some(field))).transpose()
+    }
+
+    /// Binds `(f(..)).*`, if `f` is a routine that returns rows. As in PostgreSQL, each field calls it.
+    pub(super) fn fields_of_call(
+        &mut self,
+        call: &protobuf::FuncCall,
+    ) -> Result<Option<Vec<Visible>>> {
+        let Some(Resolved::Rows { columns, is_row: true, .. }) = self.routine_call(call, None)?
+        else {
+            return Ok(None);
+        };
+        let mut fields = Vec::with_capacity(columns.len());
+        for name in columns.into_iter().map(|it| it.name) {
+            fields.extend(self.field_of_call(call, &name)?.map(|value| Visible { name, value }));
+        }
+        Ok(Some(fields))
     }
 
     /// A query of all columns that a call of a routine returns.

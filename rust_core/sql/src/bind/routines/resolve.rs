@@ -106,6 +106,7 @@ impl Candidate {
                 }
                 (Some(ty), Given::Value(_)) if is_expanded => ty.element()?,
                 (Some(ty), Given::Value(_)) => ty,
+                (Some(ty), Given::Row(_)) if ty.is_composite() => ROW,
                 (None | Some(TypeId::ANYELEMENT), Given::Row(_))
                 | (None, Given::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => ROW,
                 _ => return None,
@@ -134,7 +135,11 @@ impl Binder<'_> {
         if !catalog.has_routines() {
             return Ok(Vec::new());
         }
-        let words = strings_of(&call.funcname);
+        let mut words = strings_of(&call.funcname);
+        if let [KEPT_ROUTINES, _, _] = words[..] {
+            // In a view, the name follows the OID, because it also names columns and FROM items.
+            words.pop();
+        }
         Ok(match self.at(call.location, qualified(&words, self.database()))? {
             (Some(KEPT_ROUTINES), oid) => {
                 oid.parse().ok().and_then(|oid| catalog.routine(oid)).into_iter().cloned().collect()
@@ -341,6 +346,9 @@ impl Binder<'_> {
         }
         self.check_clauses(call)?;
         self.routines.called.insert(chosen.routine.oid);
+        if self.views.is_empty() && words.first() != Some(&KEPT_ROUTINES) {
+            self.routines.written.insert(call.location, (words.len(), chosen.routine.oid));
+        }
         // The expressions of a table are bound for every statement, also for those that only read it.
         if !self.is_kept() {
             self.seen.routines.insert(chosen.routine.oid);
@@ -473,6 +481,8 @@ impl Binder<'_> {
                 Given::Row(given) => row = Some(given),
             }
         }
+        let is_composite = scalar_type(declared).is_some_and(TypeId::is_composite);
+        values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
         let Some(ty) = scalar_type(declared).filter(|_| row.is_none()) else {
             let fields = match (declared, &row) {
                 (Declared::Row(table), _) => self.fields_of_table(table)?,

@@ -6,9 +6,12 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::inline::either;
 use super::variables::is_true;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::composites::named_row;
 use crate::bind::expr::{is_null_test, location_of, not};
+use crate::bind::scope::Visible;
 use crate::bind::{Binder, inner};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
@@ -37,6 +40,15 @@ impl RowValue {
     /// Whether it is known not to be NULL.
     pub fn is_present(&self) -> bool {
         is_true(&self.presence)
+    }
+
+    /// The row as one value.
+    pub fn record(self) -> Expr {
+        let (is_present, presence) = (self.is_present(), self.presence);
+        let row = named_row(
+            self.values.into_iter().map(|(name, value)| Visible { name, value }).collect(),
+        );
+        if is_present { row } else { either(presence, row, Expr::null(TypeId::RECORD)) }
     }
 
     /// The names and types of its fields.

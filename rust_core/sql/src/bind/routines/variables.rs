@@ -97,7 +97,7 @@ impl Variables {
     }
 
     /// The value of `name`, `label.name`, `row.field` or `label.row.field`, if a variable has that name.
-    fn find(&self, words: &[&str]) -> Option<Result<Expr>> {
+    pub(in crate::bind) fn find(&self, words: &[&str]) -> Option<Result<Expr>> {
         let (row, name, field) = match *words {
             [name] => return self.named("", name)?.scalar().map(Ok),
             [first, second] => match self.named("", first) {
@@ -207,10 +207,12 @@ impl<'a> Binder<'a> {
         let (outer, scope, notes) =
             (take(&mut self.outer), take(&mut self.scope), self.notes.take());
         let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.relation_literals));
+        let written = take(&mut self.routines.written);
         let bound = self.inside(|binder| {
             binder.no_aggregates_in = Some("a routine's body");
             bind(binder)
         });
+        self.routines.written = written;
         self.read.truncate(of_view.0);
         self.unqualified.truncate(of_view.1);
         (self.outer, self.scope, self.notes, self.relation_literals) =

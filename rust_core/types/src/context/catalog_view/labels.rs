@@ -34,7 +34,7 @@ impl CatalogView {
     }
 
     /// The attributes of a composite type; `None` for any other type.
-    pub(crate) fn attributes(&self, ty: TypeId) -> Option<Vec<super::Attribute>> {
+    pub fn attributes(&self, ty: TypeId) -> Option<Vec<super::Attribute>> {
         self.relations.as_ref().filter(|_| ty.is_composite())?.attributes(ty.0)
     }
 

@@ -11,7 +11,7 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Draws, EvalContext, Meter};
+use phantom_types::{Draws, EvalContext, Meter, quoted, with_routine_names};
 
 use super::notes::Notes;
 use super::print::Printer;
@@ -21,7 +21,7 @@ use crate::settings::{Settings, version_text};
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
 pub(crate) fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
-    let stored = &view.view.as_ref()?.text;
+    let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
     let (catalog, view) = (catalog.clone(), Arc::clone(view));
     let printed = parse::on_parser_thread(move || {
         let (query, names, notes) = bind(&catalog, &view)?;
@@ -31,7 +31,8 @@ pub(crate) fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> O
         Printer::new(&catalog, &view, &notes)?.print(query, &names)
     });
     // A view that no longer binds shows its text, from which its owner can mend it.
-    Some(format!(" {};", printed.as_ref().unwrap_or(stored)))
+    let schema = |oid| schemas.routine(oid).map(|it| quoted(&it.schema));
+    Some(format!(" {};", with_routine_names(printed.as_ref().unwrap_or(stored), &schema)))
 }
 
 /// The OIDs of the tables whose primary keys a view's GROUP BY relies on.
@@ -63,7 +64,7 @@ fn bind(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Result<(Node, Vec<Strin
         Binder::new("", &[], Context { catalog, settings: &settings, role: "", eval: &eval })?;
     binder.notes = Some(RefCell::default());
     binder.views.push(Arc::clone(view));
-    let columns = binder.inner_select(&query, true)?.columns;
+    let columns = binder.for_printing(|binder| binder.inner_select(&query, true))?.columns;
     let notes = binder.notes.take().unwrap_or_default().into_inner();
     Ok((query, columns.into_iter().map(|column| column.name).collect(), notes))
 }

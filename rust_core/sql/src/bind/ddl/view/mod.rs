@@ -9,10 +9,10 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows};
 use phantom_query::catalog::{Column, FIRST_USER_OID, Table, View, ViewTable};
-use phantom_types::{Datum, Right, TypeId, is_temporary, quoted};
+use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::Scope;
@@ -24,6 +24,7 @@ use crate::statement::Body;
 pub(crate) use definition::{grouping_keys, view_definition};
 use notes::Literal;
 pub(in crate::bind) use notes::Notes;
+use tokens::Editor;
 
 /// The maximum number of views in one statement, including nested ones. Without it, a few views
 /// that each read another twice would expand exponentially.
@@ -48,7 +49,8 @@ impl Binder<'_> {
         if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
             return Err(Error::unsupported("SELECT INTO in a view"));
         }
-        let Selected { query, columns } = self.inner_select(node, true)?;
+        let Selected { query, columns } =
+            self.for_printing(|binder| binder.inner_select(node, true))?;
         if !self.parameters.is_empty() {
             return Err(Error::unsupported("a parameter in CREATE VIEW"));
         }
@@ -89,7 +91,8 @@ impl Binder<'_> {
 
     /// The query of the CREATE VIEW that was bound.
     fn view_text(&mut self) -> Result<String> {
-        let Node::ViewStmt(create) = self.with_schemas()? else {
+        let calls = std::mem::take(&mut self.routines.written);
+        let Node::ViewStmt(create) = self.with_schemas_and(&calls)? else {
             return Err(Error::internal("CREATE VIEW with schemas is another statement"));
         };
         let query = inner(create.query.as_deref()).expect("the grammar gives a query");
@@ -100,14 +103,26 @@ impl Binder<'_> {
     /// The bound statement with every table name qualified, because unqualified names could resolve
     /// differently when it is parsed again.
     pub(super) fn with_schemas(&mut self) -> Result<Node> {
-        let mut text = self.text.to_owned();
-        let mut places = std::mem::take(&mut self.unqualified);
-        places.sort_unstable();
-        places.dedup();
-        for (at, schema) in places.iter().rev() {
-            text.insert_str(*at, &format!("{}.", quoted(schema)));
+        self.with_schemas_and(&Map::new())
+    }
+
+    /// Also qualifies the names of these calls, by the OIDs of their routines.
+    fn with_schemas_and(&mut self, calls: &Map<i32, (usize, u32)>) -> Result<Node> {
+        let mut editor = Editor::new(self.text)?;
+        for (at, schema) in std::mem::take(&mut self.unqualified) {
+            editor.insert(at, format!("{}.", quoted(&schema)));
         }
-        let statement = parse::parse(&text)?.into_iter().next();
+        for (location, (parts, oid)) in calls {
+            // A call with special syntax has no name in the text.
+            let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
+            if let Some((tokens, routine)) = tokens.zip(self.context.catalog.routine(*oid)) {
+                editor.replace(
+                    tokens,
+                    format!(" {KEPT_ROUTINES}.\"{oid}\".{}", quoted(&routine.name)),
+                );
+            }
+        }
+        let statement = parse::parse(&editor.finish())?.into_iter().next();
         statement.map(|it| it.node).ok_or_else(|| Error::internal("a statement has gone"))
     }
 

@@ -86,6 +86,11 @@ impl<'t> Editor<'t> {
         }
     }
 
+    /// Inserts a text at a byte.
+    pub fn insert(&mut self, at: usize, new: String) {
+        self.edits.insert((at, at), new);
+    }
+
     /// Inserts a text after some tokens.
     pub fn append(&mut self, tokens: Range<usize>, new: String) {
         if let Some([.., last]) = self.tokens.get(tokens) {
