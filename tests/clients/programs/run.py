@@ -40,14 +40,16 @@ SCRIPTS = {
     "active_record": "active_record.rb",
     "mlflow": "mlflow_store.py",
     "langgraph": "langgraph_store.py",
+    "langchain": "langchain_store.py",
+    "wagtail": "wagtail_site.py",
     "multitenant": "multitenant_site.py",
     "pgcli": "pgcli_session.py",
     "exporter": "exporter_scrape.py",
 }
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
-#: These need Citus.
-NOT_ON_POSTGRESQL = {"multitenant"}
+#: These need Citus or pgvector.
+NOT_ON_POSTGRESQL = {"langchain", "multitenant"}
 
 
 def run(*command: str | Path, folder: Path) -> str:
