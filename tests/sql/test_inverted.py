@@ -136,6 +136,23 @@ def test_a_search_reads_about_as_many_keys_as_its_rarest_item_has(db, layout):
     assert "Seq Scan" in plan_of(db, "SELECT id FROM articles WHERE tags @> '{all}'")
 
 
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT id FROM pages, websearch_to_tsquery('w7') q WHERE words @@ q",
+        "SELECT id FROM pages JOIN to_tsquery('simple', 'w7') q ON q @@ words",
+        "WITH given AS (SELECT to_tsquery('w7') q) SELECT id FROM pages, given WHERE words @@ q",
+    ],
+)
+def test_a_query_that_is_computed_in_from_uses_the_index(db, query):
+    db.execute("""
+        CREATE TABLE pages (id int PRIMARY KEY, words tsvector);
+        INSERT INTO pages SELECT n, to_tsvector('w' || n) FROM generate_series(1, 100) n;
+        CREATE INDEX ON pages USING gin (words)""")
+    assert db.execute(query).fetchall() == [(7,)]
+    assert 0 < counted("Keys Read", plan_of(db, query, "ANALYZE")) < 10
+
+
 def test_order_joins_and_cascades_do_not_take_an_inverted_index_for_a_btree(db):
     db.execute("""
         CREATE TABLE parents (id int PRIMARY KEY);

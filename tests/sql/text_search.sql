@@ -100,6 +100,10 @@ SELECT q, array(SELECT id FROM pages WHERE words @@ q::tsquery ORDER BY id) FROM
 
 SELECT id FROM pages WHERE to_tsvector('simple', body) @@ websearch_to_tsquery('simple', '"dogs chase"')
 
+SELECT id, q FROM pages LEFT JOIN to_tsquery('cat') q ON id = 1 WHERE words @@ q
+
+SELECT id FROM pages, (SELECT to_tsquery('cat') q WHERE false) given WHERE words @@ q
+
 SELECT id, words @@ query FROM pages ORDER BY id
 
 SELECT id, ts_rank(words, q), ts_rank('{0.5,-1,0,1}', words, q, 1), ts_rank_cd(words, q), ts_rank_cd(words, q, 36) FROM pages, to_tsquery('cat & rat') q WHERE words @@ q ORDER BY 2 DESC

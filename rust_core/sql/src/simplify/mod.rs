@@ -2,6 +2,7 @@
 //! run once per row, and its conditions reach the scans.
 //!
 //! - `pull_up`: a subquery of FROM that only filters and computes becomes part of the query around it.
+//! - `text_queries`: a `tsquery` that is computed in FROM moves into the conditions that read it.
 //! - `factor`: conditions that all arms of an OR share move out of it.
 //! - `semi_join`: EXISTS and IN conditions of WHERE become semi joins, and NOT EXISTS becomes an
 //!   anti join.
@@ -18,6 +19,7 @@ mod pull_up;
 mod push_down;
 mod semi_join;
 mod spread;
+mod text_queries;
 
 use phantom_base::Map;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
@@ -33,6 +35,7 @@ fn flatten(query: &mut Query) {
     push_down::into_locking_subqueries(query);
     query.for_each_query_mut(&mut flatten);
     pull_up::pull_up(query);
+    text_queries::copy_into_conditions(query);
     factor::factor(query);
     push_down::into_lateral_items(query);
     semi_join::semi_join(query);
