@@ -5,8 +5,8 @@ use std::cmp::Ordering;
 use phantom_base::{Error, Result, sqlstate};
 
 use crate::codec::key::key_of_row;
-use crate::record::{Encoded, decode, pack};
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
+use crate::record::{Encoded, decode, pack};
 use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
 
 fn bytes_of(row: &Datum) -> &[u8] {

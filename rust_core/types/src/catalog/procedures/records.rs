@@ -3,8 +3,8 @@
 use super::{Procedure, Volatility, immutable, loose, stable};
 use crate::TypeId as T;
 use crate::catalog::{DOMAIN_CAST, DOMAIN_TEST, MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
-use crate::functions::{domains, json};
 use crate::functions::records as kernels;
+use crate::functions::{domains, json};
 
 const RECORDS: &[T] = &[T::RECORD, T::RECORD];
 

@@ -637,4 +637,3 @@ pub struct Attribute {
     /// Its type's modifier.
     pub typmod: i32,
 }
-
