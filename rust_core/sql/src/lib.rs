@@ -6,6 +6,7 @@
 //! - This crate knows nothing of nodes, networks, other shards or clocks.
 
 pub mod bind;
+mod operator_classes;
 mod simplify;
 pub mod system;
 

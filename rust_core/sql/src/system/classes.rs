@@ -18,7 +18,8 @@ use super::catalog::with_names;
 use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
 use super::sequences;
-use super::types::{collation_of, facts, operator_class};
+use super::types::{collation_of, facts};
+use crate::operator_classes::operator_class;
 
 /// Calls `with` for each user and system relation.
 pub(super) fn each_table(

@@ -7,22 +7,12 @@ use phantom_types::TypeId;
 use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
 use phantom_types::inverted::Class;
 
-use super::types::{OPERATOR_CLASSES, add_ordered_classes, operator_class};
+use super::types::add_ordered_classes;
+use crate::operator_classes::{OPERATOR_CLASSES, default_class_name, position};
 
 /// The first OID of these classes. Each access method has 100: its named classes, and from 10 on
 /// one for each class of B-trees.
 const FIRST_CLASS: u32 = 13_000;
-
-/// The position in `OPERATOR_CLASSES` of the class that orders a type.
-fn position(ty: TypeId) -> Option<usize> {
-    OPERATOR_CLASSES.iter().position(|class| class.0 == operator_class(ty))
-}
-
-/// The name of an access method's default class for a type.
-pub(crate) fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
-    let name = OPERATOR_CLASSES[kind.default_class(ty).and(position(ty))?].1;
-    Some(if kind == Kind::Brin { name.replace("_ops", "_minmax_ops") } else { name.to_owned() })
-}
 
 /// The OID of a key's class, and of its family.
 pub(super) fn class_oid(kind: Kind, named: Option<NamedClass>, ty: TypeId) -> u32 {

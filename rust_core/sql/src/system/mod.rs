@@ -38,7 +38,6 @@ mod triggers;
 mod types;
 mod usage;
 
-pub(crate) use inverted::default_class_name;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::Rows;

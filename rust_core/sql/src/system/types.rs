@@ -14,6 +14,7 @@ use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
+use crate::operator_classes::OPERATOR_CLASSES;
 
 const TEXT: &str = include_str!("types.txt");
 
@@ -163,61 +164,9 @@ pub fn pg_collation(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 /// The encoding number of UTF8.
 const UTF8: i32 = 6;
 
-/// The B-tree operator classes: OID, name, family, type.
-#[rustfmt::skip] // A line a row.
-pub(super) const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
-    (1978, "int4_ops", 1976, TypeId::INT4),
-    (1979, "int2_ops", 1976, TypeId::INT2),
-    (1981, "oid_ops", 1989, TypeId::OID),
-    (3122, "date_ops", 434, TypeId::DATE),
-    (3123, "float8_ops", 1970, TypeId::FLOAT8),
-    (3124, "int8_ops", 1976, TypeId::INT8),
-    (3125, "numeric_ops", 1988, TypeId::NUMERIC),
-    (3126, "text_ops", 1994, TypeId::TEXT),
-    (3127, "timestamptz_ops", 434, TypeId::TIMESTAMPTZ),
-    (3128, "timestamp_ops", 434, TypeId::TIMESTAMP),
-    (10_000, "array_ops", 397, TypeId::ANYARRAY),
-    (10_003, "bool_ops", 424, TypeId::BOOL),
-    (10_004, "bpchar_ops", 426, TypeId::BPCHAR),
-    (10_006, "bytea_ops", 428, TypeId::BYTEA),
-    (10_007, "char_ops", 429, TypeId::CHAR),
-    (10_012, "float4_ops", 1970, TypeId::FLOAT4),
-    (10_022, "interval_ops", 1982, TypeId::INTERVAL),
-    (10_028, "name_ops", 1994, TypeId::NAME),
-    (10_032, "oidvector_ops", 1991, TypeId::OIDVECTOR),
-    (10_038, "time_ops", 1996, TypeId::TIME),
-    (10_065, "uuid_ops", 2968, TypeId::UUID),(10_067, "pg_lsn_ops", 3253, TypeId::PG_LSN),
-    (10_069, "enum_ops", 3522, TypeId::ANYENUM),
-    (10_088, "jsonb_ops", 4033, TypeId::JSONB),
-    (10_002, "bit_ops", 423, TypeId::BIT),
-    (10_015, "inet_ops", 1974, TypeId::INET),
-    (10_024, "macaddr_ops", 1984, TypeId::MACADDR),
-    (10_043, "varbit_ops", 2002, TypeId::VARBIT),
-    (10_071, "tsvector_ops", 3626, TypeId::TSVECTOR),
-    (10_074, "tsquery_ops", 3683, TypeId::TSQUERY),
-    (9461, "vector_ops", 9461, TypeId::VECTOR),
-    (9457, "halfvec_ops", 9457, TypeId::HALFVEC),
-    (9458, "sparsevec_ops", 9458, TypeId::SPARSEVEC),
-];
-
 /// The operator families that are not named after their only class.
 const FAMILIES: [(u32, &str); 4] =
     [(434, "datetime_ops"), (1970, "float_ops"), (1974, "network_ops"), (1976, "integer_ops")];
-
-/// The default operator class of a type.
-pub(super) fn operator_class(ty: TypeId) -> u32 {
-    let ty = match ty {
-        TypeId::VARCHAR => TypeId::TEXT,
-        TypeId::CIDR => TypeId::INET,
-        _ if ty.is_enum() => TypeId::ANYENUM,
-        _ if ty.is_row() => return 2994,
-        _ if ty.is_registered() => TypeId::OID,
-        TypeId::OIDVECTOR => ty,
-        _ if ty.is_array() => TypeId::ANYARRAY,
-        _ => ty,
-    };
-    OPERATOR_CLASSES.iter().find(|class| class.3 == ty).map_or(0, |class| class.0)
-}
 
 pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
     for (oid, name, family, ty) in OPERATOR_CLASSES {

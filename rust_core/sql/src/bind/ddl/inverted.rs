@@ -9,7 +9,7 @@ use phantom_types::inverted::Class;
 
 use super::index::OF_BYTES;
 use crate::bind::{Binder, strings_of};
-use crate::system::default_class_name;
+use crate::operator_classes::default_class_name;
 
 fn lacks(kind: Kind, what: &str) -> Result<()> {
     let message = format!("access method \"{}\" does not support {what}", kind.name());
