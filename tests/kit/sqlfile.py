@@ -20,8 +20,9 @@ from pathlib import Path
 
 from kit.frontend import BINARY, TEXT, Answer, Column, Fields, Frontend
 
-#: Fields of errors that need not be equal: file, line and routine, hints, context.
-UNCOMPARED = "FLRHW"
+#: Fields of errors that need not be equal: file, line and routine, hints, context, and a routine's
+#: failed statement with the position in it.
+UNCOMPARED = "FLRHWqp"
 #: Types of users begin with this number, which each server gives out by itself.
 USERS_TYPES = 16_384
 #: The types of floats, and how their binary is read.
