@@ -65,11 +65,7 @@ class Tellers(Clients):
             number = self._books.next_row()
             level = "READ COMMITTED" if number % 4 else "REPEATABLE READ"
             try:
-                db.execute(f"BEGIN ISOLATION LEVEL {level}")
-                for account, change in changes(number):
-                    db.execute(_MOVE, (change, account))
-                db.execute("INSERT INTO transfers VALUES ($1)", (number,))
-                db.execute("COMMIT")
+                self._transfer(db, number, level)
             except psycopg.Error as error:
                 if error.sqlstate not in REFUSALS:
                     raise
@@ -77,6 +73,13 @@ class Tellers(Clients):
                 db.rollback()
             else:
                 self._books.row_acknowledged(number, node)
+
+    def _transfer(self, db: psycopg.Connection, number: int, level: str) -> None:
+        db.execute(f"BEGIN ISOLATION LEVEL {level}")
+        for account, change in changes(number):
+            db.execute(_MOVE, (change, account))
+        db.execute("INSERT INTO transfers VALUES ($1)", (number,))
+        db.execute("COMMIT")
 
     def _read(self, node: NodeProcess, db: psycopg.Connection) -> None:
         while not self._stop.wait(TRY_AGAIN_S):

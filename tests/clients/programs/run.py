@@ -45,6 +45,7 @@ SCRIPTS = {
     "multitenant": "multitenant_site.py",
     "pgcli": "pgcli_session.py",
     "exporter": "exporter_scrape.py",
+    "procrastinate": "procrastinate_jobs.py",
 }
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
