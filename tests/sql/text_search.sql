@@ -52,6 +52,8 @@ SELECT to_tsvector('The Fat Rats ate university organizations; e-mail me@example
 
 SELECT c, to_tsvector(c::regconfig, 'Die Häuser und les maisons, los niños cantaban; книги and running') FROM unnest(ARRAY['simple', 'pg_catalog.english', 'german', 'french', 'spanish', 'russian', 'italian', 'dutch']) c
 
+SELECT to_tsvector('russian', 'запрещён произошёл'), to_tsvector('greek', 'είτε'), to_tsvector('turkish', 'leri')
+
 SELECT to_tsvector('nothing', 'a')
 
 SELECT 'english'::regconfig::text, 'simple'::regconfig::oid, 3748::regconfig, get_current_ts_config()::text, (SELECT count(*) FROM pg_ts_config WHERE cfgname IN ('simple', 'german'))

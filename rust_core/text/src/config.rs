@@ -10,8 +10,9 @@ use rust_stemmers::{Algorithm, Stemmer};
 use crate::Budget;
 use crate::characters::lower;
 use crate::tokens::{self, Kind};
-use crate::vector::LEXEME_BYTES_MAX;
 
+/// The longest lexeme, in bytes.
+pub const LEXEME_BYTES_MAX: usize = 2046;
 /// Longer words are not stemmed.
 const STEMMED_BYTES_MAX: usize = 1000;
 
@@ -121,7 +122,10 @@ impl Config {
         if stop_words.contains(lowered.as_str()) {
             return Lexized::Stop;
         }
-        lexeme(Stemmer::create(algorithm).stem(&lowered).into_owned())
+        // PostgreSQL has a later release of the Russian stemmer, which reads `ё` as `е`.
+        let word = if self.name == "russian" { lowered.replace('ё', "е") } else { lowered };
+        let stem = Stemmer::create(algorithm).stem(&word).into_owned();
+        lexeme(if stem.is_empty() { word } else { stem })
     }
 
     /// Calls `take` with each lexeme of a text and its position. Positions go on from `last`, and the
@@ -146,7 +150,7 @@ impl Config {
     }
 }
 
-/// Folding and stemming can make a word longer, or leave nothing of it.
+/// Folding can make a word too long.
 fn lexeme(text: String) -> Lexized {
-    if (1..=LEXEME_BYTES_MAX).contains(&text.len()) { Lexized::Lexeme(text) } else { Lexized::Stop }
+    if text.len() <= LEXEME_BYTES_MAX { Lexized::Lexeme(text) } else { Lexized::Stop }
 }

@@ -7,10 +7,10 @@ use phantom_base::{Error, Result, sqlstate};
 
 use crate::Budget;
 use crate::characters::is_space;
-use crate::config::{Config, Lexized};
+use crate::config::{Config, LEXEME_BYTES_MAX, Lexized};
 use crate::query::Query;
 use crate::tokens::{self, Kind};
-use crate::vector::{LEXEME_BYTES_MAX, Position};
+use crate::vector::Position;
 
 /// The options of a headline.
 struct Options {

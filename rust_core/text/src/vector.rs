@@ -15,11 +15,9 @@ use phantom_base::{Error, Map, Result, sqlstate};
 
 use crate::Budget;
 use crate::characters::is_space;
-use crate::config::Config;
+use crate::config::{Config, LEXEME_BYTES_MAX};
 use crate::literal::{Binary, Literal, invalid_binary, write_lexeme};
 
-/// The longest lexeme, in bytes.
-pub const LEXEME_BYTES_MAX: usize = 2046;
 /// Later positions become this one.
 pub const POSITION_MAX: u16 = 16_383;
 /// The most positions of a lexeme. `to_tsvector` keeps one fewer.

@@ -16,8 +16,9 @@ use std::fmt::Write as _;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use crate::config::LEXEME_BYTES_MAX;
 use crate::literal::{Binary, invalid_binary, write_lexeme};
-use crate::vector::{LEXEME_BYTES_MAX, Position};
+use crate::vector::Position;
 pub use parse::{Syntax, of_text, read_text};
 
 /// The deepest nesting of operators, since all walks recurse.

@@ -8,9 +8,9 @@ use super::{DEPTH_MAX, DISTANCE_MAX, NODES_MAX, NOT_PRECEDENCE};
 use super::{Node, Operand, Operator, Query, too_complex};
 use crate::Budget;
 use crate::characters::{is_alphanumeric, is_space};
-use crate::config::Config;
+use crate::config::{Config, LEXEME_BYTES_MAX};
 use crate::literal::Literal;
-use crate::vector::{LEXEME_BYTES_MAX, weight_of};
+use crate::vector::weight_of;
 
 const OPERATORS: [char; 6] = ['!', '&', '|', '(', ')', '<'];
 
