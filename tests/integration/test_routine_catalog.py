@@ -154,3 +154,51 @@ def test_create_distributed_function_checks_its_arguments(node):
             with pytest.raises(psycopg.Error) as refused:
                 db.execute(f"SELECT create_distributed_function({arguments})")
             assert refused.value.sqlstate == sqlstate, arguments
+
+
+TYPES = """
+CREATE DOMAIN code AS varchar(4) NOT NULL DEFAULT 'none' CHECK (VALUE <> 'bad');
+CREATE TYPE pair AS (n numeric(4,1), words text[]);
+CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT n * 2';
+CREATE TABLE t (id int PRIMARY KEY CHECK (twice(id) > 0), c code, p pair, ps pair[]);
+CREATE INDEX ON t (twice(id));
+COMMENT ON DOMAIN code IS 'short';
+INSERT INTO t VALUES (1, DEFAULT, ROW(1.5, '{"a b",c}'), '{"(2,{})",NULL}');
+"""
+
+
+def test_a_dump_has_domains_composite_types_and_stored_calls(oracle, node, tmp_path):
+    with fresh_database(oracle) as theirs, fresh_database(node.pg.port) as ours:
+        for database in (theirs, ours):
+            run(database, "-c", TYPES)
+        assert dump(ours) == dump(theirs)
+        run(ours, "-c", "CREATE VIEW v AS SELECT twice(id), (p).n FROM t")
+        subprocess.run(["pg_dump", "-f", tmp_path / "dump.sql", ours.url], check=True)
+        with fresh_database(node.pg.port, "copy") as copy:
+            run(copy, "-f", str(tmp_path / "dump.sql"))
+            assert dump(copy) == dump(ours)
+            assert run(copy, "-Atc", "SELECT * FROM v") == "2|1.5\n"
+
+
+@pytest.mark.parametrize("is_distributed", [False, True])
+def test_a_new_body_rebuilds_the_indexes_that_call_it(shared_cluster, is_distributed):
+    define = "CREATE OR REPLACE FUNCTION f(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN "
+    first, second = (it.pg.port for it in shared_cluster.nodes[:2])
+    other = "SELECT id FROM t WHERE k = 1 AND f(id) = %s"
+    with fresh_database(first) as made, made.connect() as one:
+        one.execute(define + "n + 1; CREATE TABLE t (k int, id int, PRIMARY KEY (k, id))")
+        if is_distributed:
+            one.execute("SELECT create_distributed_table('t', 'k', shard_count => 2)")
+        one.execute("CREATE UNIQUE INDEX i ON t (k, f(id)); COMMENT ON INDEX i IS 'it''s kept'")
+        one.execute("CREATE INDEX ON t (id) WHERE f(id) > 2; INSERT INTO t VALUES (1, 1), (1, 2)")
+        with Database(second, made.name).connect() as two:
+            with pytest.raises(psycopg.errors.UniqueViolation):
+                two.execute(define + "n * 0")
+            assert one.execute(other, [2]).fetchall() == [(1,)]
+            two.execute(define + "n * 10")
+            with pytest.raises(psycopg.errors.FeatureNotSupported):
+                two.execute("ALTER FUNCTION f STRICT")
+        assert one.execute(other, [20]).fetchall() == [(2,)]
+        assert one.execute("SELECT obj_description('i'::regclass)").fetchone() == ("it's kept",)
+        # An entry that remained would conflict with these rows.
+        one.execute("DELETE FROM t; INSERT INTO t VALUES (1, 1), (1, 2)")

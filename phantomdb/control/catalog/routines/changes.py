@@ -70,7 +70,8 @@ class CreateRoutine:
             new = replace(new, oid=numbers[0])
         elif self.replaces:
             check_replacement(old, new)
-            _check_unindexed(old, new, self.related)
+            if new.source == old.source:  # Otherwise the core builds the indexes again.
+                _check_unindexed(old, new, self.related)
             new = replace(new, oid=old.oid, version=old.version + 1)
             new = replace(new, access=old.access, comment=old.comment)
         else:

@@ -40,7 +40,7 @@ pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
-pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers};
+pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
 pub use trigger::{TriggerAction, TriggerChange};
 pub use write::Written;
 
@@ -415,6 +415,7 @@ impl SchemaChange {
         match self {
             Self::AlterTable(alter) => &alter.steps,
             Self::Distribution(change) => change.steps(),
+            Self::Routine(change) => change.steps(),
             Self::Enumeration(change) => change.of_domain().map_or(&[], |it| &it.steps),
             Self::CreateTable(create) => create.of_query.as_deref().unwrap_or_default(),
             _ => &[],

@@ -3,10 +3,11 @@
 
 use phantom_base::Set;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::{CatalogSnapshot, Routine, Table};
+use phantom_query::catalog::{CatalogSnapshot, Index, Routine, Table};
+use phantom_types::kept_calls;
 
 use super::write::Out;
-use super::{Action, NamespaceChange, SchemaChange, TableName, Written};
+use super::{Action, NamespaceChange, SchemaChange, Step, TableName, Written};
 
 /// A change of routines.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub enum RoutineAction {
         checks_body: bool,
         /// The position of the body in the statement, for errors; 0 if it is not written verbatim.
         position: u32,
+        /// If the body changes: the tables whose indexes call the routine, and the steps that build those again.
+        rebuilt: Option<(Vec<Arc<Table>>, Vec<Step>)>,
     },
     /// ALTER with options.
     Alter(Vec<RoutineOption>),
@@ -83,7 +86,22 @@ impl RoutineChange {
     /// Whether its names still mean the same routines.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         let mut consulted = self.consulted.iter();
-        consulted.all(|((schema, name), then)| catalog.routines(schema, name).eq(then))
+        let has_same_indexes = match (&self.action, self.targets.first()) {
+            (RoutineAction::Create { rebuilt: Some((tables, _)), .. }, Some(old)) => {
+                indexed_by(catalog, old.oid).eq(tables)
+            }
+            _ => true,
+        };
+        has_same_indexes
+            && consulted.all(|((schema, name), then)| catalog.routines(schema, name).eq(then))
+    }
+
+    /// The steps that run after it.
+    pub(super) fn steps(&self) -> &[Step] {
+        match &self.action {
+            RoutineAction::Create { rebuilt: Some((_, steps)), .. } => steps,
+            _ => &[],
+        }
     }
 
     /// The schema that gains a routine.
@@ -100,7 +118,7 @@ impl RoutineChange {
         let targets: Vec<u32> = self.targets.iter().map(|it| it.oid).collect();
         out.array(4)?.str("routine")?.encode(targets)?.encode(&self.notices)?;
         match &self.action {
-            RoutineAction::Create { routine, options, replaces, checks_body, position } => {
+            RoutineAction::Create { routine, options, replaces, checks_body, position, .. } => {
                 let encoded = phantom_query::catalog::Object::from((**routine).clone()).encode();
                 out.array(6)?.str("create")?.bytes(&encoded)?;
                 write_options(options, out)?;
@@ -150,6 +168,16 @@ impl SchemaChange {
             _ => self.takes_first(),
         }
     }
+}
+
+/// Whether an index's expressions or predicate call a routine.
+pub fn index_calls(index: &Index, routine: u32) -> bool {
+    index.formulas().any(|it| kept_calls(&it.text).iter().any(|(_, oid)| *oid == routine))
+}
+
+/// The tables with an index that calls a routine.
+pub fn indexed_by(catalog: &CatalogSnapshot, routine: u32) -> impl Iterator<Item = &Arc<Table>> {
+    catalog.tables().filter(move |table| table.indexes.iter().any(|it| index_calls(it, routine)))
 }
 
 /// Adds the routines that depend on `reached` to it, and returns the tables that call any of its

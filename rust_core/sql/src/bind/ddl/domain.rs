@@ -322,7 +322,8 @@ impl Binder<'_> {
     ) -> Result<Check> {
         let node = inner(constraint.raw_expr.as_deref());
         let node = node.filter(|_| constraint.contype() == ConstrType::ConstrCheck);
-        let node = node.ok_or_else(|| Error::unsupported("such a constraint of a domain"))?;
+        let node =
+            node.ok_or_else(|| Error::unsupported("a domain constraint other than CHECK"))?;
         let (condition, shown) = self.kept_condition(&table_of(base, "value"), node)?;
         refuse_routines(&condition)?;
         let is_taken = |name: &str| others.iter().any(|other| other.name == name);

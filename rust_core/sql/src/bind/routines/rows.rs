@@ -127,7 +127,7 @@ impl Binder<'_> {
                 let location = location_of(node);
                 let item = self.whole_row(Some(node)).cloned();
                 let item = item.ok_or_else(|| {
-                    self.unsupported(location, "this expression beside a row value")
+                    self.unsupported(location, "a single value beside a row value")
                 })?;
                 let values =
                     self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value));

@@ -500,7 +500,7 @@ impl CatalogView {
     }
 
     /// An object's SQL definition.
-    pub(crate) fn definition(&self, of: Definition) -> Option<String> {
+    pub fn definition(&self, of: Definition) -> Option<String> {
         self.relations.as_ref()?.definition(of, self)
     }
 

@@ -3,8 +3,12 @@
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, CreateFunctionStmt};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Access, Declared, Language, Routine, RoutineHints, Volatility};
+use phantom_query::catalog::{
+    Access, Declared, Language, Routine, RoutineHints, Table, Volatility,
+};
+use phantom_types::{Definition, quoted};
 
 use super::options::{elements, value_of};
 use super::{Consulted, change, invalid};
@@ -12,7 +16,7 @@ use crate::bind::ddl::default::text_of;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, inner, strings_of};
 use crate::parse;
-use crate::schema::{RoutineAction, RoutineChange, TableName};
+use crate::schema::{RoutineAction, RoutineChange, Step, TableName, index_calls, indexed_by};
 use crate::statement::Body;
 
 /// The longest body. Every node keeps all bodies in memory.
@@ -173,12 +177,15 @@ impl Binder<'_> {
         let overloads = self.context.catalog.routines(&routine.schema, &routine.name);
         let overloads: Vec<_> = overloads.cloned().collect();
         let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
-        let targets = same.cloned().collect();
+        let targets: Vec<_> = same.cloned().collect();
+        let changed = targets.first().filter(|it| create.replace && it.source != routine.source);
+        let rebuilt = changed.map(|old| self.rebuilding(old.oid)).transpose()?;
         let consulted: Consulted =
             vec![((routine.schema.clone(), routine.name.clone()), overloads)];
         let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
         let replaces = create.replace;
-        let action = RoutineAction::Create { routine, options, replaces, checks_body, position };
+        let action =
+            RoutineAction::Create { routine, options, replaces, checks_body, position, rebuilt };
         Ok(change(RoutineChange {
             tag,
             targets,
@@ -187,6 +194,31 @@ impl Binder<'_> {
             notices,
             action,
         }))
+    }
+
+    /// The tables whose indexes call a routine, and the steps that build those indexes again.
+    fn rebuilding(&mut self, routine: u32) -> Result<(Vec<Arc<Table>>, Vec<Step>)> {
+        let tables: Vec<_> = indexed_by(self.context.catalog, routine).cloned().collect();
+        let (names, mut drops, mut creates) =
+            (&self.context.eval.format.names, Vec::new(), Vec::new());
+        for table in &tables {
+            for index in table.indexes.iter().filter(|it| index_calls(it, routine)) {
+                let name = format!("{}.{}", quoted(&table.schema), quoted(&index.name));
+                let create = names.definition(Definition::Index { oid: index.oid, brief: false });
+                drops.push(format!("DROP INDEX {name}"));
+                creates.push(
+                    create.ok_or_else(|| {
+                        Error::internal(format!("index {name} has no definition"))
+                    })?,
+                );
+                for comment in table.comments.iter().filter(|it| it.oid == index.oid) {
+                    let text = comment.text.replace('\'', "''");
+                    creates.push(format!("COMMENT ON INDEX {name} IS '{text}'"));
+                }
+            }
+        }
+        self.is_single_use = true;
+        Ok((tables, drops.into_iter().chain(creates).map(Step::of).collect()))
     }
 
     /// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes
