@@ -141,6 +141,26 @@ CREATE FUNCTION column_of(r anyelement, name text) RETURNS text LANGUAGE plpgsql
 
 SELECT column_of(a, 'name') FROM accounts a WHERE id = 2
 
+CREATE TABLE calls (n int)
+
+CREATE FUNCTION noted(n int) RETURNS int LANGUAGE sql AS 'INSERT INTO calls VALUES (n) RETURNING n'
+
+# The subject of a CASE and an uncorrelated subquery are evaluated once.
+
+SELECT CASE noted(2) WHEN 1 THEN 'one' WHEN 2 THEN name END, (SELECT noted(7)) FROM accounts WHERE id < 4
+
+SELECT count(CASE floor(random() * 2) WHEN 0 THEN n WHEN 1 THEN -n END) FROM generate_series(1, 200) n
+
+SELECT CASE nextval('posts_id_seq') WHEN -1 THEN 0 WHEN -2 THEN 1 ELSE 2 END
+
+SELECT n, count(*), currval('posts_id_seq') FROM calls GROUP BY n
+
+CREATE FUNCTION is_uuid(t text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ DECLARE u uuid; BEGIN u := t; RETURN true; END $$
+
+SELECT is_uuid(name) FROM accounts WHERE id = 2
+
+INSERT INTO posts (id, body, slug) VALUES (8, 'a', 'twice'), (9, 'b', 'twice') ON CONFLICT (slug) DO UPDATE SET body = excluded.body
+
 SET client_min_messages = warning
 
 DROP SCHEMA in_programs CASCADE

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::Expr;
+use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_statements::routine::staged::{Firing, Watched};
 use phantom_statements::routine::{Binding, Callee, Fields, Shape};
@@ -17,6 +17,8 @@ use crate::rows::Rows;
 const ENTRIES_MAX: usize = 2_048;
 /// The operations that a machine runs before other sessions get their turn: about half a millisecond.
 const OPERATIONS_A_TURN: usize = 4_096;
+/// The size of a computed value that counts as one further operation.
+const BYTES_AN_OPERATION: usize = 16;
 
 /// Identifies the catalog version and the settings that binding depends on.
 pub(crate) type Stamp = u64;
@@ -204,6 +206,7 @@ impl<'a> Context<'a> {
             unreachable!("an inline statement is a query")
         };
         let (query, scope) = (&planned.query, Scope::new(parameters, &self.eval));
+        let mut bytes = 0;
         let mut run = || -> Result<bool> {
             if let Some(filter) = &query.filter
                 && !scope.is_true(filter, &NoColumns)?
@@ -211,11 +214,17 @@ impl<'a> Context<'a> {
                 return Ok(false);
             }
             for target in &query.targets {
-                keep(scope.value(&target.expr, &NoColumns)?);
+                let value = scope.value(&target.expr, &NoColumns)?;
+                // Reading a variable copies nothing.
+                if !matches!(target.expr.kind, ExprKind::Param(_)) {
+                    bytes += value.heap_bytes();
+                }
+                keep(value);
             }
             Ok(true)
         };
         let found = run();
+        self.operations = self.operations.saturating_sub(bytes / BYTES_AN_OPERATION);
         self.eval.meter.settle(0);
         if self.eval.meter.ran_out() {
             self.eval.meter = Meter::brief();

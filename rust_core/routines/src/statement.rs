@@ -221,6 +221,7 @@ impl StatementFrame {
                 return Ok((!is_kept).then_some(*to));
             }
             Op::Verify { table, old, event } => self.verify(table, *old, *event)?,
+            Op::WrittenOnce(key) => self.check_written_once(key)?,
         }
         Ok(None)
     }
@@ -267,14 +268,29 @@ impl StatementFrame {
             When::Full(buffer, slot) => value(slot).as_i64().is_some_and(|limit| {
                 usize::try_from(limit).unwrap_or(0) <= self.buffers[*buffer].len()
             }),
-            When::Repeated(slots) => {
-                let mut key = Vec::new();
-                for slot in slots {
-                    codec::key::encode_column(value(slot), &mut key);
-                }
-                !self.seen.entry(self.at).or_default().insert(key)
-            }
+            When::Repeated(slots) => self.repeats(slots),
         }
+    }
+
+    /// Records the values of some slots, and returns whether the current operation has recorded them before.
+    fn repeats(&mut self, slots: &[Slot]) -> bool {
+        let mut key = Vec::new();
+        for slot in slots {
+            codec::key::encode_column(&self.slots[usize::from(*slot)], &mut key);
+        }
+        !self.seen.entry(self.at).or_default().insert(key)
+    }
+
+    /// See `Op::WrittenOnce`.
+    fn check_written_once(&mut self, key: &[Slot]) -> Result<()> {
+        let has_null = self.values(key).iter().any(Datum::is_null);
+        if self.last_write.0 == 0 || has_null || !self.repeats(key) {
+            return Ok(());
+        }
+        let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
+        Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message).with_hint(
+            "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
+        ))
     }
 
     /// Fires the next BEFORE ROW trigger. Once all have fired, returns whether the row is to be written.

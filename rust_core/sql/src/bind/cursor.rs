@@ -87,6 +87,10 @@ impl Binder<'_> {
                 let error = Error::unsupported("a subquery in EXECUTE");
                 return Err(self.located(location_of(param), error));
             }
+            if super::routines::stage::has_call(&value) {
+                let error = Error::unsupported("a call of a routine in EXECUTE");
+                return Err(self.located(location_of(param), error));
+            }
             let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns);
             let value = value.map_err(|error| {
                 // Evaluation here cannot be cancelled, and has no access to sequences.

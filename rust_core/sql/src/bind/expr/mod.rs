@@ -365,7 +365,11 @@ impl Binder<'_> {
         let same = whens.iter().all(|(_, value)| value.typmod == otherwise.typmod);
         let typmod = if same { otherwise.typmod } else { NO_TYPMOD };
         let kind = ExprKind::Case { whens, otherwise: Some(Box::new(otherwise)) };
-        Ok(Expr { kind, ty, typmod })
+        let case = Expr { kind, ty, typmod };
+        match subject {
+            Some(subject) => self.with_subject_once(subject, case),
+            None => Ok(case),
+        }
     }
 
     /// Binds expressions and coerces them to their common type.

@@ -178,6 +178,16 @@ impl Binder<'_> {
     }
 }
 
+/// Whether evaluating an expression may raise an error or have an effect.
+fn may_fail(expr: &Expr) -> bool {
+    match &expr.kind {
+        ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. } => false,
+        ExprKind::Relabel(of) => may_fail(of),
+        ExprKind::Call(_, arguments) if arguments.is_empty() => expr.draws(),
+        _ => true,
+    }
+}
+
 /// Makes the value of a STRICT function NULL if an argument is.
 fn strict(routine: &Routine, arguments: &[Expr], value: Expr) -> Expr {
     if !routine.is_strict || arguments.is_empty() {
@@ -295,11 +305,11 @@ impl<'l> Symbolic<'l> {
             (Some(sql), _) => self.value(binder, sql, wanted)?,
             (None, wanted) => Expr::null(wanted.ok_or_else(too_complex)?.0),
         };
-        // A volatile value that is only kept in a variable would never be computed.
+        // A value that is only kept in a variable might never be computed, so it must have no effect and no error.
         let is_kept = at.is_some() && Some(*slot) == self.loaded.program.special("new");
         if !subscripts.is_empty()
             || self.loaded.program.variables[*slot].not_null
-            || value.draws() && !is_kept
+            || !is_kept && may_fail(&value)
         {
             return Err(too_complex());
         }

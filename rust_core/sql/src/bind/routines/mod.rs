@@ -6,6 +6,7 @@
 //! ```text
 //! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
 //! inline     bodies that become expressions             nested     the statements and expressions of a body
+//! once       the volatile subject of a CASE
 //! load       programs, and the types of variables       rows       expressions whose value is a row
 //! triggers   the triggers that a write fires            stage      the plan of a statement with calls
 //! pure       bodies that the executor runs
@@ -14,6 +15,7 @@
 mod inline;
 mod load;
 pub(super) mod nested;
+mod once;
 pub(super) mod pure;
 mod resolve;
 mod rows;

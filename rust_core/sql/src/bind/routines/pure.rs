@@ -21,7 +21,7 @@ use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
 use crate::routine::{Callee, Loaded, Shape};
 
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
-const DEPTH_MAX: usize = 40;
+pub(super) const DEPTH_MAX: usize = 40;
 /// The settings that an IMMUTABLE routine is bound under.
 const FIXED_SETTINGS: [(&str, &str); 5] = [
     ("timezone", "UTC"),
@@ -38,7 +38,7 @@ fn not_pure() -> Error {
     Error::unsupported("a routine that is not pure")
 }
 
-fn depth_of(expr: &Expr) -> usize {
+pub(super) fn depth_of(expr: &Expr) -> usize {
     let mut deepest = 0;
     expr.for_each_operand(&mut |operand| deepest = deepest.max(depth_of(operand)));
     deepest + 1

@@ -217,6 +217,8 @@ pub enum Op {
     /// Fails unless the last write has changed the row of `table` that is in the slots from `old` on. A routine
     /// may have changed it since it was read.
     Verify { table: Arc<Table>, old: Slot, event: Event },
+    /// Fails if the last write of an upsert has changed a row whose key, in these slots, it has written before.
+    WrittenOnce(Vec<Slot>),
 }
 
 impl Watched {

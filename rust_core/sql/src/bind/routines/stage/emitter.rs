@@ -33,6 +33,8 @@ pub(super) struct Emitter<'b, 'a> {
     relations: Vec<Relation>,
     /// The type of each slot.
     slots: Vec<TypeId>,
+    /// The number of slots that hold the statement's parameters.
+    pub parameters: usize,
     buffers: usize,
     ops: Vec<Op>,
     pub watched: Vec<Watched>,
@@ -85,6 +87,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
         Self {
             binder,
             relations,
+            parameters: slots.len(),
             slots,
             buffers: 1,
             ops: Vec::new(),

@@ -85,9 +85,15 @@ pub(super) fn lift(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()>
             for outer in &mut subquery.nested.outer {
                 store(emitter, &mut outer.value)?;
             }
+            let query = detached(subquery.nested.clone());
+            // A subquery that reads nothing of the current row runs once.
+            let inputs = super::compact_parameters(&mut query.clone());
+            let is_constant = inputs.iter().all(|slot| usize::from(*slot) < emitter.parameters);
+            let known = is_constant.then(|| emitter.jump(When::Repeated(Vec::new())));
             let into = emitter.buffer();
-            rows::emit(emitter, detached(subquery.nested.clone()), into)?;
+            rows::emit(emitter, query, into)?;
             *expr = emitter.reduce(into, Reduction::Subquery(subquery.kind), expr.ty)?;
+            emitter.land(known);
             Ok(())
         }
         _ => each_operand(expr, &mut |operand| lift(emitter, operand)),

@@ -191,6 +191,7 @@ fn insert_or_update(
         }
     };
     let conflict = has_values(emitter, target, &columns, &excluded)?;
+    let key = columns.iter().map(|attnum| slot_of(&excluded[usize::from(*attnum) - 1])).collect();
     let mut change = Query {
         command: Command::Update { assignments: update.assignments.clone() },
         from: vec![JoinTree::Relation(target)],
@@ -218,6 +219,7 @@ fn insert_or_update(
     emitter.push(Op::Jump { when: When::NotTrue(slot_of(&is_locked)), to: top });
     modify(emitter, change, into)?;
     emitter.land([end]);
+    emitter.push(Op::WrittenOnce(key));
     Ok(())
 }
 
