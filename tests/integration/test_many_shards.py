@@ -23,7 +23,6 @@ def fill(cluster):
     with session(cluster.nodes[0]) as db:
         for number in range(TABLES):
             assert distribute(db, f"t{number}", SHARDS) == [("",)]
-    wait_spread(cluster)
 
 
 @pytest.mark.slow
@@ -62,6 +61,7 @@ def test_idle_groups_take_under_a_tenth_of_a_core_and_do_not_slow_statements(tmp
             db.execute("INSERT INTO counter VALUES (1, 0)")
         without_shards_s = cost_of_updates_s(cluster, idle_shares(cluster))
         fill(cluster)
+        wait_spread(cluster)
         wait_until(first, "all is tidy", lambda: not metric(first, "phantomdb_commit_outcomes"))
         shares = idle_shares(cluster)
         with_shards_s = cost_of_updates_s(cluster, shares)
