@@ -78,6 +78,7 @@ def test_a_dump_is_postgresqls_and_restores(both, node, tmp_path):
         assert dump(copy) == lines
 
 
+@pytest.mark.slow
 def test_a_backup_has_routines_and_triggers(tmp_path):
     with running_cluster(tmp_path / "first", nodes=1) as cluster:
         first = Database(cluster.nodes[0].pg.port, "postgres")
@@ -180,6 +181,7 @@ def test_a_dump_has_domains_composite_types_and_stored_calls(oracle, node, tmp_p
             assert run(copy, "-Atc", "SELECT * FROM v") == "2|1.5\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_distributed", [False, True])
 def test_a_new_body_rebuilds_the_indexes_that_call_it(shared_cluster, is_distributed):
     define = "CREATE OR REPLACE FUNCTION f(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN "

@@ -214,6 +214,11 @@ impl Binder<'_> {
                 self.error(sqlstate::WRONG_OBJECT_TYPE, expr.location, message)
             })?,
         };
+        if element.is_composite() {
+            let error =
+                self.unsupported(expr.location, "ANY or ALL of an array of a composite type");
+            return Err(error.with_hint("Use a subquery of unnest()."));
+        }
         let stand_in = Expr::constant(Datum::Null, element);
         let mut needle = needle;
         let mut negated = false;
