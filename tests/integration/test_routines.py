@@ -230,10 +230,7 @@ def test_an_index_agrees_with_its_table_whatever_its_function_does(site):
     for offset, suffix in enumerate("bca"):
         tokyo.execute(fill.format(offset * 100))
         lima.execute("DELETE FROM t WHERE id % 2 = 0")
-        replacement = function(signature, body.format(suffix), "IMMUTABLE")
-        with pytest.raises(errors.FeatureNotSupported, match="index t_shown_idx uses it"):
-            admin.execute(replacement)
-        admin.execute(f"DROP INDEX t_shown_idx; {replacement} CREATE UNIQUE INDEX ON t (shown(at))")
+        admin.execute(function(signature, body.format(suffix), "IMMUTABLE"))
         with pytest.raises(errors.UniqueViolation):
             lima.execute(fill.format(1_000))
         tokyo.execute("DELETE FROM t")

@@ -31,6 +31,10 @@ CREATE FUNCTION divide(a int, b int, OUT quotient int, OUT rest int) LANGUAGE pl
 
 SELECT * FROM divide(7, 2)
 
+SELECT divide(7, 2)
+
+SELECT (divide(7, 2)).*
+
 CREATE FUNCTION bump(INOUT n int) LANGUAGE plpgsql AS $$ BEGIN n := n + 1; RETURN; END $$
 
 SELECT bump(bump(1))

@@ -76,6 +76,8 @@ SELECT * FROM dearest()
 
 SELECT (dearest()).title
 
+SELECT dearest()::text
+
 CREATE FUNCTION under(top numeric) RETURNS SETOF books LANGUAGE sql STABLE AS 'SELECT * FROM books WHERE price < top'
 
 SELECT u.title, b.price FROM under(50) u JOIN books b USING (id) ORDER BY 1

@@ -46,6 +46,7 @@ SCRIPTS = {
     "pgcli": "pgcli_session.py",
     "exporter": "exporter_scrape.py",
     "procrastinate": "procrastinate_jobs.py",
+    "dbos": "dbos_workflows.py",
 }
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
