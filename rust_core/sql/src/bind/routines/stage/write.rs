@@ -133,12 +133,18 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     };
     let source =
         new_rows(emitter, std::mem::take(&mut insert.rows), std::mem::take(&mut write.from));
+    let key = conflict_columns(&emitter.table(write.target), &insert.arbiters)
+        .filter(|_| insert.update.is_some());
     let upsert = insert.update.take_if(|it| {
         updates_by_row
             || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(has_call)
     });
     for_each_input(emitter, source, &mut |emitter, mut row| {
-        if triggers.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery) {
+        if triggers.is_some()
+            || key.is_some()
+            || upsert.is_some()
+            || row.iter().any(Expr::has_subquery)
+        {
             row = evaluate(emitter, row)?;
         }
         row.iter_mut().try_for_each(|value| lift(emitter, value))?;
@@ -148,8 +154,12 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
             Command::Insert(Insert { rows: vec![row.clone()], skip_conflicts, ..insert.clone() });
         let one = Query { command, ..write.clone() };
         match &upsert {
-            Some(update) => insert_or_update(emitter, one, (update, row), into)?,
+            Some(update) => insert_or_update(emitter, one, (update, row.clone()), into)?,
             None => whole(emitter, one, into)?,
+        }
+        if let Some(columns) = &key {
+            let slots = columns.iter().map(|attnum| slot_of(&row[usize::from(*attnum) - 1]));
+            emitter.push(Op::WrittenOnce(slots.collect()));
         }
         emitter.land(skip);
         Ok(())
@@ -170,6 +180,17 @@ fn has_values(
     Ok(conjunction(columns.iter().map(equal).collect::<Result<_>>()?))
 }
 
+/// The columns that decide a conflict; `None` unless they are those of the primary key or of a plain index.
+fn conflict_columns(table: &Table, arbiters: &[u32]) -> Option<Vec<u16>> {
+    match table.indexes.iter().find(|index| arbiters.first() == Some(&index.oid)) {
+        None => Some(table.primary_key.clone()),
+        Some(index) if index.is_plain() && !index.nulls_are_equal => {
+            Some(index.columns().collect())
+        }
+        Some(_) => None,
+    }
+}
+
 /// Runs ON CONFLICT DO UPDATE as an INSERT that skips a conflict, and then an UPDATE of the conflicting row.
 fn insert_or_update(
     emitter: &mut Emitter<'_, '_>,
@@ -181,17 +202,10 @@ fn insert_or_update(
     let Command::Insert(Insert { arbiters, .. }) = &insert.command else {
         unreachable!("the caller made it")
     };
-    let columns = match table.indexes.iter().find(|index| arbiters.first() == Some(&index.oid)) {
-        None => table.primary_key.clone(),
-        Some(index) if index.is_plain() && !index.nulls_are_equal => index.columns().collect(),
-        Some(_) => {
-            return Err(Error::unsupported(
-                "ON CONFLICT on this index beside routines or BEFORE triggers",
-            ));
-        }
-    };
+    let columns = conflict_columns(&table, arbiters).ok_or_else(|| {
+        Error::unsupported("ON CONFLICT on this index beside routines or BEFORE triggers")
+    })?;
     let conflict = has_values(emitter, target, &columns, &excluded)?;
-    let key = columns.iter().map(|attnum| slot_of(&excluded[usize::from(*attnum) - 1])).collect();
     let mut change = Query {
         command: Command::Update { assignments: update.assignments.clone() },
         from: vec![JoinTree::Relation(target)],
@@ -219,7 +233,6 @@ fn insert_or_update(
     emitter.push(Op::Jump { when: When::NotTrue(slot_of(&is_locked)), to: top });
     modify(emitter, change, into)?;
     emitter.land([end]);
-    emitter.push(Op::WrittenOnce(key));
     Ok(())
 }
 
