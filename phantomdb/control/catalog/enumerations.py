@@ -351,7 +351,7 @@ def decode(
     related: tuple[Table, ...],
     types: tuple[Enumeration, ...],
 ) -> CreateType | AlterType | DropTypes | None:
-    """Decode a type change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
+    """Decode a change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_type", schema, name, labels:
             return CreateType(schema, name, tuple(labels), existing[1:])

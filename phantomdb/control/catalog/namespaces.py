@@ -248,7 +248,7 @@ def decode(
     found: Sequence[Descriptor | None],
     inside: tuple[tuple[Table, ...], tuple[Enumeration, ...]],
 ) -> NamespaceChange | None:
-    """Decode a schema change from `rust_core/statements/src/schema/namespace.rs`, or return `None`."""
+    """Decode a change from `rust_core/statements/src/schema/namespace.rs`, or return `None`."""
     existing = tuple(it for it in found if it is None or isinstance(it, Namespace))
     tables, types = inside
     match kind, *fields:

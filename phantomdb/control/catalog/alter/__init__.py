@@ -175,8 +175,9 @@ class Truncate:
 class AlterTable:
     """ALTER TABLE of `names[0]`. The other names are new ones, for the table or its indexes.
 
-    `actions` are as `rust_core/statements/src/schema/write.rs` writes them: a kind, then its fields. New
-    foreign keys come separately. `related` has the relations that are connected with this table.
+    `actions` are as `rust_core/statements/src/schema/write.rs` writes them: a kind, then its
+    fields. New foreign keys come separately. `related` has the relations that are connected with
+    this table.
     """
 
     names: tuple[str, ...]

@@ -1,8 +1,8 @@
 """The descriptors that `create_distributed_table` and its siblings produce.
 
-The core has checked the arguments (`rust_core/statements/src/schema/distribution.rs`). A table whose rows
-move gets empty storage for itself and its indexes. A hidden table keeps the old rows under the old
-distribution until the statement's steps have copied them.
+The core has checked the arguments (`rust_core/statements/src/schema/distribution.rs`). A table
+whose rows move gets empty storage for itself and its indexes. A hidden table keeps the old rows
+under the old distribution until the statement's steps have copied them.
 """
 
 from collections.abc import Iterator, Sequence

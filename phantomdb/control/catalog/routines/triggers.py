@@ -61,8 +61,9 @@ def set_firing(table: Table, name: str | None, firing: str) -> tuple[Table, None
 
 @dataclass(frozen=True, slots=True)
 class ChangeTrigger:
-    """A change of one trigger. `action` is as `rust_core/statements/src/schema/trigger.rs` writes it.
+    """A change of one trigger.
 
+    `action` is as `rust_core/statements/src/schema/trigger.rs` writes it.
     `table` is `None` only for DROP TRIGGER IF EXISTS.
     """
 
