@@ -146,7 +146,9 @@ impl Maker {
             .filter(|row| {
                 let known = row.args.iter().all(|of| *of == TypeId::ANY || TYPES.contains(of));
                 let draws = row.volatility == Volatility::Volatile;
-                row.ret == ty && known && !draws && is_usable(row.name)
+                // The binder passes only rows and domains to these.
+                let is_internal = [catalog::ROW_NULL_TEST, catalog::DOMAIN_TEST].contains(&row.oid);
+                row.ret == ty && known && !draws && !is_internal && is_usable(row.name)
             })
             .collect();
         if fits.is_empty() {

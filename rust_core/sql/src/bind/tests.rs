@@ -318,7 +318,7 @@ fn what_is_absent_is_named() {
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
         ("select lower(input => 'a')", "an argument by its name"),
-        ("select (row(1, 2)).f1", "a row value"),
+        ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),
         ("create table t (a int4, exclude using gist (a with =))", "EXCLUDE constraint"),
         ("create table t (a int4, check (a > 0) no inherit)", "NO INHERIT"),
         ("create table t (a int4, unique (a) deferrable)", "a deferrable UNIQUE constraint"),

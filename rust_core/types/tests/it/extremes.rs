@@ -2,10 +2,11 @@
 //! because a panic would end the whole node.
 
 use phantom_base::{Random, SeededRandom};
-use phantom_types::catalog::{PROCEDURES, Procedure, Volatility};
+use phantom_types::catalog::{self, PROCEDURES, Procedure, Volatility};
 use phantom_types::format::{read_text, write_binary, write_text};
 use phantom_types::{
     Argument, Array, Column, Datum, Dimension, Interval, NO_TYPMOD, Numeric, Selection, TypeId,
+    record,
 };
 
 use crate::golden::context;
@@ -69,6 +70,9 @@ fn extremes(ty: TypeId) -> Vec<Datum> {
             .into(),
         TypeId::SPARSEVEC => ["{}/1", "{1:3e38}/1", "{1:1e-45,1000000000:-3e38}/1000000000"]
             .map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap())
+            .into(),
+        TypeId::RECORD => [&[][..], &[Datum::Null], &[Datum::text("\"(,"), Datum::text("")]]
+            .map(|fields| record::pack(ty, &vec![TypeId::TEXT; fields.len()], fields, &[]).unwrap())
             .into(),
         _ if ty.is_packed() => packed(ty),
         TypeId::PG_LSN => [0, u64::MAX].map(Datum::Lsn).into(),
@@ -158,6 +162,14 @@ fn choices(types: &[TypeId]) -> Vec<Vec<Datum>> {
     })
 }
 
+/// All procedures but those whose arguments of type `any` must be rows, which the binder ensures.
+fn procedures() -> impl Iterator<Item = &'static Procedure> {
+    use catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
+    PROCEDURES
+        .iter()
+        .filter(|it| ![MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD].contains(&it.oid))
+}
+
 /// Describes a call that panics, or whose batch and scalar results differ.
 fn broken_call(procedure: &Procedure, arguments: &[Datum]) -> Option<String> {
     let called = std::panic::catch_unwind(|| call(procedure, arguments));
@@ -198,7 +210,7 @@ fn call(procedure: &Procedure, arguments: &[Datum]) {
 #[test]
 fn no_procedure_ends_the_process_at_the_ends_of_its_arguments() {
     let mut broken = Vec::new();
-    for procedure in PROCEDURES {
+    for procedure in procedures() {
         broken
             .extend(choices(procedure.args).into_iter().find_map(|it| broken_call(procedure, &it)));
     }
@@ -297,7 +309,7 @@ fn no_text_ends_the_process() {
     let mut random = SeededRandom::new(7);
     let is_text = |ty: &TypeId| concrete(*ty).is_text();
     let mut broken = Vec::new();
-    for procedure in PROCEDURES.iter().filter(|procedure| procedure.args.iter().any(is_text)) {
+    for procedure in procedures().filter(|procedure| procedure.args.iter().any(is_text)) {
         for _ in 0..2_000 {
             let drawn = |ty: &TypeId| {
                 if is_text(ty) {

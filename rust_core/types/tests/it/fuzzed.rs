@@ -74,7 +74,9 @@ fn fuzzed_text_is_read_or_refused() {
     for (ty, texts) in SAMPLES {
         let samples: Vec<&[u8]> = texts.iter().map(|text| text.as_bytes()).collect();
         fuzz::run(&samples, |input| {
-            check(read_text(*ty, NO_TYPMOD, &String::from_utf8_lossy(input), &cx));
+            // `validate_utf8` refuses a zero byte before any text is read.
+            let text = String::from_utf8_lossy(input).replace('\0', " ");
+            check(read_text(*ty, NO_TYPMOD, &text, &cx));
         });
     }
 }
