@@ -15,17 +15,22 @@ NUMBERS = (16, 20, 21, 23, 26, 700, 701, 1700)
 TEXTS = (17, 18, 19, 25, 705, 1042, 1043, 2950, 3220)
 TIMES = (1082, 1083, 1114, 1184, 1186)
 JSON = (114, 3802)
-NAMES = (24, 2202, 2205, 2206)
+ADDRESSES = (650, 829, 869)
+BITS = (1560, 1562)
+TEXT_SEARCH = (3614, 3615)
+NAMES = (24, 2202, 2205, 2206, 3734)
 #: The vectors of catalogs: PostgreSQL 15 is content with the beginning of one.
 VECTORS = (22, 30)
 #: Arrays of all others.
 ARRAYS = (
     *(199, 1000, 1001, 1002, 1003, 1005, 1007, 1008, 1009, 1014, 1015, 1016, 1021, 1022),
     *(1028, 1115, 1182, 1183, 1185, 1187, 1231, 2207, 2210, 2211, 2951, 3221, 3807),
+    *(651, 1040, 1041, 1561, 1563, 3643, 3645, 3735),
 )
 #: What functions return that return nothing: it takes whatever comes.
 VOID = 2278
 OURS = (0, *NUMBERS, *TEXTS, *TIMES, *JSON, *NAMES, *VECTORS, *ARRAYS, VOID)
+OURS += (*ADDRESSES, *BITS, *TEXT_SEARCH)
 ANY = 2276
 #: Scripts that are sent before the first answer is read.
 AT_ONCE = 100

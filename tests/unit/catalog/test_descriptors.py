@@ -124,7 +124,7 @@ def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]
     # Before more fields, a newer node writes all that this one knows.
     values += [None, [], [], [], [], [], None, None][len(values) - 11 :]
     values[8] = [
-        [*column, *["default", None, None, False, None][len(column) - 4 :], *more]
+        [*column, *["default", None, None, False, None, None][len(column) - 4 :], *more]
         for column in values[8]
     ]
     unsaid: list[object] = [None, [], [], [], [], [], None, None]

@@ -3,6 +3,7 @@
 use pg_query::protobuf;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_types::functions::extensions::PG_TRGM_MARKER;
 use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::{Context, can_coerce};
@@ -81,9 +82,15 @@ impl Binder<'_> {
         right: Expr,
         location: i32,
     ) -> Result<Resolved> {
-        let candidates: Vec<_> =
-            catalog::operators_named(name).filter(|row| row.left.is_some()).collect();
         let mut types = [left.ty, right.ty];
+        // pg_trgm's operators on text would win `$1 % $2`, which is ambiguous without it.
+        let hides_trigrams = types == [TypeId::UNKNOWN; 2]
+            && self.context.catalog.namespace(PG_TRGM_MARKER).is_none();
+        let mut candidates: Vec<_> =
+            catalog::operators_named(name).filter(|row| row.left.is_some()).collect();
+        candidates.retain(|row| {
+            !(hides_trigrams && row.right == TypeId::TEXT && catalog::is_of_extension(row.oid))
+        });
         let exact = exact_types(types);
         let mut chosen =
             candidates.iter().position(|row| (row.left, row.right) == (Some(exact[0]), exact[1]));
