@@ -47,6 +47,7 @@ SCRIPTS = {
     "exporter": "exporter_scrape.py",
     "procrastinate": "procrastinate_jobs.py",
     "dbos": "dbos_workflows.py",
+    "superset": "superset_migrations.py",
 }
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
