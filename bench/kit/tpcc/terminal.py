@@ -7,6 +7,7 @@ Statements are prepared once and go straight to libpq, so the client takes littl
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import count
 
 import psycopg
@@ -63,7 +64,8 @@ class Terminal:
         found = self.run(f"{named} ORDER BY c_first", w, d, self._draw.last_name())
         return int(found[(len(found) - 1) // 2][0])
 
-    def new_order(self) -> None:
+    def _draw_order(self) -> tuple[int, int, list[Line]]:
+        """Choose a new order's district, customer and lines."""
         draw, w = self._draw, self._w
         d, c = draw.choice(DISTRICTS), draw.customer()
         wanted = {(self._warehouse(0.01), draw.item()) for _ in range(draw.randint(5, 15))}
@@ -71,6 +73,10 @@ class Terminal:
         lines = [(supplier, item, draw.randint(1, 10)) for supplier, item in sorted(wanted)]
         if draw.random() < 0.01:
             lines[-1] = (w, draw.scale.items + 1, 1)
+        return d, c, lines
+
+    def new_order(self) -> None:
+        w, (d, c, lines) = self._w, self._draw_order()
         self.run("BEGIN")
         taxed = "SELECT c_discount, c_last, c_credit, w_tax FROM customer, warehouse"
         [_] = self.run(
@@ -222,6 +228,17 @@ class RowByRow(Terminal):
             [[amount]] = self.run(f"SELECT sum(ol_amount) FROM order_line WHERE {lines}", *key)
             owed.append(((*key[:2], c), amount))
         return owed
+
+
+class ByFunction(RowByRow):
+    """Sends a new order as one call of the function in new_order.sql."""
+
+    def new_order(self) -> None:
+        d, c, lines = self._draw_order()
+        arrays = ("{" + ",".join(map(str, column)) + "}" for column in zip(*lines, strict=True))
+        # The function raises this error for an unknown item, which rolls the order back.
+        with suppress(psycopg.errors.NoDataFound):
+            self.run("SELECT place_order(?, ?, ?, ?, ?, ?)", self._w, d, c, *arrays)
 
 
 def _listed(rows: Sequence[Sequence[object]]) -> tuple[str, list[object]]:
