@@ -1,6 +1,8 @@
 """Nodes join a running cluster, and those that must not are refused without harm."""
 
+import os
 import shutil
+import socket
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -60,7 +62,10 @@ def test_a_cluster_of_one_takes_a_second_node(tmp_path: Path) -> None:
             db.execute("RESET phantom.follower_reads")
             settled(lambda: db.execute("UPDATE t SET v = 'after'"))
             assert rows(first, f"SELECT pg_terminate_backend({db.info.backend_pid})") == [(True,)]
-            wait_until(second, "the session ends", lambda: result(db, "SELECT 1") == "57P01")
+            # A query could race with the close, and the driver would then drop the error.
+            with socket.socket(fileno=os.dup(db.fileno())) as raw:
+                raw.settimeout(WAIT_S)
+                assert b"C57P01\0" in raw.recv(4096)
         assert rows(first, "SELECT v FROM t") == [("after",)]
         wait_members(cluster.nodes)
         assert listed(first)["n2"].labels == {"zone": "a", "disk": "ssd"}
