@@ -1,4 +1,4 @@
-"""What shards and nodes add: operations for a second of the busiest node's processor time.
+"""The capacity that shards and nodes add, in operations per CPU second of the busiest node.
 
 All nodes share one machine, so a rate would show only that machine's limit. The busiest node's
 processor time shows the rate that a machine for each node would allow, if the network were free.

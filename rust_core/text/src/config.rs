@@ -63,7 +63,7 @@ pub static CONFIGS: [Config; 19] = [
 const ABSENT: &str =
     "armenian basque catalan hindi indonesian irish lithuanian nepali serbian yiddish";
 
-/// What a configuration makes of a token.
+/// The result of normalizing a token under a configuration.
 pub enum Lexized {
     /// Nothing: it is blank, markup, or too long. It takes no position.
     Ignored,
@@ -132,7 +132,7 @@ impl Config {
     /// new last one is returned.
     ///
     /// # Errors
-    /// Those of the budget and of `take`.
+    /// Fails if the budget runs out, or if `take` fails.
     pub fn lexemes(
         &self,
         (text, mut last): (&str, usize),

@@ -54,7 +54,7 @@ fn mixture(word: &str) -> usize {
 /// Calls `take` with each token of a text.
 ///
 /// # Errors
-/// Those of the budget and of `take`.
+/// Fails if the budget runs out, or if `take` fails.
 pub fn split<'t>(
     text: &'t str,
     budget: &dyn Budget,

@@ -24,7 +24,7 @@ pub fn catches(condition: &str, error: &Error) -> bool {
 /// Calls a pure routine.
 ///
 /// # Errors
-/// Those that its body raises or meets, and does not handle.
+/// Any error in the body that no handler catches.
 pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> Result<Datum> {
     if pure.is_strict && arguments.iter().any(Datum::is_null) {
         return Ok(Datum::Null);

@@ -145,7 +145,7 @@ impl Query<'_> {
     /// The operator `@@`.
     ///
     /// # Errors
-    /// Those of the budget.
+    /// Fails if the budget runs out.
     pub fn matches(&self, vector: Vector<'_>, budget: &dyn Budget) -> Result<bool> {
         self.is_in(&vector, budget)
     }

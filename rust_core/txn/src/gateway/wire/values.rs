@@ -15,7 +15,7 @@ use phantom_types::{
 use crate::cbor::{Out, Read, Written, counted, list};
 
 /// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
-/// Those of searches in texts are sent only if it `has_additions`, which no older peer runs.
+/// The settings of text search are sent only with `has_additions`, since no older peer runs such a statement.
 pub fn write_eval(
     eval: &EvalContext,
     (has_hnsw, has_additions): (bool, bool),
