@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kit.cluster import wait_until
-from kit.search import ids, load, ok, refusal, search_metric, send
+from kit.search import ids, load, ok, refusal, search_metric, send, wait_green
 
 TEXT, LONG = {"type": "text"}, {"type": "long"}
 
@@ -99,14 +99,20 @@ class TestOverShards:
         ]
         assert found["least"] == {"value": sum(range(5_000, 7_500)), "keys": ["5000.0"]}
 
-    def test_the_coordinator_gets_one_reply_from_each_other_node(self, search_cluster, products):
-        node = search_cluster.nodes[0]
-        rows = ok(node, "GET", f"/_cat/shards/{products}?format=json")
+    @pytest.mark.parametrize("further", [0, 1])
+    def test_the_coordinator_gets_one_reply_from_each_other_node(
+        self, search_cluster, any_node, products, further
+    ):
+        node, few = search_cluster.nodes[0], {str(n): {"n": n} for n in range(20)}
+        more = [load(any_node, few, shards=3, replicas=0) for _ in range(further)]
+        indexes = ",".join([products, *more])
+        wait_green(node, indexes)
+        rows = ok(node, "GET", f"/_cat/shards/{indexes}?format=json")
         own = ok(node, "GET", "/")["name"]
         wanted = len({it["node"] for it in rows} - {own}) + sum(it["node"] == own for it in rows)
         assert wanted < len(rows)
         before = search_metric(node, "shard_query_seconds_count")
-        assert ok(node, "GET", f"/{products}/_count")["count"] == 10_000
+        assert ok(node, "GET", f"/{indexes}/_count")["count"] == 10_000 + 20 * further
         wait_until(
             node,
             "the replies are counted",

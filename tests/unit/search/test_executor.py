@@ -24,6 +24,8 @@ class Scripted:
     """Shard s holds the values `shards[s]` on the nodes `placed[s]`, and answers sorted by them."""
 
     own = 0
+    #: The shards are divided evenly among so many indexes.
+    index_count = 1
 
     def __init__(self, shards, placed):
         self.shards, self.placed = shards, placed
@@ -53,6 +55,11 @@ class Scripted:
             raise error
         if topic == "search":
             return self.reply(body["group"], body["request"])
+        if topic == "search_many":
+            return [await self.merged(it) for it in body["indexes"]]
+        return await self.merged(body)
+
+    async def merged(self, body):
         groups = [it for it in body["groups"] if it not in self.left_out]
         replies = [self.reply(it, body["request"]) for it in groups]
         return groups, await merge_replies(body["request"], replies)
@@ -69,10 +76,14 @@ class Scripted:
         }
 
     async def search(self, parameters=None, **body):
-        groups = range(FIRST_GROUP, FIRST_GROUP + len(self.shards))
-        index = Index("logs", 1, 1, groups, DEFINITION, None)
+        count = len(self.shards) // self.index_count
+        firsts = range(FIRST_GROUP, FIRST_GROUP + len(self.shards), count)
+        indexes = [
+            Index(f"logs{at or ''}", at + 1, 1, range(first, first + count), DEFINITION, None)
+            for at, first in enumerate(firsts)
+        ]
         search = Search.read({"sort": "n", **body}, parameters or {})
-        return (await self.coordinator.search(search, [index], trio.current_time())).body
+        return (await self.coordinator.search(search, indexes, trio.current_time())).body
 
 
 def terms_state(values, size):
@@ -169,6 +180,10 @@ class TestOneRequestForEachNode:
     SHARDS = ([1, 5], [2, 6], [3, 7], [4, 8])
     ALL = (1, 2, 3, 4, 5, 6, 7, 8)
 
+    @pytest.fixture(autouse=True, params=[1, 2])
+    def indexes(self, request, monkeypatch):
+        monkeypatch.setattr(Scripted, "index_count", request.param)
+
     async def check(self, nodes):
         reply = await nodes.search()
         assert (tuple(found(reply)), reply["hits"]["total"]["value"]) == (self.ALL, 8)
@@ -192,10 +207,17 @@ class TestOneRequestForEachNode:
 
     async def test_an_older_release_is_asked_for_each_shard_and_then_no_longer_for_all(self):
         nodes = Scripted(self.SHARDS, [[1]] * 4)
-        nodes.errors["search_all"] = by_sqlstate("0A000", "nothing serves search_all")
+        for topic in ("search_all", "search_many"):
+            nodes.errors[topic] = by_sqlstate("0A000", f"nothing serves {topic}")
         for count in (5, 9):
             await self.check(nodes)
             assert len(nodes.asked) == count
+
+    async def test_shards_without_another_replica_do_not_delay_a_hedge(self, autojump_clock):
+        nodes = Scripted(self.SHARDS, [[1], [1], [1, 2], [1, 2]])
+        nodes.delays_s[1] = 60
+        assert found(await nodes.search(timeout="500ms")) == [3, 4, 7, 8]
+        assert (sorted(nodes.asked), autojump_clock.current_time()) == ([1, 1, 2, 2], 0.5)
 
     async def test_a_late_merged_reply_counts_no_shard_twice(self, autojump_clock):
         nodes = Scripted(self.SHARDS, [[1, 2], [1, 3], [1, 2], [1, 3]])
@@ -205,7 +227,7 @@ class TestOneRequestForEachNode:
 
     async def test_a_term_that_no_shard_sends_at_first_still_wins(self):
         shards = [[*range(start, start + 1_200)] * 3 + [-1] * 2 for start in (0, 2_000, 4_000)]
-        nodes = Scripted(shards, [[1]] * 3)
+        nodes = Scripted([*shards, []], [[1]] * 4)
         reply = await nodes.search(size=0, aggs={"top": {"terms": {"field": "n", "size": 1}}})
         assert reply["aggregations"]["top"]["buckets"] == [{"key": -1, "doc_count": 6}]
         assert nodes.asked == [1, 1]

@@ -4,8 +4,8 @@
 - A replica that takes twice the usual 95th percentile is hedged: the next one is asked too, and the
   first answer wins. Early hedges have a budget, so that they cannot multiply an overload.
 - A node that loses to a hedge is asked last for a while.
-- Shards of one index whose first choice is the same other node go there in one request, and that
-  node merges their replies. If it fails or is slow, each shard is asked for by itself.
+- Shards whose first choice is the same other node go there in one request, and that node merges
+  the replies of each index. If it fails or is slow, each shard is asked for by itself.
 
 This module knows nothing of queries, and of replies only their size.
 """
@@ -124,9 +124,10 @@ class QueryExecutor:
                 await self._run_one(calls[0], deadline)
             elif calls:
                 async with trio.open_nursery() as nursery:
-                    for (node, _), batch in self._batches(calls).items():
+                    for (node, can_hedge), batch in self._batches(calls).items():
                         if node and len(batch) > 1:
-                            nursery.start_soon(self._run_batch, node, batch, deadline)
+                            run = self._race_batch if can_hedge else self._run_batch
+                            nursery.start_soon(run, node, batch, deadline)
                             continue
                         for call in batch:
                             nursery.start_soon(self._run_one, call, deadline)
@@ -161,10 +162,13 @@ class QueryExecutor:
         reason = f"[{call.index}][{call.shard}]: {'; '.join(failures) or call.error.reason}"
         call.error = SearchError(call.error.status, call.error.kind, reason)
 
-    def _batches(self, calls: Sequence[ShardCall]) -> dict[tuple[int, int], list[ShardCall]]:
-        """Group calls by the node to ask first and by table. Node 0 has those that go alone."""
+    def _batches(self, calls: Sequence[ShardCall]) -> dict[tuple[int, bool], list[ShardCall]]:
+        """Group calls by the node to ask first, and by whether another node has their shard.
+
+        Node 0 has those that go alone.
+        """
         shards, now = self._shards, trio.current_time()
-        batches: defaultdict[tuple[int, int], list[ShardCall]] = defaultdict(list)
+        batches: defaultdict[tuple[int, bool], list[ShardCall]] = defaultdict(list)
         for call in calls:
             holders = () if call.node or "pin" in call.request else shards.holders(call.group)
             usable = (it for it in holders if self._shunned_until.get(it, -math.inf) <= now)
@@ -175,10 +179,20 @@ class QueryExecutor:
                 and shards.is_reachable(node)
                 and (call.staleness_ms or shards.has_quorum(call.group))
             )
-            batches[node if is_batched else 0, call.table].append(call)
+            batches[node if is_batched else 0, len(holders) > 1].append(call)
         return batches
 
     async def _run_batch(self, node: int, calls: list[ShardCall], deadline: float) -> None:
+        await self._ask_batch(node, calls, deadline)
+        await self._run_unanswered(calls, deadline)
+
+    async def _run_unanswered(self, calls: list[ShardCall], deadline: float) -> None:
+        if unanswered := [it for it in calls if it.reply is None]:
+            async with trio.open_nursery() as nursery:
+                for call in unanswered:
+                    nursery.start_soon(self._run_one, call, deadline)
+
+    async def _race_batch(self, node: int, calls: list[ShardCall], deadline: float) -> None:
         ended = trio.Event()
 
         async def ask() -> None:
@@ -191,39 +205,44 @@ class QueryExecutor:
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(ask)
-            if all(len(self._shards.holders(it.group)) > 1 for it in calls):
-                await self._wait_for_turn(ended)
-            else:
-                await ended.wait()
+            await self._wait_for_turn(ended, hedges=len({it.table for it in calls}))
             if not ended.is_set():
                 self._shunned_until[node] = trio.current_time() + SHUNNED_S
-            async with trio.open_nursery() as singles:
-                for call in calls:
-                    if call.reply is None:
-                        singles.start_soon(self._run_one, call, deadline)
+            await self._run_unanswered(calls, deadline)
             nursery.cancel_scope.cancel()
 
     async def _ask_batch(self, node: int, calls: list[ShardCall], deadline: float) -> None:
         """Give a reply to the calls whose shards have answered. The others stay as they are."""
         began = trio.current_time()
-        body = _body_of(calls[0], _BATCH_SHARE * (deadline - began))
+        tables: defaultdict[int, list[ShardCall]] = defaultdict(list)
         for call in calls:
             call.history[node] = ""
+            tables[call.table].append(call)
+        timeout_s = _BATCH_SHARE * (deadline - began)
+        bodies = [
+            _body_of(own[0], timeout_s) | {"groups": [it.group for it in own]}
+            for own in tables.values()
+        ]
         try:
-            groups, reply = await self._shards.call(
-                node, "search_all", body | {"groups": [it.group for it in calls]}
-            )
+            if len(bodies) == 1:
+                merged = [await self._shards.call(node, "search_all", bodies[0])]
+            else:
+                merged = await self._shards.call(node, "search_many", {"indexes": bodies})
         except (PhantomError, SearchError) as failure:
             if isinstance(failure, PhantomError) and failure.sqlstate == _UNSERVED:
                 self._unbatched_until[node] = trio.current_time() + _UNSERVED_S
             return
-        answered = [it for it in calls if it.group in groups]
-        # If a hedge has answered for one of them, the merged reply would count that shard twice.
-        if answered and all(it.reply is None for it in answered):
-            charge(_size_bytes(reply))
-            for call in answered:
-                call.node, call.error = node, None
-                call.reply = reply if call is answered[0] else _MERGED
+        is_used = False
+        for own, (groups, reply) in zip(tables.values(), merged, strict=True):
+            answered = [it for it in own if it.group in groups]
+            # If a hedge has answered for one of them, the reply would count that shard twice.
+            if answered and all(it.reply is None for it in answered):
+                charge(_size_bytes(reply))
+                is_used = True
+                for call in answered:
+                    call.node, call.error = node, None
+                    call.reply = reply if call is answered[0] else _MERGED
+        if is_used:
             self._learn(trio.current_time() - began)
 
     async def _run_one(self, call: ShardCall, deadline: float) -> None:
@@ -278,12 +297,12 @@ class QueryExecutor:
             slow = [it for it in nodes[: nodes.index(call.node)] if not call.history.get(it)]
             self._shunned_until |= dict.fromkeys(slow, trio.current_time() + SHUNNED_S)
 
-    async def _wait_for_turn(self, failed: trio.Event) -> None:
+    async def _wait_for_turn(self, failed: trio.Event, hedges: int = 1) -> None:
         """Wait until the next replica is due: the last one has failed, or is slow."""
         with trio.move_on_after(self._hedge_s):
             return await failed.wait()
-        if self._hedges >= 1:
-            self._hedges -= 1
+        if self._hedges >= hedges:
+            self._hedges -= hedges
         else:
             with trio.move_on_after(HEDGE_LATE_S):
                 return await failed.wait()

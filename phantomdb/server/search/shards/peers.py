@@ -60,8 +60,10 @@ class Peers:
             return values.loads(result) if isinstance(result, bytes) else result
         if not self.is_reachable(node):
             raise Disconnected("the node is not connected")
+        if len(text := values.dumps([topic, body])) > TEXT_BYTES_MAX:
+            raise by_sqlstate("54000", f"a request to a node has at most {TEXT_BYTES_MAX} bytes")
         with self._calls.start([node]) as call:
-            self._send(node, call.token, values.dumps([topic, body]), is_reply=False)
+            self._send(node, call.token, text, is_reply=False)
             await call.wait()
         if node not in call.answers:
             raise Disconnected("the node disconnected before it answered")

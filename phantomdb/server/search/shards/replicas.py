@@ -13,6 +13,7 @@ import trio
 from phantomdb.base.budget import Budget, OverBudget, Spending, charge, ungrouped_overruns
 from phantomdb.base.errors import PhantomError
 from phantomdb.core import Node
+from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import search_indexes, search_shard
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
@@ -23,10 +24,12 @@ from phantomdb.server.search.values import Json
 #: The memory of a parsed reply, for each byte of its JSON.
 _PARSED_FACTOR = 4
 _MERGE_S = 3.0
+#: The groups of one index that have answered, and their merged reply.
+_Merged = tuple[list[int], Json | None]
 
 
 class Replicas:
-    """The handlers of the topics `search`, `search_all` and `status`."""
+    """The handlers of the topics `search`, `search_all`, `search_many` and `status`."""
 
     def __init__(
         self, node: Node, lag_ms: Callable[[], float], metrics: SearchMetrics, address: str
@@ -41,29 +44,39 @@ class Replicas:
         """Handle the calls that arrive at `peers` from now on."""
         peers.handlers |= {"search": self._search, "status": self._status}
         if merges:
-            peers.handlers["search_all"] = self._search_all
+            peers.handlers |= {"search_all": self._search_all, "search_many": self._search_many}
 
-    async def _search_all(self, call: Json) -> tuple[list[int], Json | None]:
-        """Return the groups that have answered, and their merged reply.
+    async def _search_all(self, call: Json) -> _Merged:
+        return (await self._search_many({"indexes": [call]}))[0]
 
-        The coordinator asks again for each of the others, and so gets its error.
+    async def _search_many(self, call: Json) -> list[_Merged]:
+        """Search some groups of each index, under one budget.
+
+        The coordinator asks again for each group that is left out, and so gets its error.
         """
-        replies: dict[int, Json] = {}
+        indexes: list[tuple[Json, dict[int, Json]]] = [(it, {}) for it in call["indexes"]]
 
-        async def search(group: int) -> None:
+        async def search(index: Json, group: int, replies: dict[int, Json]) -> None:
             with suppress(PhantomError):
-                text = await self._search(call | {"group": group})
+                text = await self._search(index | {"group": group})
                 charge(_PARSED_FACTOR * len(text))
                 replies[group] = values.loads(text)
 
-        budget = Budget(trio.current_time, call["request"]["timeout_ms"] / 1_000 + _MERGE_S)
+        timeout_s = call["indexes"][0]["request"]["timeout_ms"] / 1_000
+        budget = Budget(trio.current_time, timeout_s + _MERGE_S)
+        merged: list[_Merged] = [([], None)] * len(indexes)
         with suppress(OverBudget), ungrouped_overruns(), Spending(budget):
             async with trio.open_nursery() as nursery:
-                for group in call["groups"]:
-                    nursery.start_soon(search, group)
-            if replies:
-                return list(replies), await merge_replies(call["request"], list(replies.values()))
-        return [], None
+                for index, replies in indexes:
+                    for group in index["groups"]:
+                        nursery.start_soon(search, index, group, replies)
+            pacer = Pacer()
+            for at, (index, replies) in enumerate(indexes):
+                if replies:
+                    reply = await merge_replies(index["request"], list(replies.values()))
+                    merged[at] = list(replies), reply
+                await pacer.pause()
+        return merged
 
     async def _search(self, call: Json) -> bytes:
         request = call["request"]
