@@ -43,6 +43,8 @@ class Message:
 
 _M = TypeVar("_M", bound=Message)
 _BY_TAG: dict[int, type[Message]] = {}
+#: The name, the outermost type and the default of each field, by tag.
+_FIELDS: dict[int, list[tuple[str, Any, object]]] = {}
 
 
 @dataclass_transform(frozen_default=True)
@@ -54,6 +56,10 @@ def message(tag: int) -> Callable[[type[_M]], type[_M]]:
         made.tag = tag
         assert tag not in _BY_TAG, f"tag {tag} belongs to {_BY_TAG[tag]}"
         _BY_TAG[tag] = made
+        _FIELDS[tag] = [
+            (it.name, get_origin(it.type) or it.type, it.default)
+            for it in fields(cast("Any", made))
+        ]
         return made
 
     return register
@@ -61,9 +67,9 @@ def message(tag: int) -> Callable[[type[_M]], type[_M]]:
 
 def encode(value: Message) -> bytes:
     """Encode a message, omitting trailing default fields so that it matches the older form."""
-    known = fields(cast("Any", value))
-    values = [getattr(value, field.name) for field in known]
-    while values and values[-1] == known[len(values) - 1].default:
+    known = _FIELDS[value.tag]
+    values = [getattr(value, name) for name, _, _ in known]
+    while values and values[-1] == known[len(values) - 1][2]:
         values.pop()
     return cbor2.dumps([value.tag, *values])
 
@@ -72,9 +78,7 @@ def decode(frame: bytes) -> Message:
     """Decode a message. Raises `MalformedMessage` for any invalid input."""
     try:
         tag, *values = cbor2.loads(frame)
-        cls = _BY_TAG[tag]
-        known = fields(cast("Any", cls))
-        made = cls(*values[: len(known)])
+        made = _BY_TAG[tag](*values[: len(_FIELDS[tag])])
         _check_types(made)
     except (cbor2.CBORDecodeError, KeyError, TypeError, ValueError, RecursionError) as error:
         raise MalformedMessage(f"{len(frame)} bytes starting {frame[:8].hex()}") from error
@@ -82,13 +86,12 @@ def decode(frame: bytes) -> Message:
 
 
 def _check_types(value: Message) -> None:
-    for field in fields(cast("Any", value)):
-        found = getattr(value, field.name)
-        wanted = get_origin(field.type) or cast("type", field.type)
+    for name, wanted, _ in _FIELDS[value.tag]:
+        found = getattr(value, name)
         if not isinstance(found, wanted) or (isinstance(found, bool) and wanted is not bool):
-            raise TypeError(f"{field.name} is {type(found).__name__}")
+            raise TypeError(f"{name} is {type(found).__name__}")
         if isinstance(found, int) and not 0 <= found <= _NUMBER_MAX:
-            raise ValueError(f"{field.name} is {found}")
+            raise ValueError(f"{name} is {found}")
 
 
 def _check_texts(texts: Sequence[object]) -> None:

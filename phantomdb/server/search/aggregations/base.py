@@ -302,7 +302,10 @@ class OfField(Aggregation):
 
 @dataclass(slots=True)
 class Bucket:
-    """A bucket of several shards. Each part holds the states of all children."""
+    """A bucket of several shards. Each part holds the states of all children.
+
+    If no child has a state, only the first part is kept.
+    """
 
     count: int = 0
     parts: list[Part] = field(default_factory=list)
@@ -316,12 +319,14 @@ async def merge_buckets(parts: Sequence[Part], round_: Round) -> dict[Any, Bucke
     for index, state in parts:
         cutoffs = state.get("cutoffs") or itertools.repeat(state.get("cutoff", 0))
         for at, (key, count, children), cutoff in zip(itertools.count(), state["buckets"], cutoffs):
-            bucket = merged.get(key)
-            if bucket is None:
-                bucket = merged[key] = Bucket()
-            bucket.count += count
-            bucket.cutoffs += cutoff
-            bucket.parts.append((index, children))
+            if key in merged:
+                bucket = merged[key]
+                bucket.count += count
+                bucket.cutoffs += cutoff
+                if children:
+                    bucket.parts.append((index, children))
+            else:
+                merged[key] = Bucket(count, [(index, children)], cutoff)
             if at & 1_023 == 1_023:  # noqa: PLR2004
                 await round_.pacer.pause()
     return merged

@@ -8,21 +8,21 @@ state may also have:
     distinct  both "hashes" and "registers"
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
+from operator import itemgetter
 from typing import Any
 
-from phantomdb.core.pacing import Pacer
+from phantomdb.core.pacing import SLICE, Pacer
 from phantomdb.server.search.aggregations.metrics import add_exactly, merge_deviations
 from phantomdb.server.search.values import Json
 
 
 async def merge_replies(request: Json, replies: Sequence[Json]) -> Json:
     """Return the reply that one shard with all the documents would give. `skip` must be 0."""
-    pacer, hits = Pacer(), list[Any]()
-    for reply in replies:
-        hits += reply["hits"]
-        hits = _sorted(hits, request.get("sort", ()))[: request["size"]]
+    pacer, hits = Pacer(), replies[0]["hits"]
+    for reply in replies[1:]:
+        hits = _sorted(hits + reply["hits"], request.get("sort", ()))[: request["size"]]
         await pacer.pause()
     scores = [it["max_score"] for it in replies if it["max_score"] is not None]
     return {
@@ -34,7 +34,7 @@ async def merge_replies(request: Json, replies: Sequence[Json]) -> Json:
 
 
 def _sorted(hits: list[Any], keys: Sequence[Json]) -> list[Any]:
-    hits.sort(key=lambda it: it[0])
+    hits.sort(key=itemgetter(0))
     for at, key in reversed(list(enumerate(keys))):
         present = [it for it in hits if it[2][at] is not None]
         missing = [it for it in hits if it[2][at] is None]
@@ -55,6 +55,8 @@ async def _merge_all(aggs: Sequence[Json], parts: Sequence[list[Any]], pacer: Pa
 
 
 async def _buckets(agg: Json, states: Sequence[Json], pacer: Pacer) -> Json:
+    if not agg.get("aggs") and not any(it["cutoff"] for it in states):
+        return await _counts(states, pacer)
     found: dict[Any, list[Any]] = {}
     for state in states:
         for at, (key, count, children) in enumerate(state["buckets"]):
@@ -72,6 +74,18 @@ async def _buckets(agg: Json, states: Sequence[Json], pacer: Pacer) -> Json:
     merged = {name: sum(it[name] for it in states) for name in ("other", "cutoff")}
     cutoffs = {"cutoffs": [it[1] for it in found.values()]} if merged["cutoff"] else {}
     return {"buckets": buckets, **merged, **cutoffs}
+
+
+async def _counts(states: Sequence[Json], pacer: Pacer) -> Json:
+    """Merge the usual buckets, which have neither children nor cut-offs."""
+    counts: defaultdict[Any, int] = defaultdict(int)
+    for state in states:
+        for start in range(0, len(state["buckets"]), SLICE):
+            for key, count, _ in state["buckets"][start : start + SLICE]:
+                counts[key] += count
+            await pacer.pause()
+    buckets = [(key, count, ()) for key, count in counts.items()]
+    return {"buckets": buckets, "other": sum(it["other"] for it in states), "cutoff": 0}
 
 
 def _moments(states: Sequence[Any]) -> Any:
