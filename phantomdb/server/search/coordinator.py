@@ -217,14 +217,8 @@ class Coordinator:
         shards = self._check(calls, search, pin)
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
-        hits = await _merge_hits(search, replies, compiled, round_)
-        mappings = {it.name: it.definition.fields for it in indexes}
-        shown = await search.show(hits, mappings, round_.pacer)
-        for hit, members in zip(hits, shown, strict=True):
-            if details := compiled[hit.index_name].details:
-                members.update(
-                    await details.of(hit, round_.pacer, has_plain_total=search.has_plain_total)
-                )
+        hits = await _merge_hits(search, replies, compiled, round_) if search.size else []
+        shown = await _show(search, hits, indexes, compiled, round_.pacer) if hits else []
         body = {
             "took": 0,
             "timed_out": any(it.has_timed_out for it in calls),
@@ -326,7 +320,8 @@ def _compile(
         compiler.inner_hits.clear()
     query = compiler.compile(search.query)
     post_filter = None if search.post_filter is None else compiler.compile(search.post_filter)
-    details = Details(search, compiler, index.checker, query) if index else None
+    has_details = search.highlight or compiler.inner_hits
+    details = Details(search, compiler, index.checker, query) if index and has_details else None
     details = details if details and details.is_wanted else None
     skip = search.skip if round_.shard_count == 1 else 0
     request: Json = {
@@ -377,6 +372,20 @@ async def _merge_hits(
         return hits
     await search.order.sort(hits, round_.pacer)
     return hits[search.skip : end]
+
+
+async def _show(
+    search: Search,
+    hits: Sequence[Hit],
+    indexes: Sequence[Index],
+    compiled: Mapping[str, _Compiled],
+    pacer: Pacer,
+) -> list[Json]:
+    shown = await search.show(hits, {it.name: it.definition.fields for it in indexes}, pacer)
+    for hit, members in zip(hits, shown, strict=True):
+        if details := compiled[hit.index_name].details:
+            members.update(await details.of(hit, pacer, has_plain_total=search.has_plain_total))
+    return shown
 
 
 def _totals(search: Search, replies: Sequence[tuple[str, Json]]) -> Json:

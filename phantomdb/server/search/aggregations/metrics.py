@@ -231,25 +231,34 @@ class Percentiles(Metric):
 
     async def reduce(self, parts: Sequence[Part], round_: Round) -> Json:
         """Merge the states into its reply."""
-        counts: Counter[float] = Counter()
-        ends = []
-        for _, state in self.states(parts):
-            exact = state.get("values", ())
-            counts.update(exact)
-            for value, count in state.get("buckets", ()):
-                counts[value] += count
-            ends += [*exact[:1], *exact[-1:]] if "values" in state else [state["min"], state["max"]]
-            await round_.pacer.pause()
-        found = dict.fromkeys(self._percents) | (self._find(counts, ends) if counts else {})
+        found = dict.fromkeys(self._percents) | await self._merged(self.states(parts), round_)
         if not self._is_keyed:
             listed = [{"key": percent, "value": it} for percent, it in found.items()]
             return {"values": [self.with_dates(it, ["value"]) for it in listed]}
         keyed = {values.java_double(percent): it for percent, it in found.items()}
         return {"values": self.with_dates(keyed, list(keyed))}
 
-    def _find(self, counts: Counter[float], ends: list[float]) -> dict[float, float]:
+    async def _merged(self, parts: Sequence[Part], round_: Round) -> dict[float, float]:
+        """Return the value at each percent, unless there are no values."""
+        if len(parts) == 1 and (ordered := parts[0][1].get("values")):
+            return self._find(ordered, range(1, len(ordered) + 1), [ordered[0], ordered[-1]])
+        counts: Counter[float] = Counter()
+        ends = []
+        for _, state in parts:
+            exact = state.get("values", ())
+            counts.update(exact)
+            for value, count in state.get("buckets", ()):
+                counts[value] = counts.get(value, 0) + count
+            ends += [*exact[:1], *exact[-1:]] if "values" in state else [state["min"], state["max"]]
+            await round_.pacer.pause()
         ordered = sorted(counts)
         ranks = list(itertools.accumulate(map(counts.__getitem__, ordered)))
+        return self._find(ordered, ranks, ends) if counts else {}
+
+    def _find(
+        self, ordered: list[float], ranks: Sequence[int], ends: list[float]
+    ) -> dict[float, float]:
+        """`ranks` counts the values up to each of the ascending ones in `ordered`."""
         last, least, greatest = ranks[-1] - 1, min(ends), max(ends)
 
         def value_at(rank: int) -> float:

@@ -56,6 +56,8 @@ def read_aggregations(given: object) -> tuple[Aggregation, ...]:
 
 
 def _read_siblings(given: object, depth: int, numbers: Iterator[int]) -> tuple[Aggregation, ...]:
+    if given == {}:
+        return ()
     named = values.members(given, "aggs").items()
     read = [_read(name, it, depth, numbers) for name, it in named]
     return tuple(sorted(read, key=lambda it: not it.is_collected))

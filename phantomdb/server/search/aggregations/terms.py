@@ -8,6 +8,7 @@ import heapq
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
 from phantomdb.server.search import values
@@ -74,7 +75,7 @@ class Ordered(OfField):
             some = keys[start : start + _RANKED_AT_ONCE]
             columns = [await self._ranks(it, some, buckets, round_) for it in self.order]
             best += zip(*columns, some, strict=True)
-            if len(best) > 2 * size:
+            if len(best) > max(2 * size, _RANKED_AT_ONCE):
                 best = heapq.nsmallest(size, best)
             await round_.pacer.pause()
         return [it[-1] for it in sorted(best)[:size]]
@@ -137,7 +138,7 @@ class Terms(Ordered):
             return "sterms"
         return "dterms" if self.field.is_real else "lterms"
 
-    @property
+    @cached_property
     def _is_by_count(self) -> bool:
         first, *rest = self.order
         is_plain = rest == [Criterion("_key", is_descending=False)]

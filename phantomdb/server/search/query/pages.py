@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
+from functools import lru_cache
 
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
@@ -84,6 +85,9 @@ class Page:
 
 
 _OF_PAGE = tuple(it.name for it in fields(Page))
+#: The keys and parameters that change the order of hits, or their parts. Many searches have none.
+_OF_HITS = frozenset((*KEYS, *source.PARAMETERS)) - {"from", "size"}
+_plain_page = lru_cache(maxsize=64)(Page)
 
 
 def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -> Page:
@@ -91,6 +95,8 @@ def read_page(body: Json, parameters: Mapping[str, str], size: int, most: int) -
     skip = values.integer(body.get("from", 0), "from")
     size = values.integer(body.get("size", size), "size")
     check_window(skip + size, most)
+    if _OF_HITS.isdisjoint(body) and _OF_HITS.isdisjoint(parameters):
+        return _plain_page(skip, size)
     values.choice(body.get("explain", False), "explain", ["false"])
     shows_id = body.get("stored_fields") not in ("_none_", ["_none_"])
     names_source = "_source" in body or any(it in parameters for it in source.PARAMETERS)

@@ -116,7 +116,8 @@ class Search(Page):
             raise malformed("a request has either [aggs] or [aggregations]")
         if "search_after" in body and (page.skip or "collapse" in body):
             raise illegal("[search_after] cannot be used with [from] or [collapse]")
-        values.choice(body.get("profile", False), "profile", ["false"])
+        if "profile" in body:
+            values.choice(body["profile"], "profile", ["false"])
         knn = values.one_or_many(body.get("knn", []), "knn", _KNN_MAX)
         if "retriever" in body and body.keys() & ("query", "knn", "sort", "search_after"):
             raise illegal(
@@ -125,7 +126,7 @@ class Search(Page):
         flag = partial(values.flag, body)
         after, min_score, pit = body.get("search_after"), body.get("min_score"), body.get("pit")
         boosts = values.array(body.get("indices_boost", []), "indices_boost", _INDEX_BOOSTS_MAX)
-        has_plain_total = flag("rest_total_hits_as_int")
+        has_plain_total, stale = flag("rest_total_hits_as_int"), parameters.get("max_staleness")
         return cls(
             **page.options,
             query=body.get("query", {"match_none" if knn else "match_all": {}}),
@@ -143,7 +144,7 @@ class Search(Page):
             has_plain_total=has_plain_total,
             timeout_s=_timeout_s(body.get("timeout", "-1")),
             allows_partial=flag("allow_partial_search_results", default=True),
-            staleness_ms=int(values.duration_ms(body.get("max_staleness", "0s"), "max_staleness")),
+            staleness_ms=0 if stale is None else int(values.duration_ms(stale, "max_staleness")),
             pit=None if pit is None else values.members(pit, "pit", ("id", "keep_alive")),
         )
 

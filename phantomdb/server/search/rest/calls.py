@@ -3,6 +3,7 @@
 import math
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from urllib.parse import parse_qsl, unquote
 
 import trio
@@ -26,6 +27,8 @@ from phantomdb.server.search.values import Json
 #: The largest body that is parsed as one JSON value, which cannot be done in slices.
 JSON_BYTES_MAX = 4 << 20
 PATTERNS_MAX = 256
+#: Clients repeat a few paths and query strings, so this many of each are kept parsed.
+_PARSED_MAX = 64
 #: Parameters of every route, and of the routes that take patterns of indexes.
 COMMON = ("pretty", "human", "error_trace", "filter_path")
 OF_PATTERNS = ("ignore_unavailable", "allow_no_indices", "expand_wildcards")
@@ -146,6 +149,8 @@ class Router:
 
     def __init__(self) -> None:
         self._routes: dict[tuple[str, ...], dict[str, Route]] = {}
+        #: Returns a request's route, and its segments `{index}` and `*`. Raises a 400 or a 405.
+        self.find = lru_cache(_PARSED_MAX)(self._find)
 
     def add(self, methods: str, paths: str, handler: Handler, *parameters: str) -> None:
         """Add a handler for several methods and paths, each separated by spaces."""
@@ -154,8 +159,7 @@ class Router:
             by_method = self._routes.setdefault(tuple(filter(None, path.split("/"))), {})
             by_method |= dict.fromkeys(methods.split(), route)
 
-    def find(self, method: str, path: str) -> tuple[Route, str, str]:
-        """Return a request's route, and its segments `{index}` and `*`. Raises a 400 or a 405."""
+    def _find(self, method: str, path: str) -> tuple[Route, str, str]:
         try:
             parts = [unquote(it, errors="strict") for it in path.split("/") if it]
         except UnicodeDecodeError:
@@ -175,12 +179,15 @@ class Router:
         return route, parts[0] if has_index else "", name
 
 
+@lru_cache(_PARSED_MAX)
+def _parse_query(query: str) -> Sequence[tuple[str, str]]:
+    return parse_qsl(query, keep_blank_values=True, errors="strict")
+
+
 def read_parameters(query: str, route: Route) -> dict[str, str]:
     """Parse a query string; raises a 400 for a parameter that the route does not read."""
     try:
-        parameters = (
-            dict(parse_qsl(query, keep_blank_values=True, errors="strict")) if query else {}
-        )
+        parameters = dict(_parse_query(query)) if query else {}
     except UnicodeDecodeError:
         raise illegal("the query string is not UTF-8") from None
     for name in parameters.keys() - route.parameters:

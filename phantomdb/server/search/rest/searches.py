@@ -141,8 +141,8 @@ async def run_call(
     call: Call, search: Search, pin: Pin | None = None
 ) -> tuple[Result, list[Index]]:
     """Search the indexes of a call. Patterns skip those that its role cannot read."""
-    given = call.parameters.get("search_type", "query_then_fetch")
-    values.choice(given, "search_type", ["query_then_fetch"])
+    if "search_type" in call.parameters:
+        values.choice(call.parameters["search_type"], "search_type", ["query_then_fetch"])
 
     async def find() -> list[Index]:
         indexes = await call.indexes(is_fresh=False)
