@@ -14,7 +14,7 @@ from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.opensearch import opensearch
 from kit.search import MAPPINGS, corpus, send
-from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
+from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer, settle
 from kit.targets import known_miss, verdict
 
 pytestmark = pytest.mark.timeout(1_800)
@@ -52,16 +52,6 @@ def servers(tmp_path_factory, bodies):
             fill(server, "products", bodies)
         settle((cluster.nodes[0], peer))
         yield cluster.nodes[0], peer
-
-
-def settle(servers):
-    """Wait up to a minute for the merges and compilations that follow a load."""
-    pids = [server.pid for server in servers]
-    for _ in range(60):
-        before_s = used_s(pids)
-        time.sleep(1)
-        if used_s(pids) - before_s < 0.1:
-            return
 
 
 def warm_up(server, body, clients):
