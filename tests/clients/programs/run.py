@@ -48,6 +48,7 @@ SCRIPTS = {
     "procrastinate": "procrastinate_jobs.py",
     "dbos": "dbos_workflows.py",
     "superset": "superset_migrations.py",
+    "prefect": "prefect_flows.py",
 }
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
