@@ -86,10 +86,13 @@ impl Kernel {
         arguments: &[Datum],
         cx: &EvalContext,
     ) -> Result<Datum> {
-        if strict && arguments.iter().any(Datum::is_null) {
-            return Ok(Datum::Null);
+        let mut bytes = 0;
+        for argument in arguments {
+            if strict && argument.is_null() {
+                return Ok(Datum::Null);
+            }
+            bytes += argument.heap_bytes();
         }
-        let bytes: usize = arguments.iter().map(Datum::heap_bytes).sum();
         cx.meter.spend(CALL_STEPS + bytes)?;
         match self.scalar {
             Scalar::Plain(scalar) => scalar(arguments, cx),

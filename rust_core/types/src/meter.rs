@@ -131,11 +131,13 @@ impl Meter {
     }
 
     /// The bytes in use.
+    #[inline]
     pub fn held(&self) -> usize {
         self.held.get()
     }
 
     /// Sets the bytes in use, after values were dropped.
+    #[inline]
     pub fn settle(&self, held: usize) {
         self.held.set(held);
     }
@@ -168,6 +170,7 @@ impl Meter {
     }
 
     /// Whether steps or bytes were refused.
+    #[inline]
     pub fn ran_out(&self) -> bool {
         self.ran_out.get()
     }
@@ -177,6 +180,7 @@ impl Meter {
         Pace { meter: self, due: 0 }
     }
 
+    #[inline]
     fn is_cancelled(&self) -> bool {
         self.cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }

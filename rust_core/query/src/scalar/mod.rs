@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 
 use phantom_base::{Error, Result};
 use phantom_types::catalog::{self, Procedure};
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use crate::bound::{Expr, ExprKind, Pure, Test};
 pub use pure::{call_pure, catches};
@@ -120,14 +120,7 @@ impl Scope<'_> {
             ExprKind::GroupKey(_) | ExprKind::AggregateRef(_) => {
                 Err(Error::internal("a group is read where there is a row"))
             }
-            ExprKind::Call(oid, arguments) => {
-                let held = self.eval.meter.held();
-                let values: Result<Vec<Datum>> =
-                    arguments.iter().map(|argument| self.value(argument, row)).collect();
-                let value = procedure(*oid)?.call_as(expr.ty, &values?, self.eval)?;
-                self.eval.meter.keep(held, value.heap_bytes())?;
-                Ok(value)
-            }
+            ExprKind::Call(oid, arguments) => self.function((*oid, expr.ty), arguments, row),
             ExprKind::Pure(pure, arguments) => self.pure(pure, arguments, row),
             ExprKind::CastByText(value) => self.cast_by_text(value, expr, row),
             ExprKind::Relabel(value) | ExprKind::Collate(_, value) => self.value(value, row),
@@ -172,6 +165,29 @@ impl Scope<'_> {
                 .and_then(Cell::take)
                 .ok_or_else(|| Error::internal("the value of a step is read where it is not")),
         }
+    }
+
+    /// Calls a built-in function. One or two arguments need no allocation.
+    fn function<C: Columns + ?Sized>(
+        &self,
+        (oid, ty): (u32, TypeId),
+        arguments: &[Expr],
+        row: &C,
+    ) -> Result<Datum> {
+        let (held, procedure) = (self.eval.meter.held(), procedure(oid)?);
+        let value = match arguments {
+            [only] => procedure.call_as(ty, &[self.value(only, row)?], self.eval),
+            [left, right] => {
+                procedure.call_as(ty, &[self.value(left, row)?, self.value(right, row)?], self.eval)
+            }
+            _ => {
+                let values: Result<Vec<Datum>> =
+                    arguments.iter().map(|argument| self.value(argument, row)).collect();
+                procedure.call_as(ty, &values?, self.eval)
+            }
+        }?;
+        self.eval.meter.keep(held, value.heap_bytes())?;
+        Ok(value)
     }
 
     #[inline(never)]

@@ -91,6 +91,7 @@ impl Procedure {
     }
 
     /// Like `call`, with a polymorphic result type resolved to `returns`.
+    #[inline]
     pub fn call_as(&self, returns: TypeId, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
         self.kernel.call((self.strict, returns), arguments, cx)
     }
@@ -174,8 +175,18 @@ pub struct CastRow {
 }
 
 /// The procedure with this OID.
+#[inline]
 pub fn procedure(oid: u32) -> Option<&'static Procedure> {
-    PROCEDURES.binary_search_by_key(&oid, |procedure| procedure.oid).ok().map(|at| &PROCEDURES[at])
+    // Evaluation for one row looks up every call, so a search would cost more than most kernels.
+    static POSITIONS: [u16; crate::type_id::FIRST_USER_OID as usize] = {
+        let (mut positions, mut at) = ([u16::MAX; _], 0);
+        while at < PROCEDURES.len() {
+            positions[PROCEDURES[at].oid as usize] = at as u16;
+            at += 1;
+        }
+        positions
+    };
+    PROCEDURES.get(usize::from(*POSITIONS.get(oid as usize)?))
 }
 
 /// The first OID of procedures that PostgreSQL lacks. PostgreSQL reserves this range for

@@ -225,11 +225,13 @@ impl Datum {
     }
 
     /// Whether this is NULL.
+    #[inline]
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
     /// The bytes held on the heap by text, bytea, arrays, JSON, vectors and long numerics.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
         match self {
             Self::Text(text) | Self::Padded(text) | Self::Json(text) => text.len(),
@@ -279,6 +281,7 @@ impl Datum {
     }
 
     /// The boolean, if this is one; NULL gives `None`.
+    #[inline]
     pub fn as_bool(&self) -> Option<bool> {
         if let Self::Bool(value) = self { Some(*value) } else { None }
     }
