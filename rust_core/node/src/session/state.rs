@@ -177,6 +177,8 @@ pub enum Procedure {
     SchemaChange(Box<Change>),
     /// The write of an idempotency key, and the statement that begins after it.
     IdempotencyKey(Box<Again>),
+    /// The flush of a write buffer: the statement that begins after it, and the rows that stay buffered.
+    Flush(Box<Again>, Arc<phantom_mvcc::Overlay>),
     /// A LOCK TABLE, and the locks that it still needs.
     LockTables(PendingLocks),
 }

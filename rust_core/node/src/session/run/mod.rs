@@ -24,6 +24,7 @@ use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LISTS};
 use phantom_replication::require_features;
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_sql::system::is_live;
 use phantom_txn::gateway::{Delivery, Input, Start};
@@ -54,6 +55,11 @@ impl Sessions {
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
         }
+        if let Some(group) =
+            session.transaction.as_mut().and_then(|it| it.next_flush(services, &begun))
+        {
+            return self.flush(services, id, group, begun);
+        }
         let Again { statement, parameters, is_part, rebound, values } = begun;
         session.timing.begin(services.now, &statement.text);
         session.timing.wait(services.now, None);
@@ -72,14 +78,16 @@ impl Sessions {
         }
         let running = Running::new(Some(runs.clone()), parameters.clone(), is_part);
         self.run_next(services, id, Running { rebound, ..running });
-        if let Some(error) = failed {
-            return self.fail_running(services, id, error);
-        }
-        if let Err(error) = self.check_needs(id, &statement.needs) {
+        let allowed = match failed {
+            Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
+            Some(error) => return self.fail_running(services, id, error),
+            None => self.check_needs(id, &statement.needs),
+        };
+        if let Err(error) = allowed {
             if rebound > 0 {
                 return self.fail_running(services, id, error);
             }
-            // A privilege granted through another node may not be applied here yet.
+            // A role or privilege granted through another node may not be applied here yet.
             let session = self.live.get_mut(&id).expect("it has just asked");
             session.again = Some(Again { statement, parameters, is_part, rebound: 1, values });
             session.timing.wait(services.now, Some(Wait::Text));

@@ -34,6 +34,9 @@ impl Sessions {
             FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::IdempotencyKey(_)) => {
                 return self.key_taken(services, id, *kept);
             }
+            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::Flush(..)) => {
+                return self.flushed(services, id, *kept);
+            }
             FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
                 let answers = Spanned { count: kept.count, kept: vec![(running.group, *kept)] };
                 return self.on_table_lock(services, id, answers);

@@ -6,11 +6,12 @@
 //!
 //! ```text
 //! writes  buffered writes by group, and savepoints     commit  COMMIT
-//! exports snapshots that other sessions import
+//! exports snapshots that other sessions import         flush   a full buffer becomes intents
 //! ```
 
 mod commit;
 mod exports;
+mod flush;
 mod writes;
 
 use phantom_base::sync::Arc;
@@ -143,6 +144,9 @@ impl Sessions {
         let transaction = transaction.as_mut().expect("a statement is a part of it");
         let tables = running.query().map_or(&[][..], |planned| &planned.tables);
         let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
+        if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
+            transaction.note_intents(count);
+        }
         let kept: Result<(), Error> = kept
             .into_iter()
             .try_for_each(|(group, kept)| transaction.keep(group, tables, kept).map(drop));

@@ -35,6 +35,8 @@ pub struct Transaction {
     pub(in crate::session) changes_catalog: bool,
     /// The transaction's view of the catalog, cached for this applied version and revision of its writes.
     pub(super) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
+    /// The groups whose buffers are to become intents before the next write.
+    pub(super) to_flush: Vec<GroupId>,
     /// The savepoints, innermost last.
     savepoints: Vec<Savepoint>,
     /// Memory for the buffered writes and the savepoints' undo data.
@@ -86,6 +88,7 @@ impl Transaction {
             locks: OwnLocks::default(),
             changes_catalog: false,
             catalog: None,
+            to_flush: Vec::new(),
             savepoints: Vec::new(),
             memory,
         }
@@ -170,6 +173,10 @@ impl Transaction {
             }
         }
         Ok(kept.count)
+    }
+
+    pub(super) fn has_savepoints(&self) -> bool {
+        !self.savepoints.is_empty()
     }
 
     /// Sets a savepoint. `flow` is the first flow that follows it.

@@ -9,6 +9,7 @@ use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_types::SequenceValues;
 
 use super::Grant;
+use crate::leader::transactions::locks::mode_of_write;
 
 /// Whole keys from the first, included, to the second, excluded.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
@@ -293,6 +294,20 @@ pub struct LockWait {
 }
 
 impl Apply {
+    /// Turns a transaction's buffered rows into intents, under the locks that its commit would take.
+    pub fn of_buffered(tables: Vec<BoundTable>, rows: Vec<(Vec<u8>, Own)>) -> Self {
+        let with_mode = |(key, own): (Vec<u8>, Own)| {
+            let mode = mode_of_write(own.seen > Timestamp::MIN, own.row.is_some());
+            (key, own, mode)
+        };
+        Self {
+            tables,
+            writes: rows.into_iter().map(with_mode).collect(),
+            then: Then::WriteIntents,
+            ..Self::default()
+        }
+    }
+
     /// The keys that it locks and compares, with their modes: writes first.
     pub fn compared(&self) -> impl Iterator<Item = (&Vec<u8>, Mode)> {
         let writes = self.writes.iter().filter(|(_, own, _)| own.seen != COVERED);

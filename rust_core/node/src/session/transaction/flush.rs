@@ -1,0 +1,116 @@
+//! Empties a full write buffer into intents, so that small statements are buffered again.
+//!
+//! Otherwise each further statement would wait for a log entry of its own, and lengthen the list of intents that
+//! every request carries. The leader checks the rows as a commit would. The buffer changes only once it has answered.
+
+use phantom_base::GroupId;
+use phantom_base::sync::Arc;
+use phantom_mvcc::key::RelationId;
+use phantom_replication::features::SHARDS;
+use phantom_txn::gateway::{Input, Part, Start};
+use phantom_txn::leader::work::{Apply, Kept, ShardWork, Verdict, Work};
+use phantom_types::FIRST_USER_OID;
+
+use super::Transaction;
+use crate::session::slow::Wait;
+use crate::session::state::{Again, Procedure, Running, Stage};
+use crate::session::{SessionId, Sessions, TxnServices};
+
+/// A statement of more rows is worth a log entry of its own.
+const SMALL_ROWS_MAX: u64 = 64;
+/// A smaller buffer is not the reason why a statement has written intents.
+const FULL_BYTES_MIN: usize = 1 << 20;
+
+/// Whether a key belongs to a table or an index. Other rows, such as idempotency keys, stay in the buffer.
+fn is_of_table(key: &[u8]) -> bool {
+    RelationId::parse(key).is_some_and(|(relation, _)| relation.number >= FIRST_USER_OID)
+}
+
+impl Transaction {
+    /// Takes note that a statement of `rows` rows has written intents.
+    pub(super) fn note_intents(&mut self, rows: u64) {
+        if rows <= SMALL_ROWS_MAX && self.state.size_bytes() >= FULL_BYTES_MIN {
+            let groups = self.state.groups.iter().filter(|(_, it)| !it.overlay.is_empty());
+            self.to_flush = groups.map(|(group, _)| *group).collect();
+        }
+    }
+
+    /// Takes a group whose buffer must be flushed before a statement.
+    pub(in crate::session) fn next_flush(
+        &mut self,
+        services: &TxnServices<'_>,
+        begun: &Again,
+    ) -> Option<GroupId> {
+        // A savepoint undoes all later intents, and a schema change may have replaced the rows' tables.
+        let is_safe = !self.has_savepoints() && !self.changes_catalog;
+        self.to_flush.pop_if(|_| {
+            is_safe
+                && begun.is_part
+                && begun.statement.is_write()
+                && services.leaders.common_features() & SHARDS != 0
+        })
+    }
+}
+
+impl Sessions {
+    /// Sends the buffered rows of a group to its leader, and holds a statement back until they are intents.
+    pub(in crate::session) fn flush(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        group: GroupId,
+        begun: Again,
+    ) {
+        let transaction = self.transaction(services, id);
+        let part = transaction.state.part(group);
+        let tables =
+            transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1).collect();
+        let rows = part.overlay.iter().filter(|(key, _)| is_of_table(key));
+        let rows: Vec<_> = rows.map(|(key, own)| (key.clone(), own.clone())).collect();
+        let mut rest = (*part.overlay).clone();
+        for (key, _) in &rows {
+            rest.put_back(key.clone(), None);
+        }
+        let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        session.timing.begin(services.now, &begun.statement.text);
+        session.timing.wait(services.now, Some(Wait::Leader));
+        let procedure = Procedure::Flush(Box::new(begun), Arc::clone(&overlay));
+        let running = Running::new(None, Arc::from([]), true);
+        self.run_next(
+            services,
+            id,
+            Running { procedure, group, stage: Stage::Submitted, ..running },
+        );
+        let session = self.live.get(&id).expect("it has just asked");
+        let request = session.request(id, group, Work::Shard(ShardWork::Apply(apply, true)));
+        services.send(Input::Start(Start { part: Some(Part { overlay, ..part }), ..request }));
+    }
+
+    /// Starts the statement that has waited for a flush.
+    pub(in crate::session) fn flushed(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        kept: Kept,
+    ) {
+        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = running.expect("the caller looked it up");
+        running.stage = Stage::Local;
+        let Procedure::Flush(begun, rest) = running.procedure.take() else {
+            unreachable!("the caller has checked it")
+        };
+        let (group, has_changed) = (running.group, Verdict::of(kept.count) != Verdict::Applied);
+        if let Some(error) =
+            running.cancelled.take().or_else(|| has_changed.then(phantom_exec::concurrent_update))
+        {
+            return self.fail_running(services, id, error);
+        }
+        let transaction = self.transaction(services, id);
+        transaction.state.groups.entry(group).or_default().overlay = rest;
+        match transaction.keep(group, &[], kept) {
+            Ok(_) => self.begin(services, id, *begun),
+            Err(error) => self.fail_running(services, id, error),
+        }
+    }
+}
