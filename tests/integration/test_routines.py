@@ -15,6 +15,7 @@ import redis
 from kit import resp
 from kit.cluster import WAIT_S, session
 from kit.databases import fresh_database
+from kit.gauges import metric
 from kit.marks import slow_except
 from psycopg import errors
 
@@ -145,7 +146,7 @@ def test_indexes_and_shards_follow_columns_that_only_a_trigger_assigns(site, ste
 
 @quickly
 def test_copy_fires_row_triggers_for_each_row_and_statement_triggers_once(site):
-    db, count = site.connect(), 200 if site.kind == "one node" else 600
+    db, count = site.connect(), 200 if site.kind == "one node" else 3_000
     db.execute(
         "CREATE TABLE t (id int PRIMARY KEY, v text); CREATE TABLE log (what text, n bigint);"
         + trigger("a", "BEFORE INSERT ON t", "NEW.v := upper(NEW.v); RETURN NEW;")
@@ -172,6 +173,56 @@ def test_copy_fires_row_triggers_for_each_row_and_statement_triggers_once(site):
         assert cursor.rowcount == count
     expected = [("after", count), ("before", 0), *(("row", n + 1) for n in range(count))]
     assert rows(db, "TABLE log") == expected
+
+
+@pytest.mark.parametrize(
+    "level", slow_except(["READ COMMITTED", "SERIALIZABLE"], ["READ COMMITTED"])
+)
+@pytest.mark.parametrize("site", slow_except(SITES[1:], ["one node"]), indirect=True)
+def test_small_writes_of_a_large_transaction_share_their_log_entries(site, level, request):
+    given = request.getfixturevalue
+    node = given("node") if site.kind == "one node" else given("shared_cluster").nodes[0]
+    db, other = site.connect(), site.connect()
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE, v text)")
+    db.execute("INSERT INTO t VALUES (0, 0), (-1, -1)")
+    site.distribute(db, t="id")
+    fill = """DO $$ BEGIN FOR i IN {} LOOP
+        INSERT INTO t SELECT i, max(n) + 1, repeat('x', 40000) FROM t WHERE id > i - 3;
+    END LOOP; END $$"""
+    summary, before = "SELECT count(*), min(n), max(n) FROM t", [(2, -1, 0)]
+    for end, expected in (("ROLLBACK", before), ("COMMIT", [(151, -5, 150)])):
+        db.execute(f"BEGIN ISOLATION LEVEL {level}; DELETE FROM t WHERE id = -1")
+        db.execute(fill.format("1..150"))
+        assert 0 < metric(node, "phantomdb_open_intents") <= 20
+        db.execute(f"SAVEPOINT s; {fill.format('151..190')}; ROLLBACK TO s; RELEASE s")
+        db.execute("UPDATE t SET n = -5 WHERE n = 1")
+        assert rows(other, summary) == before
+        db.execute(end)
+        assert rows(other, summary) == expected
+
+
+@everywhere
+def test_a_loop_fills_and_reads_large_arrays(site):
+    """Copying an array for each element would take hours."""
+    site.connect().execute(
+        """DO $$ DECLARE a numeric[] := '{1}'; b text[]; BEGIN
+            FOR i IN 2..300000 LOOP a[i] := a[cardinality(a)] + 1; b := b || i::text; END LOOP;
+            ASSERT a[300000] = 300000 AND b[299999] = '300000';
+        END $$"""
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("become", ["SET ROLE {}", "SELECT set_config('role', '{}', false)"])
+@pytest.mark.parametrize("site", ["three nodes"], indirect=True)
+def test_a_role_can_be_set_as_soon_as_another_node_has_created_it(site, become):
+    sessions = [site.connect() for _ in range(3)]
+    for number in range(30):
+        admin, db, name = sessions[number % 3], sessions[number % 3 - 1], f"newcomer_{number}"
+        admin.execute(f"CREATE ROLE {name}")
+        db.execute(become.format(name))
+        assert rows(db, "SELECT current_user") == [(name,)]
+        db.execute(f"RESET ROLE; DROP ROLE {name}")
 
 
 @everywhere

@@ -79,3 +79,25 @@ SELECT * FROM calls
 SET client_min_messages = warning
 
 DROP SCHEMA calls_per_row CASCADE
+
+# Calls in the condition of an outer join.
+
+CREATE TABLE rungs (id int PRIMARY KEY, up int)
+
+INSERT INTO rungs VALUES (1, 2), (2, 3), (3, NULL), (4, 9)
+
+CREATE FUNCTION rung_above(n int) RETURNS int LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (SELECT up FROM rungs WHERE id = n); END $$
+
+SELECT * FROM rungs a LEFT JOIN rungs b ON b.id = rung_above(a.id) ORDER BY a.id
+
+SELECT a.id FROM rungs a LEFT JOIN rungs b ON rung_above(b.id) > a.id + 1 WHERE a.id > 0
+
+SELECT b.id FROM rungs a RIGHT JOIN rungs b ON rung_above(a.id) = b.id WHERE a.id IS NULL
+
+SELECT a.id, count(c.id) FROM rungs a LEFT JOIN rungs b ON b.id = rung_above(a.id) LEFT JOIN rungs c ON c.id >= b.up GROUP BY 1
+
+SELECT * FROM rungs a LEFT JOIN (rungs b JOIN rungs c ON c.id = rung_above(b.id)) ON b.id = a.up JOIN rungs d ON d.id = a.id
+
+DROP TABLE rungs
+
+DROP FUNCTION rung_above

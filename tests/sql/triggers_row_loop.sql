@@ -76,3 +76,44 @@ SELECT * FROM invoices ORDER BY id
 SET client_min_messages = warning
 
 DROP SCHEMA triggers_row_loop CASCADE
+
+# A table without a primary key, with equal rows.
+
+CREATE TABLE keyless (k int NOT NULL, n int, doc json)
+
+CREATE TABLE keyless_log (k int NOT NULL, op text)
+
+CREATE FUNCTION keyless_noted() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+  INSERT INTO keyless_log VALUES (OLD.k, TG_OP);
+  IF OLD.k = 3 THEN RETURN NULL; ELSIF TG_OP = 'DELETE' THEN RETURN OLD; END IF;
+  NEW.n := (SELECT count(*) FROM keyless_log WHERE k = OLD.k);
+  RETURN NEW;
+END $$
+
+CREATE TRIGGER noted BEFORE UPDATE OR DELETE ON keyless FOR EACH ROW EXECUTE FUNCTION keyless_noted()
+
+CREATE INDEX ON keyless (n)
+
+INSERT INTO keyless VALUES (1, NULL, '{}'), (1, NULL, '{}'), (2, 0, NULL), (3, 0, NULL)
+
+UPDATE keyless SET doc = '[]' RETURNING *
+
+UPDATE keyless SET k = k + 10 FROM (VALUES (2), (2)) v (wanted) WHERE k = wanted RETURNING k, n, wanted
+
+BEGIN
+
+INSERT INTO keyless VALUES (4, 4)
+
+DELETE FROM keyless RETURNING k
+
+ROLLBACK
+
+DELETE FROM keyless WHERE n = 2 AND k IN (SELECT k FROM keyless_log) RETURNING k
+
+SELECT * FROM keyless
+
+SELECT * FROM keyless_log
+
+DROP TABLE keyless, keyless_log
+
+DROP FUNCTION keyless_noted

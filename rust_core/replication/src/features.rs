@@ -43,6 +43,7 @@
 /// 1125899906842624 inverted indexes, and the functions and settings of `pg_trgm`
 /// 2251799813685248 full-text search
 /// 4503599627370496 network addresses and bit strings
+/// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
 /// ```
 pub const FEATURES: u64 = 1
     | TEXT_SEARCH
@@ -50,6 +51,7 @@ pub const FEATURES: u64 = 1
     | INVERTED
     | NUMBERED_PARTS
     | ROUTINES
+    | ROW_KEYS
     | USER_TYPES
     | DECISIONS
     | TABLE_QUEUES
@@ -91,6 +93,8 @@ pub const ADDRESSES_AND_BITS: u64 = 1 << 52;
 pub const NUMBERED_PARTS: u64 = 1 << 47;
 /// Feature bit: functions, procedures and triggers.
 pub const ROUTINES: u64 = 1 << 48;
+/// Feature bit: the keys of rows as values, and domains in the signatures of routines.
+pub const ROW_KEYS: u64 = 1 << 58;
 /// Feature bit: composite types, row values and domains.
 pub const USER_TYPES: u64 = 1 << 49;
 /// Feature bit: commits across groups are announced to their participants, which release their locks at once.

@@ -12,6 +12,7 @@ use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 use crate::code::Code;
 use crate::host::{Action, Host};
 use crate::rows::Rows;
+use crate::shortcut::Shortcut;
 
 /// The limit on the entries of each map of the cache. A full one is emptied.
 const ENTRIES_MAX: usize = 2_048;
@@ -33,6 +34,7 @@ pub(crate) struct Plan {
     /// The shapes that it assumes for the variables that have no declared type.
     pub assumed: Vec<(usize, Shape)>,
     pub is_inline: bool,
+    pub shortcut: Option<Shortcut>,
 }
 
 /// The routines, plans and casts that a session has bound. It is emptied when the catalog changes.
@@ -189,7 +191,10 @@ impl<'a> Context<'a> {
     /// Counts an operation, and ends the turn after the last one.
     #[inline]
     pub fn tick(&mut self) -> Step {
-        self.operations = self.operations.checked_sub(1).ok_or(Stop::Ask(Action::Yield))?;
+        if self.operations == 0 {
+            return Err(Stop::Ask(Action::Yield));
+        }
+        self.operations -= 1;
         Ok(())
     }
 
@@ -233,6 +238,15 @@ impl<'a> Context<'a> {
         found.map(Some)
     }
 
+    /// Evaluates a part of an inline statement; `None` if that fails or is too much work.
+    pub fn try_value(&mut self, expr: &Expr, parameters: &[Datum]) -> Option<Datum> {
+        let value = Scope::new(parameters, &self.eval).value(expr, &NoColumns).ok();
+        let bytes = value.as_ref().map_or(0, Datum::heap_bytes);
+        self.operations = self.operations.saturating_sub(1 + bytes / BYTES_AN_OPERATION);
+        self.eval.meter.settle(0);
+        value
+    }
+
     /// Converts a value as an assignment in PL/pgSQL does.
     #[inline]
     pub fn convert(
@@ -247,6 +261,11 @@ impl<'a> Context<'a> {
         let Some(cast) = self.cache.casts.get(&(from, ty, typmod)) else {
             return Err(Stop::Ask(Action::Bind(Arc::new(Binding::Cast(from, (ty, typmod))))));
         };
+        self.cast(value, &Arc::clone(cast))
+    }
+
+    /// Evaluates an expression of one parameter.
+    pub fn cast(&mut self, value: Datum, cast: &Expr) -> Step<Datum> {
         // A cast takes time in proportion to its value, which is in memory already.
         let brief = std::mem::take(&mut self.eval.meter);
         let converted = Scope::new(&[value], &self.eval).value(cast, &NoColumns);

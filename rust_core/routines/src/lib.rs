@@ -9,6 +9,7 @@
 //! host       the session, as the machine sees it              triggers   the AFTER and statement triggers to fire
 //! context    bound code, and the budget of a turn             routine    the frame of a routine
 //! rows       rows that a frame holds                          code       a loaded routine
+//! shortcut   faster forms of the expressions of loops
 //! ```
 
 mod code;
@@ -17,6 +18,7 @@ mod host;
 mod machine;
 mod routine;
 mod rows;
+mod shortcut;
 mod statement;
 mod triggers;
 

@@ -54,6 +54,8 @@ pub type VectorFn = fn(&[Argument<'_>], Selection<'_>, &EvalContext) -> Result<C
 pub struct Kernel {
     scalar: Scalar,
     vector: Option<VectorFn>,
+    /// Whether its time grows with the size of its arguments.
+    is_linear: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -65,17 +67,23 @@ enum Scalar {
 impl Kernel {
     /// A kernel that is evaluated row by row.
     pub const fn scalar(scalar: ScalarFn) -> Self {
-        Self { scalar: Scalar::Plain(scalar), vector: None }
+        Self { scalar: Scalar::Plain(scalar), vector: None, is_linear: true }
     }
 
     /// A row-by-row kernel that receives its result type.
     pub const fn typed(scalar: TypedFn) -> Self {
-        Self { scalar: Scalar::Typed(scalar), vector: None }
+        Self { scalar: Scalar::Typed(scalar), vector: None, is_linear: true }
     }
 
     /// A kernel with a faster form for batches.
     pub const fn vector(scalar: ScalarFn, vector: VectorFn) -> Self {
-        Self { scalar: Scalar::Plain(scalar), vector: Some(vector) }
+        Self { scalar: Scalar::Plain(scalar), vector: Some(vector), is_linear: true }
+    }
+
+    /// Marks a kernel whose time does not depend on the size of its arguments.
+    #[must_use]
+    pub const fn in_constant_time(self) -> Self {
+        Self { is_linear: false, ..self }
     }
 
     /// Evaluates one row. A strict kernel is skipped if an argument is NULL. Charges steps to the
@@ -93,7 +101,7 @@ impl Kernel {
             }
             bytes += argument.heap_bytes();
         }
-        cx.meter.spend(CALL_STEPS + bytes)?;
+        cx.meter.spend(CALL_STEPS + if self.is_linear { bytes } else { 0 })?;
         match self.scalar {
             Scalar::Plain(scalar) => scalar(arguments, cx),
             Scalar::Typed(scalar) => scalar(returns, arguments, cx),

@@ -1,11 +1,12 @@
 //! Plans the scan of one table.
 
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Expr, ExprKind, SubqueryKind};
+use phantom_query::bound::{Expr, ExprKind, ROW_KEY, SubqueryKind};
+use phantom_types::Datum;
 
 use super::KeyFeed;
 use crate::estimate::{Estimate, Estimator};
-use crate::path::{Access, Finder, Nearest, Wanted};
+use crate::path::{Access, Finder, Nearest, Ranges, Wanted};
 
 /// Rows of a table under conditions on it alone.
 #[derive(Debug)]
@@ -29,11 +30,27 @@ impl<'q> ScanPlan<'q> {
     /// Chooses the paths. `above` are the conditions with subqueries that a filter checks.
     pub fn new(
         relation: u16,
-        (conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
+        (mut conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
         wanted: Option<Wanted<'q>>,
         with: &Estimator<'_>,
     ) -> Self {
         let table = with.tables.get(usize::from(relation)).expect("the relations were checked");
+        if let Some((at, key)) =
+            conditions.iter().enumerate().find_map(|(at, it)| Some((at, row_key(it, with)?)))
+        {
+            // A scan's conditions read only columns, and the path alone decides this one.
+            conditions.remove(at);
+            let (access, late) = (Access::only(Ranges::of_keys(table, vec![key])), Vec::new());
+            return Self {
+                relation,
+                conditions,
+                late,
+                wanted,
+                access,
+                nearest: None,
+                feeds: Vec::new(),
+            };
+        }
         let settings = with.compiler.eval.format.hnsw;
         let nearest = wanted.as_ref().and_then(|it| Nearest::of((table, relation), it, settings));
         let mut late: Vec<&Expr> = above.iter().copied().filter(|it| is_late(it)).collect();
@@ -60,6 +77,16 @@ impl<'q> ScanPlan<'q> {
     pub fn wanting(&self, wanted: Wanted<'q>, with: &Estimator<'_>) -> Self {
         Self::new(self.relation, (self.conditions.clone(), &self.late), Some(wanted), with)
     }
+}
+
+/// The key that a condition on `ROW_KEY` names.
+fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
+    let ExprKind::Call(_, sides) = &condition.kind else { return None };
+    let [Expr { kind: ExprKind::Column { attnum: ROW_KEY, .. }, .. }, value] = sides.as_slice()
+    else {
+        return None;
+    };
+    if let Datum::Bytes(key) = with.compiler.constant(value)? { Some(key.to_vec()) } else { None }
 }
 
 /// Whether all subqueries of a condition have one value for the whole scan.

@@ -1,7 +1,7 @@
 //! The mapping from a batch's columns to the query's values.
 
 use phantom_base::{Error, Map, Result, Set};
-use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::bound::{Expr, ExprKind, ROW_KEY};
 use phantom_types::TypeId;
 
 /// The value that a column of a batch holds.
@@ -27,6 +27,7 @@ impl Source {
     /// The source that an expression reads directly.
     pub fn of(expr: &Expr) -> Option<Self> {
         match &expr.kind {
+            ExprKind::Column { relation, attnum: ROW_KEY } => Some(Self::Key(*relation)),
             ExprKind::Column { relation, attnum } => Some(Self::Column(*relation, *attnum)),
             ExprKind::GroupKey(at) => Some(Self::GroupKey(*at)),
             ExprKind::AggregateRef(at) => Some(Self::Aggregate(*at)),

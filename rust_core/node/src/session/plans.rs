@@ -181,11 +181,24 @@ impl Sessions {
 
     fn look_up(&mut self, id: SessionId, key: &PlanKey) -> Option<Arc<statement::Prepared>> {
         let found = self.cache.plans.get(key)?.clone();
-        if is_current(&found, &self.catalog_of(id)) {
+        if is_current(&found, &self.catalog_of(id)) && !self.refuses_role(id, &found) {
             return Some(found);
         }
         self.cache.plans.remove(key);
         None
+    }
+
+    /// Whether a statement sets a role that this node's catalog does not allow. A newer one may.
+    fn refuses_role(&self, id: SessionId, statement: &statement::Prepared) -> bool {
+        let statement::Body::Utility(statement::Utility::Set { name, value, .. }) = &statement.body
+        else {
+            return false;
+        };
+        matches!(name.as_str(), "role" | "session_authorization")
+            && self
+                .live
+                .get(&id)
+                .is_some_and(|it| it.pg.settings().clone().set(name, value.as_deref()).is_err())
     }
 
     fn submit(&mut self, id: SessionId, wanted: Wanted, is_second_try: bool) {
@@ -264,7 +277,10 @@ impl Sessions {
         if session.preparing != prepared.preparing {
             return; // The session has given it up.
         }
-        let unknown = prepared.result.as_ref().err().is_some_and(may_be_new);
+        let unknown = match &prepared.result {
+            Ok(bound) => bound.statement().is_some_and(|it| self.refuses_role(id, it)),
+            Err(error) => may_be_new(error),
+        };
         if unknown && !prepared.is_second_try {
             self.wait_for_catalog(id, Awaited::Text(prepared.wanted));
             return;

@@ -19,6 +19,17 @@ pub enum Bound {
     Nested(routine::Bound),
 }
 
+impl Bound {
+    /// The statement, if the text is a single one.
+    pub fn statement(&self) -> Option<&statement::Prepared> {
+        match self {
+            Self::Pieces(pieces) => pieces.first()?.prepared.as_deref(),
+            Self::Statement(it) | Self::Nested(routine::Bound::Statement(it)) => Some(it),
+            Self::Nested(_) => None,
+        }
+    }
+}
+
 /// The remaining work on a text.
 pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),

@@ -43,6 +43,10 @@ pub const PARAMETERS_MAX: usize = 65_535;
 /// such calls, so no finished query has one.
 pub const FIRST_ROUTINE_CALL: u32 = 1 << 31;
 
+/// The column number of a row's encoded key, a `bytea`. It identifies the rows of a table without a primary key.
+/// A query can return it, and find a row by the condition `key = parameter`.
+pub const ROW_KEY: u16 = u16::MAX;
+
 /// A bound statement that reads or writes rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {

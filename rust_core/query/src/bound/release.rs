@@ -57,6 +57,9 @@ fn additions(expr: &Expr) -> u64 {
     expr.any(&mut |it| {
         bits |= it.ty.addition().map_or(0, Addition::bit);
         bits |= if it.ty.has_rows() { Addition::UserTypes.bit() } else { 0 };
+        if matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. }) {
+            bits |= Addition::RowKeys.bit();
+        }
         if let ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } = it.kind {
             bits |= catalog::addition_of(procedure).map_or(0, Addition::bit);
         }

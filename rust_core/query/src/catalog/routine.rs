@@ -10,7 +10,7 @@ use minicbor::encode::Error as EncodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::Set;
 use phantom_types::catalog::Volatility;
-use phantom_types::{Right, TypeId, quoted};
+use phantom_types::{Addition, Right, TypeId, quoted};
 
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
@@ -122,6 +122,8 @@ pub enum Mode {
 pub enum Declared {
     /// A type of values.
     Scalar(TypeId),
+    /// The domain with this OID.
+    Domain(u32),
     /// The row type of the table or view with this OID.
     Row(u32),
     /// `record`.
@@ -177,7 +179,7 @@ impl Declared {
     pub fn oid(self) -> u32 {
         match self {
             Self::Scalar(ty) => ty.0,
-            Self::Row(oid) | Self::Polymorphic(oid) => oid,
+            Self::Domain(oid) | Self::Row(oid) | Self::Polymorphic(oid) => oid,
             Self::Record => RECORD,
             Self::Void => TypeId::VOID.0,
             Self::Trigger => TRIGGER,
@@ -188,6 +190,7 @@ impl Declared {
     pub fn name(self, catalog: &CatalogSnapshot) -> String {
         match self {
             Self::Scalar(ty) => catalog.type_name(ty),
+            Self::Domain(oid) => catalog.type_name(TypeId(oid)),
             Self::Polymorphic(oid) => TypeId(oid).sql_name().to_owned(),
             Self::Row(oid) => catalog
                 .table_by_oid(oid)
@@ -196,6 +199,14 @@ impl Declared {
             Self::Void => "void".to_owned(),
             Self::Trigger => "trigger".to_owned(),
         }
+    }
+
+    /// The base type of a domain, and otherwise the type itself.
+    #[must_use]
+    pub fn base(self, catalog: &CatalogSnapshot) -> Self {
+        let Self::Domain(oid) = self else { return self };
+        let base = catalog.enumeration_by_oid(oid).and_then(|domain| domain.base());
+        base.map_or(self, |it| Self::Scalar(it.ty))
     }
 
     /// Writes [OID, is a row type].
@@ -208,6 +219,7 @@ impl Declared {
             (oid, true) => Self::Row(oid),
             (RECORD, _) => Self::Record,
             (TRIGGER, _) => Self::Trigger,
+            (oid, _) if TypeId(oid).is_domain() => Self::Domain(oid),
             (oid, _) => match TypeId::from_oid(oid) {
                 Some(TypeId::VOID) => Self::Void,
                 Some(ty) if ty.is_pseudo() => Self::Polymorphic(oid),
@@ -292,12 +304,23 @@ impl Routine {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
             Declared::Scalar(ty) => Some(ty.enumeration()?.0),
-            Declared::Row(oid) => Some(oid),
+            Declared::Domain(oid) | Declared::Row(oid) => Some(oid),
             _ => None,
         });
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
         let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
         types.chain(named).collect()
+    }
+
+    /// The feature bits of the later types in its signature.
+    pub fn additions(&self) -> u64 {
+        let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
+        let additions = declared.filter_map(|declared| match declared {
+            Declared::Scalar(ty) => ty.addition(),
+            Declared::Domain(_) => Some(Addition::RowKeys),
+            _ => None,
+        });
+        additions.fold(0, |bits, addition| bits | addition.bit())
     }
 
     /// The letter of its volatility in `pg_proc`.

@@ -19,6 +19,10 @@ use crate::code::{Code, query_of};
 use crate::context::{Context, Invocation, Reply, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;
+use crate::shortcut::{Shortcut, datum_of};
+
+/// The number of shortcuts that take as long as one other instruction.
+const SHORTCUTS_AN_OPERATION: usize = 8;
 
 /// The state of one call of a loaded routine.
 pub(super) struct Body {
@@ -59,14 +63,12 @@ pub(super) fn has_null_argument(invocation: &Invocation) -> bool {
 }
 
 impl Body {
-    pub fn new(code: Arc<Code>, invocation: Invocation) -> Self {
+    pub fn new(code: Arc<Code>, invocation: Invocation, cx: &mut Context<'_>) -> Step<Self> {
         let loaded = &code.loaded;
         let mut variables = Variables::new(Arc::clone(loaded));
-        loaded
-            .inputs
-            .iter()
-            .zip(arguments_of(&invocation))
-            .for_each(|(slot, it)| variables.values[*slot] = it);
+        for (slot, value) in loaded.inputs.iter().zip(arguments_of(&invocation)) {
+            variables.pass(*slot, value, cx)?;
+        }
         code.found.into_iter().for_each(|slot| variables.set(slot, Datum::Bool(false)));
         let mut tables = Vec::new();
         if let Some(trigger) = invocation.trigger {
@@ -87,7 +89,7 @@ impl Body {
             }
             tables = trigger.tables;
         }
-        Self {
+        Ok(Self {
             operands: Operands::new(&code, tables),
             code,
             at: 0,
@@ -99,7 +101,7 @@ impl Body {
             row_count: 0,
             result: Rows::default(),
             is_ending: false,
-        }
+        })
     }
 
     /// Whether a procedure that its current instruction calls may end the transaction.
@@ -169,8 +171,8 @@ impl Body {
     }
 
     /// Releases the savepoints of the blocks that a RETURN has left.
-    pub fn release(self, cx: &mut Context<'_>) {
-        self.blocks.iter().for_each(|_| cx.host.end_savepoint(true));
+    pub fn release(&mut self, cx: &mut Context<'_>) {
+        self.blocks.drain(..).for_each(|_| cx.host.end_savepoint(true));
     }
 
     pub fn run(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Stop {
@@ -178,13 +180,68 @@ impl Body {
         loop {
             match self.step(&code, &mut reply, cx) {
                 Ok(jump) => self.at = jump.unwrap_or(self.at + 1),
+                Err(Stop::Return(rows)) if !code.loaded.result_domains.is_empty() => {
+                    // The routine's own handlers do not catch a violation.
+                    self.release(cx);
+                    return result::checked(&code.loaded, rows, cx)
+                        .map_or_else(|stop| stop, Stop::Return);
+                }
                 Err(stop) => return stop,
             }
             self.operands.clear();
-            if let Err(stop) = cx.tick() {
+            if let Err(stop) = self.take_shortcuts(&code, cx) {
                 return stop;
             }
         }
+    }
+
+    /// Counts the last instruction, and runs the next ones for as long as they have shortcuts.
+    fn take_shortcuts(&mut self, code: &Code, cx: &mut Context<'_>) -> Step {
+        loop {
+            cx.tick()?;
+            for _ in 0..SHORTCUTS_AN_OPERATION {
+                let Some(next) = self.shortcut(code, cx) else { return Ok(()) };
+                self.at = next;
+            }
+        }
+    }
+
+    /// Runs an instruction that neither waits nor fails, and returns the next position. `None` has changed nothing.
+    #[inline]
+    fn shortcut(&mut self, code: &Code, cx: &mut Context<'_>) -> Option<usize> {
+        let (loaded, variables, next) = (&*code.loaded, &mut self.variables, self.at + 1);
+        let op = match &loaded.program.code.get(self.at)?.op {
+            Op::Jump { to } => return Some(*to),
+            Op::LoopNext { number, targets, .. } => {
+                let count = self.loops.get_mut(number)?.count()?;
+                variables.set(targets[0].slot, Datum::Int4(count));
+                return Some(next);
+            }
+            op => op,
+        };
+        let plan = self.operands.plan(code.operands[self.at].first()?, variables, cx)?;
+        match (op, plan.shortcut.as_ref()?) {
+            (Op::Branch { when, to, .. }, Shortcut::Arithmetic(term, TypeId::BOOL)) => {
+                return Some(if (term.value(variables)? != 0) == *when { *to } else { next });
+            }
+            (
+                Op::Assign { target: Target { slot, field: None, .. }, .. },
+                Shortcut::Arithmetic(term, from),
+            ) if !loaded.domains.contains_key(slot) => {
+                let Some(Shape::Scalar(to, _)) = loaded.declared[*slot] else { return None };
+                variables.set(*slot, datum_of(term.value(variables)?, *from, to)?);
+            }
+            (Op::Assign { target, .. }, Shortcut::Append(slot, element))
+                if target.slot == *slot =>
+            {
+                let element = cx.try_value(element, &self.operands.parameters(plan, variables))?;
+                let array = variables.array_mut(target)?;
+                let [only] = *array.dimensions() else { return None };
+                array.assign(&[Datum::Int4(only.upper() + 1)], &element, &|_| Ok(())).ok()?;
+            }
+            _ => return None,
+        }
+        Some(next)
     }
 
     /// Runs one instruction. Returns the target of a jump.
@@ -208,9 +265,12 @@ impl Body {
             self.operands.evaluate((code, operand), &self.variables, reply, cx)?;
         }
         match op {
-            Op::Assign { target, .. } => {
-                self.variables.assign(target, &self.operands.values[0], cx)?;
-            }
+            Op::Assign { target, .. } => match &self.operands.values[0] {
+                Value::Row(_, Some(parts)) if !target.subscripts.is_empty() => {
+                    self.variables.assign_element(target, parts, cx)?;
+                }
+                value => self.variables.assign(target, value, cx)?,
+            },
             Op::Jump { to } => return Ok(Some(*to)),
             Op::Branch { when, to, .. } => {
                 let is_true = self.operands.values[0].to(TypeId::BOOL, cx)?.as_bool() == Some(true);

@@ -65,6 +65,17 @@ impl Loop {
         Ok(Self { values, has_run: false })
     }
 
+    /// Takes the next number of a range; `None` at its end, and for other loops.
+    #[inline]
+    pub fn count(&mut self) -> Option<i32> {
+        let Values::Range { next, last, step } = &mut self.values else { return None };
+        if if *step > 0 { *next > *last } else { *next < *last } {
+            return None;
+        }
+        self.has_run = true;
+        Some(std::mem::replace(next, *next + *step) as i32)
+    }
+
     /// Assigns the next value, and returns whether there was one.
     #[inline]
     pub fn advance(
@@ -74,12 +85,9 @@ impl Loop {
         cx: &mut Context<'_>,
     ) -> Step<bool> {
         match &mut self.values {
-            Values::Range { next, last, step } => {
-                if if *step > 0 { next > last } else { next < last } {
-                    return Ok(false);
-                }
-                variables.set(targets[0].slot, Datum::Int4(*next as i32));
-                *next += *step;
+            Values::Range { .. } => {
+                let Some(count) = self.count() else { return Ok(false) };
+                variables.set(targets[0].slot, Datum::Int4(count));
             }
             Values::Rows(Answer { plan, rows }) => {
                 let row = rows.get(0);

@@ -82,7 +82,7 @@ impl RoutineFrame {
 
     /// Releases its savepoints, and restores the caller's role and settings.
     pub fn leave(self, cx: &mut Context<'_>) {
-        self.body.into_iter().for_each(|body| body.release(cx));
+        self.body.into_iter().for_each(|mut body| body.release(cx));
         if let Some(replaced) = self.replaced {
             cx.host.leave(replaced);
             cx.refresh();
@@ -152,7 +152,8 @@ impl RoutineFrame {
             _ => return Err(load(None)),
         };
         cx.cache.routines.entry(key).or_insert_with(|| Arc::clone(&code));
-        self.body = self.invocation.take().map(|invocation| Body::new(code, invocation));
+        self.body =
+            self.invocation.take().map(|invocation| Body::new(code, invocation, cx)).transpose()?;
         Ok(())
     }
 }

@@ -14,6 +14,7 @@ use crate::code::{Code, Operand};
 use crate::context::{Context, Plan, Reply, Stamp, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;
+use crate::shortcut::Shortcut;
 
 /// The limit on how often one text is bound again after schema changes.
 const REBOUND_MAX: u32 = 8;
@@ -93,6 +94,26 @@ impl Operands {
         cx.cache.plans.retain(|_, plan| !Arc::ptr_eq(plan, &stale));
         self.rebound += 1;
         self.rebound <= REBOUND_MAX
+    }
+
+    /// The plan of an operand, if this call has used it and it is still valid.
+    #[inline]
+    pub fn plan(
+        &self,
+        operand: &Operand,
+        variables: &Variables,
+        cx: &Context<'_>,
+    ) -> Option<&Plan> {
+        let plan = self.plans[operand.number].as_deref()?;
+        fits(plan, variables, cx).then_some(plan)
+    }
+
+    /// The values of a plan's parameters.
+    pub fn parameters(&self, plan: &Plan, variables: &Variables) -> Vec<Datum> {
+        sources(&plan.statement)
+            .iter()
+            .map(|it| value_of(*it, &variables.values, &self.tables))
+            .collect()
     }
 
     /// Evaluates one operand. `reply` is taken if the operand has waited for it.
@@ -315,7 +336,8 @@ fn new_plan(
         needs::check(&statement.needs, &cx.host.settings().format().names)?;
     }
     let (fields, is_inline) = (statement.columns.as_slice().into(), statement.is_inline());
-    Ok(Arc::new(Plan { statement, fields, stamp, assumed, is_inline }))
+    let shortcut = is_inline.then(|| Shortcut::of(&statement)).flatten();
+    Ok(Arc::new(Plan { statement, fields, stamp, assumed, is_inline, shortcut }))
 }
 
 /// The shapes of the variables without a declared type that a text may read.
@@ -339,5 +361,5 @@ fn fits(plan: &Plan, variables: &Variables, cx: &Context<'_>) -> bool {
         }
         (value, shape) => value.shape() == *shape,
     };
-    plan.stamp == cx.stamp && plan.assumed.iter().all(has_shape)
+    plan.stamp == cx.stamp && (plan.assumed.is_empty() || plan.assumed.iter().all(has_shape))
 }

@@ -64,6 +64,18 @@ pub(super) fn row_of(
     }
 }
 
+/// Checks a result against the domains of its columns.
+pub(super) fn checked(loaded: &Loaded, mut rows: Rows, cx: &mut Context<'_>) -> Step<Rows> {
+    let mut checked = Rows::default();
+    while let Some(mut row) = rows.pop() {
+        for (at, domain) in &loaded.result_domains {
+            row[*at] = cx.cast(row[*at].clone(), domain)?;
+        }
+        checked.push(row);
+    }
+    Ok(checked)
+}
+
 /// Checks that rows have exactly the types of a result.
 fn check_structure(
     given: &[ResultColumn],

@@ -7,9 +7,22 @@ use phantom_base::{Error, sqlstate};
 use phantom_statements::routine::program::Target;
 use phantom_statements::routine::{Fields, Loaded, Shape, field, no_field, not_assigned};
 use phantom_statements::statement::ResultColumn;
-use phantom_types::{Datum, NO_TYPMOD, TypeId, record};
+use phantom_types::{Array, Datum, NO_TYPMOD, TypeId, record};
 
 use crate::context::{Context, Step};
+use crate::shortcut::{Words, word_of};
+
+/// The limit on the elements that one assignment adds to an array. Other sessions wait meanwhile.
+const ADDED_MAX: usize = 1 << 20;
+
+fn check_growth(added: usize) -> Result<(), Error> {
+    if added <= ADDED_MAX {
+        return Ok(());
+    }
+    let message = format!("an assignment can add at most {ADDED_MAX} elements to an array");
+    Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+        .with_hint("Create the array with array_fill."))
+}
 
 /// The value of a variable or of an expression.
 #[derive(Clone, Debug)]
@@ -167,6 +180,13 @@ pub(super) struct Variables {
 /// A converted value with its destination: a slot, and the position of a field.
 pub(super) struct Assignment(usize, Option<usize>, Value);
 
+impl Words for Variables {
+    #[inline]
+    fn word(&self, slot: usize) -> Option<i64> {
+        if let Value::Scalar(value, _) = &self.values[slot] { word_of(value) } else { None }
+    }
+}
+
 impl Variables {
     /// All variables with the value NULL.
     pub fn new(loaded: Arc<Loaded>) -> Self {
@@ -219,11 +239,8 @@ impl Variables {
                 let mut values = old.clone().unwrap_or_else(|| vec![Datum::Null; fields.len()]);
                 values[at] = value;
                 let types: Vec<TypeId> = fields.iter().map(|it| it.ty).collect();
-                return Ok(Assignment(
-                    slot,
-                    None,
-                    Value::Scalar(record::pack(ty, &types, &values, &[])?, ty),
-                ));
+                let new = Value::Scalar(record::pack(ty, &types, &values, &[])?, ty);
+                return Ok(Assignment(slot, None, self.checked(slot, new, cx)?));
             }
             return Ok(Assignment(slot, Some(at), Value::Scalar(value, fields[at].ty)));
         }
@@ -256,7 +273,7 @@ impl Variables {
             );
             return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message).into());
         }
-        Ok(Assignment(slot, None, new))
+        Ok(Assignment(slot, None, self.checked(slot, new, cx)?))
     }
 
     #[inline]
@@ -276,11 +293,69 @@ impl Variables {
         Ok(())
     }
 
+    /// The array in a variable or its field, if it can be changed in place: no domain must check it first.
+    pub fn array_mut(&mut self, target: &Target) -> Option<&mut Array> {
+        let value = match (&mut self.values[target.slot], &target.field) {
+            _ if self.loaded.domains.contains_key(&target.slot) => return None,
+            (Value::Scalar(value, _), None) => value,
+            (Value::Row(fields, Some(values)), Some(name)) => {
+                &mut values[fields.iter().position(|it| it.name == *name)?]
+            }
+            _ => return None,
+        };
+        if let Datum::Array(array) = value { Some(Arc::make_mut(array)) } else { None }
+    }
+
+    /// Assigns an element of an array. `parts` are the element and its subscripts.
+    pub fn assign_element(
+        &mut self,
+        target: &Target,
+        parts: &[Datum],
+        cx: &mut Context<'_>,
+    ) -> Step {
+        if let Some(array) = self.array_mut(target) {
+            return Ok(array.assign(&parts[1..], &parts[0], &check_growth)?);
+        }
+        let (whole, name) = (&self.values[target.slot], self.name(target.slot));
+        let composite = whole.expanded(cx);
+        let (old, ty) = match (composite.as_ref().unwrap_or(whole), &target.field) {
+            (Value::Scalar(old, ty), _) => (Some(old), *ty),
+            (Value::Row(fields, values), Some(field)) => {
+                let at = fields
+                    .iter()
+                    .position(|it| it.name == *field)
+                    .ok_or_else(|| no_field(name, field))?;
+                (values.as_ref().map(|it| &it[at]), fields[at].ty)
+            }
+            _ => return Err(not_assigned(name).into()),
+        };
+        let mut array =
+            if let Some(Datum::Array(old)) = old { Array::clone(old) } else { Array::empty(ty) };
+        array.assign(&parts[1..], &parts[0], &check_growth)?;
+        self.assign(target, &Value::Scalar(Datum::Array(array.into()), ty), cx)
+    }
+
+    /// Checks a value against the domain of its variable, if that has one.
+    #[inline]
+    fn checked(&self, slot: usize, value: Value, cx: &mut Context<'_>) -> Step<Value> {
+        Ok(match (self.loaded.domains.get(&slot), value) {
+            (Some(domain), Value::Scalar(value, ty)) => Value::Scalar(cx.cast(value, domain)?, ty),
+            (_, value) => value,
+        })
+    }
+
+    /// Sets an input parameter. The value has its declared type, or the base type of its domain.
+    pub fn pass(&mut self, slot: usize, value: Value, cx: &mut Context<'_>) -> Step {
+        self.values[slot] = self.checked(slot, value, cx)?;
+        Ok(())
+    }
+
     /// Gives a variable its default, or NULL if it has none.
     pub fn initialize(&mut self, slot: usize, value: Option<&Value>, cx: &mut Context<'_>) -> Step {
-        let null = || Assignment(slot, None, Value::null(self.loaded.declared[slot].as_ref()));
-        let assignment =
-            value.map_or_else(|| Ok(null()), |it| self.prepare((slot, None), it, cx))?;
+        let Some(value) = value else {
+            return self.pass(slot, Value::null(self.loaded.declared[slot].as_ref()), cx);
+        };
+        let assignment = self.prepare((slot, None), value, cx)?;
         self.store(assignment);
         Ok(())
     }

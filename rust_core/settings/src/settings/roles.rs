@@ -7,6 +7,9 @@ use phantom_query::catalog::FIRST_DATABASE;
 use super::{Settings, known};
 
 impl Settings {
+    /// Marks the refusal of a role, which a newer catalog may allow.
+    pub const ROLE_CHECK: &str = "check_role";
+
     /// Sets `in_hot_standby`. Call it between transactions, so that no rollback reverts it.
     pub fn stand_by(&mut self, is_standby: bool) {
         for values in [&mut self.values, &mut self.startup] {
@@ -40,6 +43,7 @@ impl Settings {
             let role = names.role(name).ok_or_else(|| {
                 let message = format!("role \"{name}\" does not exist");
                 Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+                    .with_routine(Self::ROLE_CHECK)
             })?;
             let own = names.role(own);
             let may = |own| {
@@ -51,7 +55,8 @@ impl Settings {
                 } else {
                     "permission denied to set session authorization".to_owned()
                 };
-                return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, what));
+                return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, what)
+                    .with_routine(Self::ROLE_CHECK));
             }
         }
         match value {

@@ -21,6 +21,9 @@ use super::catalog::with_names;
 /// The OID of `pg_language`.
 const LANGUAGES: u32 = 2612;
 
+/// The OID of PL/pgSQL's call handler in PostgreSQL. psql lists only the languages that have one.
+const CALL_HANDLER: u32 = 13_560;
+
 /// The OID of a language.
 fn language_oid(language: Language) -> u32 {
     match language {
@@ -36,6 +39,7 @@ pub fn pg_language(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("oid", language_oid(language).into()),
             ("lanname", language.name().into()),
             ("lanispl", (language == Language::PlPgSql).into()),
+            ("lanplcallfoid", if language == Language::PlPgSql { CALL_HANDLER } else { 0 }.into()),
             ("lanpltrusted", true.into()),
         ])
     })
@@ -309,6 +313,11 @@ pub(super) fn described(catalog: &CatalogSnapshot, declared: Declared) -> [Strin
         Declared::Row(oid) => {
             let (schema, name) = catalog.relation_name(oid).unwrap_or_default();
             of_user("USER-DEFINED", &schema, name)
+        }
+        Declared::Domain(oid) => {
+            let domain = catalog.enumeration_by_oid(oid).map(|it| (&*it.schema, it.name.clone()));
+            let (schema, name) = domain.unwrap_or_default();
+            of_user("USER-DEFINED", schema, name)
         }
         Declared::Scalar(ty) => {
             let found = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));

@@ -212,6 +212,8 @@ pub const LOCK_TOKEN: u32 = 9304;
 pub const JSONB_SUBSCRIPT: u32 = 9700;
 /// `SET doc['key'] = value`: the `jsonb`, the value, then the subscripts.
 pub const ASSIGN_JSONB: u32 = 9701;
+/// `array_append`, which is also `array || element`.
+pub const ARRAY_APPEND: u32 = 378;
 /// `SET a[i] = value`: the array, the value, then the subscripts.
 pub const ASSIGN_ELEMENT: u32 = 9702;
 /// `SET a[i:j] = values`: the array, the values, a bitmask of the bounds that are given, then all

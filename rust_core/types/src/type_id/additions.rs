@@ -13,6 +13,8 @@ pub enum Addition {
     TextSearch = 51,
     /// Network addresses and bit strings.
     AddressesAndBits = 52,
+    /// The keys of rows as values, and domains in the signatures of routines.
+    RowKeys = 58,
 }
 
 impl Addition {

@@ -417,7 +417,7 @@ fn needs(objects: &OwnObjects) -> u64 {
         Object::Enumeration(_) => phantom_replication::features::USER_TYPES,
         Object::Database(_) => DATABASES,
         // Likewise, a trigger or a stored call implies that its routine exists.
-        Object::Routine(_) => ROUTINES,
+        Object::Routine(routine) => ROUTINES | routine.additions(),
         _ => 0,
     };
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))

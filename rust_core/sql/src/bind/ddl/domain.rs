@@ -1,7 +1,8 @@
 //! Domains: their statements, and the checks of their values.
 //!
 //! A value has its domain's base type. A column records its domain, and each write checks it like a CHECK
-//! constraint. A cast checks its operand. Anywhere else, a domain is refused.
+//! constraint. A cast checks its operand. The interpreter checks the variables and results of routines.
+//! Anywhere else, a domain is refused.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, ObjectType};
@@ -211,6 +212,25 @@ impl Binder<'_> {
         }
         let kind = ExprKind::Call(DOMAIN_CAST, self.domain_arguments(value, domain)?);
         Ok(Some(Expr { kind, ty, typmod }))
+    }
+
+    /// The cast of the first parameter from a domain's base type to the domain, ready to run.
+    pub(in crate::bind) fn parameter_as_domain(&mut self, oid: u32) -> Result<Expr> {
+        let found =
+            self.context.catalog.enumeration_by_oid(oid).and_then(|it| Some((it, it.base()?)));
+        let (domain, &Column { ty, typmod, .. }) =
+            found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
+        let value = Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD };
+        let value = self.coerce(value, ty, typmod, Context::Assignment, -1)?;
+        let mut cast = Expr {
+            kind: ExprKind::Call(DOMAIN_CAST, self.domain_arguments(value, domain)?),
+            ty,
+            typmod,
+        };
+        self.assign_each([&mut cast])?;
+        crate::bind::expr::collation::strip_from(&mut cast);
+        phantom_query::bound::depth::bound_alone(&mut cast)?;
+        Ok(cast)
     }
 
     /// The conditions that check a table's columns against their domains.

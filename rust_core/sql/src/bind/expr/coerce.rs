@@ -314,7 +314,8 @@ impl Binder<'_> {
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         if let Some(domain) = found.filter(|ty| ty.is_domain()) {
             let what = format!("domain {} in this place", self.called(domain));
-            let hint = "Columns and casts can use a domain. Elsewhere, use its base type.";
+            let hint =
+                "Columns, casts and routines can use a domain. Elsewhere, use its base type.";
             return Err(self.unsupported(name.location, what).with_hint(hint));
         }
         // A user's type named `vector` may be older than the built-in one, so it comes first.

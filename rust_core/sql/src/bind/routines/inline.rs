@@ -127,7 +127,11 @@ impl Binder<'_> {
         routines.inlined += 1;
         let before = (self.relations.len(), self.seen.views.len(), self.copied, self.is_single_use);
         let needed = self.seen.routines.clone();
-        let inlined = self.load(callee, None).and_then(|loaded| inline(self, &loaded)).ok();
+        let inlined = self
+            .load(callee, None)
+            .ok()
+            .filter(|it| !it.has_domains())
+            .and_then(|loaded| inline(self, &loaded).ok());
         self.routines.inlining.pop();
         if inlined.is_none() {
             self.relations.truncate(before.0);

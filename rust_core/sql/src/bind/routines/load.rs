@@ -3,8 +3,9 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, TypeName};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Language, Mode, Routine, Table};
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::bound::Expr;
+use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::ddl::check::parsed;
@@ -96,12 +97,16 @@ impl Binder<'_> {
             (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
         };
         let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
-        for variable in &program.variables {
-            let shape = match parameters.get(declared.len()) {
-                Some((_, shape)) => {
+        let mut domains = self.domain_casts(parameters.iter().map(|(it, _)| it.declared))?;
+        for (slot, variable) in program.variables.iter().enumerate() {
+            let domain = self.declared_domain(variable, &domains)?;
+            domains.extend(domain.map(|cast| (slot, cast)));
+            let shape = match (parameters.get(slot), domains.get(&slot)) {
+                (_, Some(cast)) => Ok(Some(Shape::of(cast.ty))),
+                (Some((_, shape)), _) => {
                     Ok(Some((*shape).clone()).filter(|it| *it != Shape::Unassigned))
                 }
-                None => self.declared_shape(variable, &declared, callee),
+                _ => self.declared_shape(variable, &declared, callee),
             };
             let context = || format!("compilation of PL/pgSQL function \"{name}\"");
             declared.push(shape.map_err(|error| error.with_position(0).with_context(context()))?);
@@ -109,7 +114,12 @@ impl Binder<'_> {
         if declared.len() < parameters.len() {
             return Err(Error::internal("a routine's program lacks its parameters"));
         }
+        let mut results: Vec<Declared> =
+            routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
+        results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
         Ok(Loaded {
+            domains,
+            result_domains: self.domain_casts(results.into_iter())?,
             callee: Arc::clone(callee),
             inputs: slots(Mode::is_input),
             outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
@@ -119,6 +129,32 @@ impl Binder<'_> {
             name,
             is_sql,
         })
+    }
+
+    /// The casts to those of some types that are domains, by position.
+    fn domain_casts(&mut self, types: impl Iterator<Item = Declared>) -> Result<Map<usize, Expr>> {
+        let domains = types.enumerate().filter(|(_, it)| matches!(it, Declared::Domain(_)));
+        domains.map(|(at, it)| Ok((at, self.parameter_as_domain(it.oid())?))).collect()
+    }
+
+    /// The cast to a variable's type, if that is a domain. `declared_shape` reports unknown types.
+    fn declared_domain(
+        &mut self,
+        variable: &Variable,
+        earlier: &Map<usize, Expr>,
+    ) -> Result<Option<Expr>> {
+        let oid = match &variable.kind {
+            Kind::Type { text } => {
+                type_name_of(text).ok().and_then(|name| Some(self.domain_named(&name)?.oid))
+            }
+            Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
+                let table = self.declared_table(table).ok()?;
+                table.column(table.attnum(name)?)?.domain
+            }),
+            Kind::VariableType { slot, field: None } => return Ok(earlier.get(slot).cloned()),
+            _ => None,
+        };
+        oid.map(|oid| self.parameter_as_domain(oid)).transpose()
     }
 
     /// The declared type of a variable; `None` if it takes the type of each value.
@@ -160,12 +196,7 @@ impl Binder<'_> {
 
     /// The type that a declaration names: that of a value, or the row type of a table.
     fn shape_named(&mut self, text: &str) -> Result<Shape> {
-        let name = match parsed(&format!("NULL::{text}"))? {
-            Node::TypeCast(cast) => cast.type_name,
-            _ => None,
-        };
-        let message = || format!("invalid type name \"{text}\"");
-        let name = name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, message()))?;
+        let name = type_name_of(text)?;
         match (self.type_name(&name), self.table_named(&name)) {
             (Ok((ty, _)), _) if ty.is_pseudo() || ty == TypeId::UNKNOWN => {
                 Err(Error::unsupported(format!("a variable of type {}", ty.name())))
@@ -213,4 +244,13 @@ fn special_shape(name: &str, callee: &Callee) -> Shape {
         ("tg_argv", _) => TypeId::TEXT_ARRAY,
         _ => TypeId::TEXT,
     })
+}
+
+/// Parses the type in a declaration.
+fn type_name_of(text: &str) -> Result<TypeName> {
+    let name = match parsed(&format!("NULL::{text}"))? {
+        Node::TypeCast(cast) => cast.type_name,
+        _ => None,
+    };
+    name.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, format!("invalid type name \"{text}\"")))
 }

@@ -7,6 +7,7 @@ use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, PARAMETERS_MAX, Query, Target};
+use phantom_types::catalog::ASSIGN_ELEMENT;
 use phantom_types::{EvalContext, Meter, NO_TYPMOD, TypeId};
 
 use super::Resolved;
@@ -165,6 +166,10 @@ impl Binder<'_> {
         let value = match (node, usage) {
             (Node::UpdateStmt(update), Usage::Element(slot, field)) => {
                 let value = self.assigned_element(update, *slot, field.as_deref())?;
+                if let ExprKind::Call(ASSIGN_ELEMENT, arguments) = value.kind {
+                    let parts = arguments.into_iter().skip(1).map(|it| (String::new(), it));
+                    return Ok((self.select_values(parts.collect(), None)?, true));
+                }
                 return Ok((self.select_values(vec![(String::new(), value)], None)?, false));
             }
             (Node::SelectStmt(select), _) => only_value(select),

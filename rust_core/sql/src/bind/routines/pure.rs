@@ -247,7 +247,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             None => Ok(None),
         };
         // The arguments fill the first slots.
-        if loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot) {
+        if loaded.has_domains() || loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot) {
             return Err(not_pure());
         }
         let types = loaded.declared.iter().map(of_shape).collect::<Result<_>>()?;

@@ -5,7 +5,7 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SetCall};
-use phantom_query::catalog::{Declared, Mode, Parameter, Routine, Volatility};
+use phantom_query::catalog::{CatalogSnapshot, Declared, Mode, Parameter, Routine, Volatility};
 use phantom_query::window_functions;
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
 
@@ -73,18 +73,23 @@ fn supplied(routine: &Routine) -> impl Iterator<Item = (usize, &Parameter)> {
 }
 
 /// The type of a parameter or result that is not a row.
-fn scalar_type(declared: Declared) -> Option<TypeId> {
-    match declared {
+fn scalar_type(declared: Declared, catalog: &CatalogSnapshot) -> Option<TypeId> {
+    match declared.base(catalog) {
         Declared::Scalar(ty) => Some(ty),
         Declared::Polymorphic(oid) => Some(TypeId(oid)),
         Declared::Void => Some(TypeId::VOID),
-        Declared::Row(_) | Declared::Record | Declared::Trigger => None,
+        Declared::Domain(_) | Declared::Row(_) | Declared::Record | Declared::Trigger => None,
     }
 }
 
 impl Candidate {
     /// Matches arguments with parameters by position and name; `None` if they do not fit.
-    fn of(routine: &Arc<Routine>, arguments: &[Argument], says_variadic: bool) -> Option<Self> {
+    fn of(
+        routine: &Arc<Routine>,
+        arguments: &[Argument],
+        says_variadic: bool,
+        catalog: &CatalogSnapshot,
+    ) -> Option<Self> {
         let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
         let variadic = parameters.iter().position(|(_, it)| it.mode == Mode::Variadic);
         let variadic =
@@ -99,7 +104,7 @@ impl Candidate {
             if places.contains(&place) && !is_expanded {
                 return None;
             }
-            let ty = match (scalar_type(parameter.declared), &argument.value) {
+            let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
                 (Some(TypeId::ANYARRAY), Given::Value(_)) if is_expanded => TypeId::ANYELEMENT,
                 (Some(TypeId::ANYCOMPATIBLEARRAY), Given::Value(_)) if is_expanded => {
                     TypeId::ANYCOMPATIBLE
@@ -319,7 +324,9 @@ impl Binder<'_> {
         let built_in = signatures.len();
         let mut candidates: Vec<Candidate> = Vec::new();
         let mut tied = Vec::new();
-        for new in routines.iter().filter_map(|it| Candidate::of(it, arguments, call.func_variadic))
+        for new in routines
+            .iter()
+            .filter_map(|it| Candidate::of(it, arguments, call.func_variadic, self.context.catalog))
         {
             // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
             match candidates.iter_mut().find(|known| known.types == new.types) {
@@ -443,7 +450,7 @@ impl Binder<'_> {
             let text = parameter.default.as_deref().expect("a candidate has all other arguments");
             let value = self.isolated(None, |binder| binder.expr(&parsed(text)?));
             let value = Given::Value(value.map_err(|error| error.with_position(0))?);
-            let ty = scalar_type(parameter.declared).unwrap_or(ROW);
+            let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { name: None, value, location }));
         }
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
@@ -481,9 +488,10 @@ impl Binder<'_> {
                 Given::Row(given) => row = Some(given),
             }
         }
-        let is_composite = scalar_type(declared).is_some_and(TypeId::is_composite);
+        let is_composite =
+            scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
         values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
-        let Some(ty) = scalar_type(declared).filter(|_| row.is_none()) else {
+        let Some(ty) = scalar_type(declared, self.context.catalog).filter(|_| row.is_none()) else {
             let fields = match (declared, &row) {
                 (Declared::Row(table), _) => self.fields_of_table(table)?,
                 (_, Some(row)) => row.fields(),
@@ -543,7 +551,9 @@ impl Binder<'_> {
             )),
             Declared::Row(table) => Ok((self.fields_of_table(table)?, true)),
             result if outputs.is_empty() => {
-                let ty = concrete(scalar_type(result).expect("rows are handled above"))?;
+                let ty = concrete(
+                    scalar_type(result, self.context.catalog).expect("rows are handled above"),
+                )?;
                 Ok((Arc::new([field("", ty, NO_TYPMOD)]), false))
             }
             _ => {

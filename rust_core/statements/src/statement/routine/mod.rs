@@ -8,7 +8,7 @@ pub mod program;
 pub mod staged;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, sqlstate};
+use phantom_base::{Error, Map, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{Routine, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
@@ -123,6 +123,10 @@ pub struct Loaded {
     pub program: Program,
     /// The declared type of each variable; `None` if it takes the type of each value.
     pub declared: Vec<Option<Shape>>,
+    /// For the variables of a domain, by slot: the cast of the first parameter to that domain.
+    pub domains: Map<usize, Expr>,
+    /// The same for the columns of its result, by position.
+    pub result_domains: Map<usize, Expr>,
     /// The slots of the input parameters, in the order of a call's arguments.
     pub inputs: Vec<usize>,
     /// The slots of the output parameters.
@@ -133,6 +137,13 @@ pub struct Loaded {
     pub name: String,
     /// Whether the program was made from a body in SQL.
     pub is_sql: bool,
+}
+
+impl Loaded {
+    /// Whether a variable or the result has a domain. Only the interpreter checks those.
+    pub fn has_domains(&self) -> bool {
+        !self.domains.is_empty() || !self.result_domains.is_empty()
+    }
 }
 
 /// The variables that a statement of a routine can read.
@@ -184,7 +195,8 @@ pub enum Usage {
     Perform,
     /// An expression.
     Expression,
-    /// `target[..] = value`, which yields the new value of the variable in a slot, or of its field.
+    /// `target[..] = value`, which yields the new value of the variable in a slot, or of its field. For an
+    /// element of an array, it yields a row of the element and its subscripts.
     Element(usize, Option<String>),
 }
 

@@ -14,14 +14,6 @@ fn wrong(message: &str) -> Error {
     Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
 }
 
-fn subscripts(arguments: &[Datum]) -> Result<Vec<i32>> {
-    if arguments.iter().any(Datum::is_null) {
-        let message = "array subscript in assignment must not be null";
-        return Err(Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
-    }
-    Ok(arguments.iter().map(Int4::of).collect())
-}
-
 /// The dimension from one subscript to another.
 fn between(lower: i32, upper: i32) -> Result<Dimension> {
     if lower > upper {
@@ -32,20 +24,19 @@ fn between(lower: i32, upper: i32) -> Result<Dimension> {
 }
 
 pub(crate) const ELEMENT: Kernel = Kernel::scalar(|arguments, cx| {
-    let whole = given(&arguments[0]);
-    let place: Vec<Dimension> = subscripts(&arguments[2..])?
-        .into_iter()
-        .map(|lower| Dimension { length: 1, lower })
-        .collect();
-    if !whole.is_empty() && place.len() != whole.dimensions().len() {
-        return Err(wrong("wrong number of array subscripts"));
-    }
-    assigned(whole, &place, &Column::from_datums(whole.elements().ty(), [&arguments[1]]), &cx.meter)
+    let mut whole = Array::clone(given(&arguments[0]));
+    whole.assign(&arguments[2..], &arguments[1], &|added| {
+        cx.meter.afford(added * size_of::<Datum>())
+    })?;
+    Ok(made(whole))
 });
 
 pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, cx| {
-    let (whole, is_given, ends) =
-        (given(&arguments[0]), Int4::of(&arguments[2]), subscripts(&arguments[3..])?);
+    let (whole, is_given, ends) = (
+        given(&arguments[0]),
+        Int4::of(&arguments[2]),
+        Array::assigned_subscripts(&arguments[3..])?,
+    );
     let Some(values) = array(&arguments[1]) else { return Ok(arguments[0].clone()) };
     if !whole.is_empty() && ends.len() / 2 > whole.dimensions().len() {
         return Err(wrong("wrong number of array subscripts"));

@@ -3,6 +3,7 @@
 //! Elements are stored in a column in row-major order, so batch kernels can run over them. An empty
 //! array has no dimensions.
 
+mod assign;
 mod slice;
 
 use std::cmp::Ordering;
@@ -33,17 +34,26 @@ impl Dimension {
 }
 
 /// An array value with its type.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Array {
     ty: TypeId,
     dimensions: Vec<Dimension>,
     elements: Column,
+    /// The memory of the elements. Each call charges it, and adding it up may take a pass over them.
+    element_bytes: usize,
+}
+
+impl PartialEq for Array {
+    fn eq(&self, other: &Self) -> bool {
+        (self.ty, &self.dimensions, &self.elements)
+            == (other.ty, &other.dimensions, &other.elements)
+    }
 }
 
 impl Array {
     /// An empty array.
     pub fn empty(ty: TypeId) -> Self {
-        Self { ty, dimensions: Vec::new(), elements: Column::new(element_of(ty)) }
+        Self { ty, dimensions: Vec::new(), elements: Column::new(element_of(ty)), element_bytes: 0 }
     }
 
     /// A one-dimensional array with lower bound 1, or 0 for `int2vector` and `oidvector`.
@@ -72,7 +82,7 @@ impl Array {
         if elements.is_empty() {
             dimensions.clear();
         }
-        Self { ty, dimensions, elements }
+        Self { ty, dimensions, element_bytes: elements.size_bytes(), elements }
     }
 
     /// The type of the array, not of its elements.
@@ -102,7 +112,7 @@ impl Array {
 
     /// Bytes of memory.
     pub fn size_bytes(&self) -> usize {
-        self.elements.size_bytes() + self.dimensions.len() * size_of::<Dimension>()
+        self.element_bytes + self.dimensions.len() * size_of::<Dimension>()
     }
 
     /// The same array under another array type whose elements have the same representation.

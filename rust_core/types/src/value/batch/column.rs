@@ -389,6 +389,14 @@ impl Column {
         self.nulls.push(false);
     }
 
+    /// Replaces the value of a row.
+    pub(crate) fn set(&mut self, row: usize, datum: &Datum) {
+        self.push(datum);
+        each!(&mut self.values, values => { values.swap_remove(row); });
+        self.nulls.pop();
+        if datum.is_null() { self.nulls.set(row) } else { self.nulls.unset(row) }
+    }
+
     /// Appends NULL.
     pub fn push_null(&mut self) {
         self.values.push_default();

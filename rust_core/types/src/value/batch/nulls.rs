@@ -82,6 +82,20 @@ impl Nulls {
         self.words[row / BITS] |= 1 << (row % BITS);
     }
 
+    /// Makes a row not NULL.
+    pub(crate) fn unset(&mut self, row: usize) {
+        if let Some(word) = self.words.get_mut(row / BITS) {
+            *word &= !(1 << (row % BITS));
+        }
+    }
+
+    /// Removes the last row.
+    pub(crate) fn pop(&mut self) {
+        self.len -= 1;
+        self.unset(self.len);
+        self.words.truncate(self.len.div_ceil(BITS));
+    }
+
     /// Appends `count` rows that are not NULL.
     pub fn push_valid(&mut self, count: usize) {
         self.len += count;

@@ -61,6 +61,20 @@ impl TextVector {
         self.ends.extend(other.ends.iter().map(|end| start as u32 + end));
     }
 
+    /// Moves the last text to the place of an earlier one. The texts between shift if the lengths differ.
+    pub(crate) fn swap_remove(&mut self, row: usize) {
+        self.ends.pop();
+        let last = self.bytes.split_off(self.ends.last().map_or(0, |end| *end as usize));
+        let (old, end) = (self.get(row).len(), self.ends[row] as usize);
+        self.bytes.replace_range(end - old..end, &last);
+        let shift = (last.len() as u32).wrapping_sub(old as u32);
+        if shift != 0 {
+            for end in &mut self.ends[row..] {
+                *end = end.wrapping_add(shift);
+            }
+        }
+    }
+
     /// The texts in order.
     pub fn iter(&self) -> impl Iterator<Item = &str> + '_ {
         (0..self.len()).map(|row| self.get(row))

@@ -119,9 +119,9 @@ impl Binder<'_> {
         let words = strings_of(&name.names);
         if name.pct_type {
             let ty = self.type_of_column(&words)?;
-            let (written, ty_name) = (written_type(name), self.called(ty));
+            let (written, ty_name) = (written_type(name), self.declared_name(ty));
             notices.push(format!("type reference {written} converted to {ty_name}"));
-            return Ok(Declared::Scalar(ty));
+            return Ok(ty);
         }
         let (schema, word) = qualified(&words, self.database())?;
         let is_plain = name.array_bounds.is_empty();
@@ -129,7 +129,11 @@ impl Binder<'_> {
         if let Some(pseudo) = pseudo_type(word).filter(|_| is_built_in) {
             return Ok(pseudo);
         }
-        let error = match self.type_name(&TypeName { setof: false, ..name.clone() }) {
+        let name = &TypeName { setof: false, ..name.clone() };
+        if let Some(domain) = self.domain_named(name) {
+            return Ok(Declared::Domain(domain.oid));
+        }
+        let error = match self.type_name(name) {
             Ok((ty, _)) => return Ok(Declared::Scalar(ty)),
             Err(error) => error.with_position(0),
         };
@@ -141,15 +145,17 @@ impl Binder<'_> {
         Ok(Declared::Row(table.oid))
     }
 
-    fn type_of_column(&self, words: &[&str]) -> Result<TypeId> {
+    fn type_of_column(&self, words: &[&str]) -> Result<Declared> {
         let (column, table) = words.split_last().expect("the grammar gives two names or more");
         let table = self.commented(table)?;
         let found = table.attnum(column).and_then(|attnum| table.column(attnum));
-        found.map(|column| column.ty).ok_or_else(|| {
-            let message =
-                format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
-            Error::new(sqlstate::UNDEFINED_COLUMN, message)
-        })
+        found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(
+            || {
+                let message =
+                    format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+                Error::new(sqlstate::UNDEFINED_COLUMN, message)
+            },
+        )
     }
 
     /// A declared type's name in messages.
@@ -205,7 +211,9 @@ impl Binder<'_> {
             let message = "cannot use subquery in DEFAULT expression";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         }
-        let Declared::Scalar(ty) = declared else { return text_of(node) };
+        let Declared::Scalar(ty) = declared.base(self.context.catalog) else {
+            return text_of(node);
+        };
         if !can_coerce(value.ty, ty, Context::Assignment) {
             let (wanted, found) = (self.called(ty), self.called(value.ty));
             let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");

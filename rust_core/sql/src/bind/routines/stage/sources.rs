@@ -8,7 +8,7 @@ use phantom_types::TypeId;
 
 use super::emitter::{Emitter, column_at, misplaced, select};
 use super::lift::{self, detached, evaluate, lift};
-use super::rows::{self, Inputs, conjunction, conjuncts, relations_of, row_of};
+use super::rows::{self, Inputs, conjunction, conjuncts, relations_of};
 use super::{has_call, query_has_call, write};
 use crate::bind::routines::for_all_queries;
 use crate::routine::staged::{Buffer, Op};
@@ -131,9 +131,7 @@ pub(super) fn materialize_from(emitter: &mut Emitter<'_, '_>, query: &mut Query)
                 query.filter =
                     conjunction([conjuncts(query.filter.take()), conjuncts(on)].concat());
             }
-            JoinTree::Join { kind: JoinKind::Left, left, right, on }
-                if matches!(*right, JoinTree::Derived(_)) =>
-            {
+            JoinTree::Join { kind: JoinKind::Left, left, right, on } => {
                 let mut before: Vec<JoinTree> = query.from.drain(..at).collect();
                 before.push(*left);
                 join_by_rows(emitter, query, before, (*right, on), true)?;
@@ -183,7 +181,7 @@ fn materialize_tree(emitter: &mut Emitter<'_, '_>, tree: &mut JoinTree) -> Resul
     Ok(())
 }
 
-/// Joins the items `before` with a derived relation that is computed for each of their rows. The result becomes
+/// Joins the items `before` with an item that is computed for each of their rows. The result becomes
 /// the first item of the query. With `is_outer`, rows without a match are kept.
 fn join_by_rows(
     emitter: &mut Emitter<'_, '_>,
@@ -192,11 +190,10 @@ fn join_by_rows(
     (right, on): (JoinTree, Option<Expr>),
     is_outer: bool,
 ) -> Result<()> {
-    let JoinTree::Derived(derived) = &right else { unreachable!("the caller matched it") };
     if query.command != Command::Select {
         return Err(misplaced());
     }
-    let (relation, types, own) = (derived.relation, derived.types.clone(), relations_of(&before));
+    let (own, others) = (relations_of(&before), right.relations().0);
     let is_early = |it: &Expr| {
         let mut is_other = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if !own.contains(&relation));
         !has_call(it) && !it.any(&mut is_other)
@@ -204,8 +201,17 @@ fn join_by_rows(
     let (early, late) = conjuncts(query.filter.take()).into_iter().partition(is_early);
     query.filter = conjunction(late);
     let mut outputs = Inputs::new(emitter);
-    outputs.take_columns(query, &own.iter().copied().chain([relation]).collect());
-    let columns = types.iter().enumerate().map(|(at, ty)| column_at(relation, at, *ty)).collect();
+    outputs.take_columns(query, &(&own | &others));
+    let of_right = |it: &Expr| match it.kind {
+        ExprKind::Column { relation, attnum } if others.contains(&relation) => {
+            Some(((relation, attnum), it.clone()))
+        }
+        _ => None,
+    };
+    let (names, mut columns): (Vec<_>, Vec<Expr>) =
+        outputs.values.iter().filter_map(of_right).unzip();
+    columns.extend(columns.is_empty().then(rows::placeholder));
+    let types: Vec<TypeId> = columns.iter().map(|it| it.ty).collect();
     let matches = Query { filter: on, ..select(vec![right], columns) };
     // The columns of the left side that the right side or the result reads.
     let reader = Query {
@@ -233,7 +239,7 @@ fn join_by_rows(
             emitter.push(Op::Pad { buffer, width: types.len() });
         }
         emitter.for_each(buffer, &types, &mut |emitter, values| {
-            row.extend(row_of(relation, values));
+            row.extend(names.iter().copied().zip(values));
             let mut joined = outputs.exprs();
             for it in &mut joined {
                 replace(it, &row);

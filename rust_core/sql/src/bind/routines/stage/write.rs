@@ -6,8 +6,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{
-    Command, Expr, Insert, JoinTree, LockStrength, Query, RowLock, Rows, SubqueryKind, Upsert,
-    WhenTaken,
+    Command, Expr, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows, SubqueryKind,
+    Upsert, WhenTaken,
 };
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
@@ -238,13 +238,6 @@ fn insert_or_update(
 
 fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
     let (table, target) = (emitter.table(write.target), write.target);
-    if table.primary_key.is_empty() {
-        let what = format!(
-            "a BEFORE ROW trigger or a call for each row on table \"{}\" without a primary key",
-            table.name
-        );
-        return Err(Error::unsupported(what).with_hint("Add a primary key to the table."));
-    }
     let (event, strength, assignments) = match &write.command {
         Command::Update { assignments } => {
             (Event::Update, LockStrength::NoKeyUpdate, assignments.clone())
@@ -259,7 +252,19 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     joined.take_columns(&mut write, &others);
     let mut values: Vec<Expr> =
         table.columns.iter().enumerate().map(|(at, it)| column_at(target, at, it.ty)).collect();
-    values.extend(joined.values.iter().chain(assignments.iter().map(|(_, value)| value)).cloned());
+    let width = values.len();
+    let hidden_key = table
+        .primary_key
+        .is_empty()
+        .then(|| column_at(target, usize::from(ROW_KEY) - 1, TypeId::BYTEA));
+    values.extend(
+        joined
+            .values
+            .iter()
+            .chain(&hidden_key)
+            .chain(assignments.iter().map(|(_, value)| value))
+            .cloned(),
+    );
     let locks = vec![RowLock { relation: target, strength, taken: WhenTaken::Wait }];
     let source = Query { filter, locks, ..select(from, values) };
     let change = RowChange {
@@ -270,16 +275,18 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     for_each_input(emitter, source, &mut |emitter, mut values| {
         let assigned = values.split_off(values.len() - assignments.len());
         let mut old = evaluate(emitter, values)?;
-        let row = joined.row(old.split_off(change.table.columns.len()));
+        let (key, filter) = if let Some(column) = hidden_key.clone() {
+            let value = old.pop().expect("the key was selected");
+            (vec![slot_of(&value)], Some(emitter.binder.binary_operator("=", column, value, -1)?))
+        } else {
+            let columns = &change.table.primary_key;
+            let slots = columns.iter().map(|attnum| slot_of(&old[usize::from(*attnum) - 1]));
+            (slots.collect(), has_values(emitter, target, columns, &old)?)
+        };
+        let row = joined.row(old.split_off(width));
         // A row that has several partners in a join is changed once.
-        let key = change
-            .table
-            .primary_key
-            .iter()
-            .map(|attnum| slot_of(&old[usize::from(*attnum) - 1]))
-            .collect();
         let repeated = (!others.is_empty()).then(|| emitter.jump(When::Repeated(key)));
-        change.emit(emitter, (write.clone(), &row), (&old, assigned), into)?;
+        change.emit(emitter, (Query { filter, ..write.clone() }, &row), (&old, assigned), into)?;
         emitter.land(repeated);
         Ok(())
     })
@@ -322,7 +329,6 @@ impl RowChange {
         }
         let skip = triggers.map(|watched| fire(emitter, watched, old, &new));
         write.from = vec![JoinTree::Relation(write.target)];
-        write.filter = has_values(emitter, write.target, &table.primary_key, old)?;
         replace_in(&mut write, joined);
         // The table's own foreign keys may change a later row, and that is no error.
         let verifies = !table.referenced_by.contains(&table.oid);
