@@ -47,6 +47,7 @@ SCRIPTS = {
     "exporter": "exporter_scrape.py",
     "procrastinate": "procrastinate_jobs.py",
     "dbos": "dbos_workflows.py",
+    "synapse": "synapse_rooms.py",
     "superset": "superset_migrations.py",
     "prefect": "prefect_flows.py",
 }
