@@ -142,7 +142,8 @@ def _size_for(policy: Policy, values: Sequence[float], situation: Situation) -> 
         why = f"{measured}, above the high mark of {show(policy.high)}"
         if nodes == policy.max_nodes:
             return nodes, f"{why}, but the cluster has its maximum of {nodes} nodes"
-        needed = max(math.ceil(mean * nodes / policy.target), nodes + 1)
+        # A rounding error must not add a node that the next decision would remove.
+        needed = max(math.ceil(round(mean * nodes / policy.target, 9)), nodes + 1)
         why += f"; the target of {show(policy.target)} needs {needed} nodes"
         if needed > policy.max_nodes:
             return policy.max_nodes, f"{why}, and the maximum is {policy.max_nodes}"

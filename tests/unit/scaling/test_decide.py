@@ -89,6 +89,12 @@ def test_constant_load_comes_to_rest_without_turning_back(policies, nodes, total
     assert is_enough or nodes == most
 
 
+def test_a_load_that_exactly_fills_some_nodes_is_not_rounded_up_to_one_more():
+    for target in (tenths / 10 for tenths in range(10, 200)):
+        policy = replace(BUSY, target=target, high=1.2 * target, low=0)
+        assert decide(steady(3, rate(7 * target)), [policy], Situation(3)).wanted == 7, target
+
+
 @given(policy_sets(), SIZES, LOADS)
 def test_nothing_shrinks_while_a_quorum_is_at_risk(policies, nodes, load):
     plan = decide(samples(nodes, *load), policies, Situation(nodes, risk="n2 lags"))
