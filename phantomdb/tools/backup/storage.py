@@ -102,9 +102,15 @@ def sync_directory(path: Path) -> None:
 
 
 class _File:
-    """The `Upload` of a `Directory`."""
+    """The `Upload` of a `Directory`.
+
+    It is synced in pieces: on a node's disk, one large sync would delay those of the log.
+    """
+
+    _UNSYNCED_BYTES_MAX = 2 << 20
 
     def __init__(self, path: Path) -> None:
+        self._unsynced_bytes = 0
         self._path = path
         with file_errors(path):
             path.parent.mkdir(0o700, exist_ok=True)
@@ -112,7 +118,11 @@ class _File:
 
     def write(self, data: bytes) -> None:
         with file_errors(self._path):
-            self._file.write(data)
+            self._unsynced_bytes += self._file.write(data)
+            if self._unsynced_bytes >= self._UNSYNCED_BYTES_MAX:
+                self._file.flush()
+                os.fdatasync(self._file.fileno())
+                self._unsynced_bytes = 0
 
     def finish(self) -> None:
         with file_errors(self._path), self._file as file:

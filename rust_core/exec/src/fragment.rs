@@ -265,6 +265,11 @@ impl Fragment {
         self.rows_read
     }
 
+    /// The memory that its statement has needed so far (`QueryMemory::demand_bytes`).
+    pub fn demand_bytes(&self) -> usize {
+        self.memory.demand_bytes()
+    }
+
     /// The size of its writes so far, so that the caller can enforce a limit early.
     pub fn written_bytes(&self) -> usize {
         match &self.root {

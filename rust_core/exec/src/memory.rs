@@ -32,6 +32,11 @@ impl Memory {
         Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }
     }
 
+    /// See `QueryMemory::demand_bytes`.
+    pub fn demand_bytes(&self) -> usize {
+        self.of.demand_bytes()
+    }
+
     /// Bytes that the values of expressions may take.
     pub fn free(&self) -> usize {
         if self.of.account.is_some() { self.of.bytes } else { self.of.bytes - self.used }
@@ -95,6 +100,7 @@ impl Memory {
     /// # Errors
     /// Errors from the disk.
     pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
+        self.of.mark_spilled();
         let files = self.of.account.as_deref().and_then(Account::spill_files);
         Ok(files.expect("without files nothing is told to spill").create()?.into())
     }

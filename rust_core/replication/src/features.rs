@@ -44,6 +44,7 @@
 /// 2251799813685248 full-text search
 /// 4503599627370496 network addresses and bit strings
 /// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
+/// 9007199254740992 links through a third node; replies that report a wait for admission
 /// ```
 pub const FEATURES: u64 = 1
     | TEXT_SEARCH
@@ -75,6 +76,7 @@ pub const FEATURES: u64 = 1
     | CHANGES
     | FRAGMENTS
     | CATALOG_BARRIERS
+    | DETOURS
     | RECOVERY
     | SHARDS
     | CACHE
@@ -143,6 +145,8 @@ pub const FRAGMENTS: u64 = 65_536;
 pub const CATALOG_BARRIERS: u64 = 16_777_216;
 /// Feature bit: frontiers, shards that are founded again, and statement statistics.
 pub const RECOVERY: u64 = 134_217_728;
+/// Feature bit: links through a third node; replies that report a wait for admission.
+pub const DETOURS: u64 = 1 << 53;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 pub const CACHE: u64 = 131_072;
 /// Feature bit: search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`.

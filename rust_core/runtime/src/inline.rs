@@ -65,7 +65,7 @@ impl Inline {
 
     pub fn submit(&self, pool: Pool, job: Job) {
         match pool {
-            Pool::Sql => self.sql.push(one_step(job)),
+            Pool::Sql | Pool::Point => self.sql.push(one_step(job)),
             Pool::Background | Pool::Index => self.background.push(one_step(job)),
             Pool::Parse => self.parse_and_wait(one_step(job)),
         }

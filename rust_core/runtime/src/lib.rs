@@ -109,10 +109,11 @@ impl Runtime {
         }
     }
 
-    /// Like `submit_turns`, for the pool of indexes if that is named.
+    /// Like `submit_turns`, for `Pool::Index` or `Pool::Point` if one of them is named.
     pub fn submit_turns_to(&self, pool: Pool, steps: Steps) {
         match (&self.mode, pool) {
             (Mode::Threads(threads), Pool::Index) => threads.index.push(steps),
+            (Mode::Threads(threads), Pool::Point) => threads.point.push(steps),
             _ => self.submit_turns(steps),
         }
     }
@@ -296,6 +297,37 @@ mod tests {
             assert_eq!(mailbox.take(), ["a", "b", "a", "b", "a", "b", "end"]);
             runtime.close();
         }
+    }
+
+    #[test]
+    fn a_new_job_passes_long_ones_without_starving_them() {
+        let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
+        let mailbox = runtime.mailbox();
+        let start = |is_long: bool| {
+            let mailbox = mailbox.clone();
+            runtime.submit_turns(Box::new(move || {
+                mailbox.post(is_long);
+                is_long
+            }));
+        };
+        (0..50).for_each(|_| start(true));
+        (0..100).for_each(|_| _ = runtime.step());
+        mailbox.take();
+        (0..50).for_each(|_| start(false));
+        (0..9).for_each(|_| _ = runtime.step());
+        assert_eq!(mailbox.take(), [&[false; 8][..], &[true]].concat());
+    }
+
+    #[test]
+    fn a_point_job_runs_while_all_sql_workers_are_blocked() {
+        let runtime = Runtime::threads(Arc::new(RealSpawner), 1).unwrap();
+        let (mailbox, done) = (runtime.mailbox(), Arc::new(WorkerWaker::default()));
+        let (post, awaited) = (mailbox.clone(), Arc::clone(&done));
+        runtime
+            .submit(Pool::Sql, Box::new(move || post.post(awaited.wait(Duration::from_secs(60)))));
+        runtime.submit(Pool::Point, Box::new(move || done.close()));
+        runtime.close();
+        assert_eq!(mailbox.take(), [false]);
     }
 
     #[test]

@@ -8,14 +8,30 @@ use phantom_base::sync::{Condvar, Mutex};
 
 use crate::work::Steps;
 
+/// The most new jobs that are taken in a row while others wait for their next step.
+const OVERTAKES_MAX: u32 = 8;
+
 #[derive(Default)]
 struct Waiting {
-    jobs: VecDeque<Steps>,
+    new: VecDeque<Steps>,
+    resumed: VecDeque<Steps>,
+    overtakes: u32,
     closed: bool,
 }
 
-/// A FIFO queue of the jobs of one pool. A job with more steps to run goes to the back of the
-/// queue.
+impl Waiting {
+    fn pop(&mut self) -> Option<Steps> {
+        if self.overtakes < OVERTAKES_MAX && !self.new.is_empty() {
+            self.overtakes += u32::from(!self.resumed.is_empty());
+            return self.new.pop_front();
+        }
+        self.overtakes = 0;
+        self.resumed.pop_front().or_else(|| self.new.pop_front())
+    }
+}
+
+/// The jobs of one pool. Those with more steps to run take turns. A new job goes ahead of them, so
+/// that a short query waits for one step, however many long ones there are.
 #[derive(Default)]
 pub struct JobQueue {
     waiting: Mutex<Waiting>,
@@ -26,7 +42,7 @@ impl JobQueue {
     pub fn push(&self, job: Steps) {
         let mut waiting = self.waiting.lock();
         assert!(!waiting.closed, "a job after the runtime was closed");
-        waiting.jobs.push_back(job);
+        waiting.new.push_back(job);
         // Unlock first, so that the woken worker does not block on the mutex.
         drop(waiting);
         self.arrived.notify_one();
@@ -34,7 +50,7 @@ impl JobQueue {
 
     /// Does a step of the next job, without waiting; whether there was one.
     pub fn try_step(&self) -> bool {
-        let job = self.waiting.lock().jobs.pop_front();
+        let job = self.waiting.lock().pop();
         job.map(|job| self.step(job)).is_some()
     }
 
@@ -51,7 +67,7 @@ impl JobQueue {
             // After close, the job's result has no receiver. No wakeup is needed, because this
             // worker takes the next job itself.
             if !waiting.closed {
-                waiting.jobs.push_back(job);
+                waiting.resumed.push_back(job);
             }
         }
     }
@@ -60,7 +76,7 @@ impl JobQueue {
     fn pop(&self) -> Option<Steps> {
         let mut waiting = self.waiting.lock();
         loop {
-            if let Some(job) = waiting.jobs.pop_front() {
+            if let Some(job) = waiting.pop() {
                 return Some(job);
             }
             if waiting.closed {

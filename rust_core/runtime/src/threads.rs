@@ -70,6 +70,7 @@ pub struct Threads {
     alive: Arc<Alive>,
     pub sql_workers: usize,
     sql: Arc<JobQueue>,
+    pub(super) point: Arc<JobQueue>,
     parse: Arc<ParseQueue>,
     background: Arc<JobQueue>,
     pub(super) index: Arc<JobQueue>,
@@ -83,11 +84,13 @@ impl Threads {
             alive: Arc::default(),
             sql_workers: cores,
             sql: queue(),
+            point: queue(),
             parse: Arc::default(),
             background: queue(),
             index: queue(),
         };
         threads.spawn_workers("sql", cores, SQL_STACK_BYTES, &threads.sql);
+        threads.spawn_workers("point", cores, SQL_STACK_BYTES, &threads.point);
         threads.alive.parse(&*threads.spawner, &threads.parse);
         threads.spawn_workers("background", 1, 0, &threads.background);
         threads.spawn_workers("index", cores.div_ceil(4), 0, &threads.index);
@@ -105,6 +108,7 @@ impl Threads {
     pub fn submit(&self, pool: Pool, job: Job) {
         match pool {
             Pool::Sql => self.sql.push(one_step(job)),
+            Pool::Point => self.point.push(one_step(job)),
             Pool::Parse => self.parse(one_step(job), false),
             Pool::Background => self.background.push(one_step(job)),
             Pool::Index => self.index.push(one_step(job)),
@@ -166,7 +170,7 @@ impl Threads {
 
     fn close_queues(&self) {
         self.parse.close();
-        for queue in [&self.sql, &self.background, &self.index] {
+        for queue in [&self.sql, &self.point, &self.background, &self.index] {
             queue.close();
         }
     }

@@ -22,6 +22,8 @@ pub type Steps = Box<dyn FnMut() -> bool + Send>;
 pub enum Pool {
     /// Steps of fragments; a worker a core.
     Sql,
+    /// Statements by key that need the disk or much computation; a worker a core.
+    Point,
     /// Parse and bind, short texts; workers with deep stacks.
     Parse,
     /// File work beside flushes: removal of log segments.

@@ -4,7 +4,7 @@
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_replication::{Refused, Replication};
 
-use crate::gateway;
+use crate::gateway::{self, SILENCE_NS};
 use crate::leader::{FullDisk, NoSpace, Refusal, Replica};
 
 impl Replica for Replication {
@@ -52,6 +52,11 @@ impl gateway::Leaders for Replication {
 
     fn voters(&self, group: GroupId) -> Vec<NodeId> {
         self.routes().of(group).map_or_else(|| Self::voters(self, group), |it| it.voters.clone())
+    }
+
+    fn unreachable(&self) -> Vec<String> {
+        let is_silent = |it: &NodeId| *it != self.node() && !Self::hears(self, *it, SILENCE_NS);
+        self.nodes().filter(is_silent).map(|it| self.name_of(it).to_owned()).collect()
     }
 
     fn is_readable(&self, group: GroupId) -> bool {

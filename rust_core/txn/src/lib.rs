@@ -8,6 +8,7 @@
 //! cache                   a bounded cache, for plans and routes
 //! catalog                 the applied table descriptors
 //! commit_records          the stored parts and outcomes of commits across groups
+//! heavy                   the queue of statements that need much memory
 //! indexes                 the search and vector indexes of this node's replicas
 //! leader                  executes requests in a group that this node leads
 //! intent_records          the status of large transactions' intents
@@ -26,6 +27,7 @@ mod columns;
 pub mod commit;
 pub mod commit_records;
 pub mod gateway;
+pub mod heavy;
 pub mod indexes;
 pub mod intent_records;
 pub mod leader;

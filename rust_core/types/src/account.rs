@@ -66,8 +66,14 @@ impl Drop for Place {
     }
 }
 
-/// The queue position that the fragments of one statement share, while any of them holds it.
-type SharedPlace = Arc<Mutex<Weak<Place>>>;
+/// The state that the fragments of one statement share.
+#[derive(Debug, Default)]
+struct Statement {
+    /// The position in the queue, while any fragment holds it.
+    place: Mutex<Weak<Place>>,
+    /// The most bytes that one of its shares has needed.
+    demand: AtomicUsize,
+}
 
 /// One holder's reservation. The default share has no account and is never refused.
 #[derive(Debug, Default)]
@@ -76,7 +82,7 @@ pub struct Share {
     held: usize,
     /// The holder's position in the queue of statements.
     place: Option<Arc<Place>>,
-    shared_place: Option<SharedPlace>,
+    statement: Option<Arc<Statement>>,
 }
 
 /// The memory limits of a query.
@@ -87,7 +93,7 @@ pub struct QueryMemory {
     pub bytes: usize,
     /// The account; `None` if memory is not shared, as in tests of a single query.
     pub account: Option<Arc<Account>>,
-    shared_place: Option<SharedPlace>,
+    statement: Option<Arc<Statement>>,
 }
 
 impl Account {
@@ -143,7 +149,7 @@ impl Account {
 
     /// A share that holds nothing yet.
     pub fn share(self: &Arc<Self>) -> Share {
-        Share { account: Some(self.clone()), held: 0, place: None, shared_place: None }
+        Share { account: Some(self.clone()), held: 0, place: None, statement: None }
     }
 
     /// Reserves `bytes` if the total then stays within `most`.
@@ -171,8 +177,8 @@ impl Account {
     }
 
     #[cold]
-    fn take_place(self: &Arc<Self>, shared: Option<&SharedPlace>) -> Arc<Place> {
-        let mut shared = shared.map(|it| it.lock());
+    fn take_place(self: &Arc<Self>, shared: Option<&Statement>) -> Arc<Place> {
+        let mut shared = shared.map(|it| it.place.lock());
         if let Some(place) = shared.as_ref().and_then(|it| it.upgrade()) {
             return place;
         }
@@ -248,7 +254,10 @@ impl Share {
         }
         if let Some(account) = self.account.as_ref().filter(|_| wanted > self.held) {
             if wanted > 2 * STEP_BYTES_MIN && self.place.is_none() {
-                self.place = Some(account.take_place(self.shared_place.as_ref()));
+                self.place = Some(account.take_place(self.statement.as_deref()));
+            }
+            if let Some(statement) = &self.statement {
+                statement.demand.fetch_max(bytes, Ordering::Relaxed);
             }
             let steps = [wanted, bytes].into_iter().filter(|wanted| *wanted >= self.held);
             for wanted in steps {
@@ -293,7 +302,7 @@ impl Share {
             account: self.account.clone(),
             held: 0,
             place: None,
-            shared_place: self.shared_place.clone(),
+            statement: self.statement.clone(),
         }
     }
 
@@ -312,18 +321,30 @@ impl Drop for Share {
 impl QueryMemory {
     /// A bound without an account.
     pub fn alone(bytes: usize) -> Self {
-        Self { bytes, account: None, shared_place: None }
+        Self { bytes, account: None, statement: None }
     }
 
     /// A bound on values, with operators drawing on `account`.
     pub fn new(bytes: usize, account: Arc<Account>) -> Self {
-        Self { bytes, account: Some(account), shared_place: None }
+        Self { bytes, account: Some(account), statement: None }
     }
 
     /// The limits for a statement with several fragments, which share one position in the queue.
     #[must_use]
     pub fn for_fragments(&self) -> Self {
-        Self { shared_place: Some(SharedPlace::default()), ..self.clone() }
+        Self { statement: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// The most bytes that one share has needed since `for_fragments`; `usize::MAX` after a spill.
+    pub fn demand_bytes(&self) -> usize {
+        self.statement.as_ref().map_or(0, |it| it.demand.load(Ordering::Relaxed))
+    }
+
+    /// Records that the statement's rows do not fit in memory.
+    pub fn mark_spilled(&self) {
+        if let Some(statement) = &self.statement {
+            statement.demand.store(usize::MAX, Ordering::Relaxed);
+        }
     }
 
     /// How many more tasks of parallel queries fit now; at least one.
@@ -333,8 +354,8 @@ impl QueryMemory {
 
     /// A share that holds nothing yet.
     pub fn share(&self) -> Share {
-        let (account, shared_place) = (self.account.clone(), self.shared_place.clone());
-        Share { account, held: 0, place: None, shared_place }
+        let (account, statement) = (self.account.clone(), self.statement.clone());
+        Share { account, held: 0, place: None, statement }
     }
 }
 

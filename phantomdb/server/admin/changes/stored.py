@@ -6,6 +6,8 @@ A *part* names a range as `group:resume:start:end`. Clients pass it on unread.
 import re
 from itertools import pairwise
 
+import trio
+
 from phantomdb.base.errors import UsageError, by_sqlstate
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.sharding.placement import Condition
@@ -98,5 +100,8 @@ async def read_page(call: Call) -> Response:
     _check_not_emptied(
         call.services.rebalancing.survey, keys.group, upto if after is None else after
     )
+    if page.rest:
+        # Like all bulk work, a backup leaves the disk to the log while its syncs are slow.
+        await trio.sleep(node.stats()["bulk_pause_ms"] / 1_000)
     headers = (("phantom-next", _encode(page.rest)),) if page.rest else ()
     return Response(200, page.versions, "application/octet-stream", headers)

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Error, GroupId, Map, Nanos, sqlstate};
+use phantom_base::{Error, GroupId, Map, Nanos};
 use phantom_raft::{BarrierAnswer, BarrierOutcome};
 use phantom_replication::{Refused, Replication};
 use phantom_txn::gateway::LEADER_WAIT_NS;
@@ -97,8 +97,7 @@ impl OwnBarriers {
         for token in std::mem::take(&mut self.again) {
             let Some(barrier) = self.open.get(&token) else { continue };
             if now >= barrier.give_up {
-                let message = format!("group {} has no leader", barrier.group.0);
-                let error = Error::new(sqlstate::CANNOT_CONNECT_NOW, message);
+                let error = phantom_txn::gateway::no_leader(barrier.group, false, replication);
                 self.end(token, Err(error));
             } else {
                 self.put(replication, token);

@@ -117,7 +117,7 @@ impl NodeCore {
 
     /// The age of the oldest pending disk call; 0 if there is none.
     pub fn disk_waits_ns(&self) -> Nanos {
-        self.disk.oldest()
+        self.disk.pending.oldest()
     }
 
     // Rows of system tables, for the control plane.

@@ -18,7 +18,7 @@ impl NodeCore {
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
         let tally = self.sessions.tally();
         let (prepared, outcomes) = self.commits.records().counts();
-        control::encode_numbers(&[
+        let numbers = [
             ("table_bytes", engine.table_bytes),
             ("memtable_bytes", engine.memtable_bytes),
             ("frozen_memtables", engine.frozen as u64),
@@ -37,12 +37,6 @@ impl NodeCore {
             ("disk_total_bytes", disk.total),
             ("disk_reserve_bytes", disk.reserve),
             ("disk_short", u64::from(disk.is_short())),
-            ("disk_pending_ms", self.disk.oldest() / MS),
-            ("sql_memory_bytes", self.memory.held() as u64),
-            ("sql_memory_limit_bytes", self.memory.limit() as u64),
-            ("sql_memory_refused", self.memory.refused()),
-            ("spill_bytes", self.spills.held_bytes()),
-            ("spill_bytes_written", self.spills.written_bytes()),
             ("elections_by_silence", elections.by(ElectionCause::Silence)),
             ("elections_by_support_withdrawn", elections.by(ElectionCause::SupportWithdrawn)),
             ("elections_by_handover", elections.by(ElectionCause::Handover)),
@@ -81,7 +75,27 @@ impl NodeCore {
             ("wall_clock_ms", self.clock.wall_ns() / MS),
             ("flows", self.gateway.len() as u64),
             ("catalog_version", self.catalog.snapshot().version()),
-        ])
+        ];
+        control::encode_numbers(&[&numbers[..], &self.resource_stats()].concat())
+    }
+
+    /// The counters of the memory, workers and disk that statements share.
+    fn resource_stats(&self) -> [(&'static str, u64); 12] {
+        let [admitted, queued, waits] = self.span_resources.heavy.counts();
+        [
+            ("sql_memory_bytes", self.memory.held() as u64),
+            ("sql_memory_limit_bytes", self.memory.limit() as u64),
+            ("sql_memory_refused", self.memory.refused()),
+            ("heavy_statements_admitted", admitted),
+            ("heavy_statements_queued", queued),
+            ("heavy_statement_waits", waits),
+            ("spill_bytes", self.disk.spills.held_bytes()),
+            ("spill_bytes_written", self.disk.spills.written_bytes()),
+            ("disk_pending_ms", self.disk.pending.oldest() / MS),
+            ("bulk_unsynced_bytes", self.disk.pacer.unsynced_bytes()),
+            ("bulk_pause_ms", self.disk.pacer.pause_ns() / MS),
+            ("bulk_pauses", self.disk.pacer.pauses()),
+        ]
     }
 
     /// Histograms and error counts as CBOR: [statement latency, log sync latency, {SQLSTATE:

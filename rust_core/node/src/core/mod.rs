@@ -13,6 +13,7 @@
 //! - `cancels`: query cancellations between nodes
 //! - `collection`: garbage collection of old versions
 //! - `departures`: planned transfers of leadership
+//! - `pacing`: bulk writes yield to the log
 //! - `replicas`: follower reads
 //! - `counts`: metrics
 //! - `status`: the status of the replicas
@@ -28,6 +29,7 @@ mod effects;
 mod groups;
 mod keys;
 mod leaders;
+mod pacing;
 mod replicas;
 mod role_status;
 mod spill;
@@ -48,6 +50,7 @@ use phantom_txn::catalog::Catalog;
 use phantom_txn::commit;
 use phantom_txn::commit_records::Records;
 use phantom_txn::gateway::{self, Gateway, Parts};
+use phantom_txn::heavy::HeavyQueue;
 use phantom_txn::indexes::{self, Indexes, VectorIndexes};
 use phantom_txn::intent_records::{self, RecordWatcher};
 use phantom_txn::leader::{Commits, Input, Shared};
@@ -137,15 +140,34 @@ pub struct NodeCore {
     rendered: Mailbox<(u64, Vec<u8>)>,
     /// The memory account of all statements on this node.
     memory: Arc<Account>,
-    spills: spill::SpillDirectory,
-    /// Disk calls that have not returned.
-    disk: Arc<Pending>,
+    disk: Disk,
     pending: Effects,
     /// When the sessions' view of whether this node is the primary is next refreshed.
     role_until: Nanos,
     /// The version of the catalog that was last hurried to the other replicas.
     hurried_catalog: u64,
     opened_at: Nanos,
+}
+
+/// The data directory's disk.
+struct Disk {
+    /// The file system of the log and the tables, and its calls that have not returned.
+    watched: Arc<dyn Vfs>,
+    pending: Arc<Pending>,
+    /// The file system of spills and derived indexes, whose slow calls do not count as a stall.
+    unwatched: Arc<dyn Vfs>,
+    spills: spill::SpillDirectory,
+    pacer: Arc<pacing::Pacer>,
+}
+
+impl Disk {
+    fn new(fs: Arc<dyn Vfs>, dir: &Path, clock: &Arc<dyn Clock>, runtime: &Runtime) -> Self {
+        let pacer = pacing::Pacer::new(Arc::clone(clock), !runtime.is_inline());
+        let watched = WatchedFs::new(Arc::clone(&fs), Arc::clone(clock));
+        let (pending, unwatched) = (watched.pending(), pacer.wrap(fs));
+        let spills = spill::SpillDirectory::new(Arc::clone(&unwatched), dir);
+        Self { watched: pacer.wrap(Arc::new(watched)), pending, unwatched, spills, pacer }
+    }
 }
 
 /// The state that follows the applied batches.
@@ -216,17 +238,14 @@ impl NodeCore {
         clock: Arc<dyn Clock>,
         mut random: Box<dyn Random>,
     ) -> Result<Self, Error> {
-        // A slow spill delays only its query, so it does not count as a stalled disk.
-        let spills = spill::SpillDirectory::new(Arc::clone(&fs), dir);
-        let watched = WatchedFs::new(Arc::clone(&fs), Arc::clone(&clock));
-        let (disk, opened_at) = (watched.pending(), clock.monotonic_ns());
+        let (disk, opened_at) = (Disk::new(fs, dir, &clock, &runtime), clock.monotonic_ns());
         let (Observed { catalog, horizon, commits, parts, watcher: written }, observer) =
             Observed::new();
         let elections = Box::new(SeededRandom::new(random.next_u64()));
         let opened = replication_settings(settings, observer);
         let (workers, time) = (Arc::clone(&runtime), Arc::clone(&clock));
         let replication =
-            Replication::open(Arc::new(watched), dir, opened, workers, time, elections)
+            Replication::open(Arc::clone(&disk.watched), dir, opened, workers, time, elections)
                 .map_err(|error| answer(&error))?;
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
@@ -234,8 +253,8 @@ impl NodeCore {
         catalog.load(&engine)?;
         intent_records::begin(&replication, &horizon, &commits, &parts)?;
         let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
-        let memory =
-            Account::with_spill_files(settings.sql_memory_bytes, Some(Box::new(spills.clone())));
+        let spills = Box::new(disk.spills.clone());
+        let memory = Account::with_spill_files(settings.sql_memory_bytes, Some(spills));
         let of_query = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&memory));
 
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
@@ -246,7 +265,8 @@ impl NodeCore {
         shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;
-        let around = shared.index_resources(fs, &runtime, &clock);
+        shared.heavy = Some(HeavyQueue::new(&runtime, Arc::clone(&memory), Arc::clone(&clock)));
+        let around = shared.index_resources(Arc::clone(&disk.unwatched), &runtime, &clock);
         let (vectors, indexes) =
             (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
         let remote_reads = RemoteReads::new(&runtime, of_query.clone());
@@ -255,6 +275,7 @@ impl NodeCore {
         let workers = Arc::clone(&runtime);
         let mut sessions = Sessions::new(node.0, settings.sessions_max, catalog.clone(), workers);
         configure(&mut sessions, settings, &replication, &clock, &mut *random);
+        sessions.heavy.clone_from(&shared.heavy);
         Ok(Self {
             leaders: Leaders::new(shared, runtime.mailbox()),
             parts: Parts::new(of_query.share()),
@@ -281,7 +302,6 @@ impl NodeCore {
             departures: Vec::new(),
             current: Current::new(),
             memory,
-            spills,
             disk,
             pending: Effects::default(),
             role_until: 0,
@@ -299,6 +319,7 @@ impl NodeCore {
         self.look_for_holds(now);
         let (moved, sleep_ns) = self.turn()?;
         self.collect(now);
+        self.disk.pacer.set_log_sync(self.replication.recent_sync_ns());
         if self.memory.has_fallen_by(TRIMMED_BYTES) {
             self.runtime.submit(Pool::Sql, Box::new(trim));
         }
@@ -398,6 +419,7 @@ impl NodeCore {
         let context = gateway::Context { leaders: &self.replication, now };
         self.gateway.step(gateway::Input::Time, context);
         self.leaders.look_at_time(&mut self.replication, now);
+        self.poll_admissions(now);
         self.poll_shard_work(now);
         let mut moved = self.perform_effects(now);
         let (sessions, mut services) = self.split(now);
@@ -423,6 +445,7 @@ impl NodeCore {
             self.leaders.next_deadline(),
             self.sessions.next_deadline(),
             self.spans.next_deadline(),
+            self.span_resources.heavy.next_deadline(),
             self.references.next_deadline(),
             self.commits.next_deadline(),
             self.indexes.next_deadline(),

@@ -26,7 +26,7 @@ impl NodeCore {
             }),
             position,
             newest,
-            disk_waits_ns: self.disk.oldest(),
+            disk_waits_ns: self.disk.pending.oldest(),
             is_short: replication.disk().is_short(),
         }
     }

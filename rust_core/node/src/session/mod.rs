@@ -133,6 +133,8 @@ pub struct Sessions {
     runtime: Arc<Runtime>,
     prepared: Mailbox<plans::Prepared>,
     local: Mailbox<run::LocalRun>,
+    /// The queue of heavy statements; without it, all run at once.
+    pub(crate) heavy: Option<Arc<phantom_txn::heavy::HeavyQueue>>,
     cache: PlanCache,
     routes: Routes,
     draws: run::SharedDraws,
@@ -220,6 +222,7 @@ impl Sessions {
             slow: Slow::new(0),
             statistics: Statistics::default(),
             clock: None,
+            heavy: None,
             cancels: Vec::new(),
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),

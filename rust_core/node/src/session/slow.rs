@@ -36,6 +36,8 @@ pub enum Wait {
     Leader,
     /// Execution on a worker of this node.
     Worker,
+    /// A slot for a heavy statement.
+    Admission,
     /// The client's reading of pending output.
     Client,
     /// The client's request for more rows of a suspended portal.
@@ -44,7 +46,8 @@ pub enum Wait {
 
 impl Wait {
     /// The names of the variants, in order. `Pause` has none, since it is not the statement's time.
-    const NAMES: [&'static str; 5] = ["text", "decision", "leader", "worker", "client"];
+    const NAMES: [&'static str; 6] =
+        ["text", "decision", "leader", "worker", "admission", "client"];
     const COUNT: usize = Self::NAMES.len() + 1;
 }
 
@@ -121,6 +124,12 @@ impl Timing {
         {
             *waited += now.saturating_sub(since);
         }
+    }
+
+    /// Starts or ends a wait for admission at the nodes that run the statement.
+    pub fn note_queued(&mut self, now: Nanos, is_queued: bool) {
+        let what = Some(if is_queued { Wait::Admission } else { Wait::Leader });
+        if self.waits_for_client() { self.before = what } else { self.wait(now, what) }
     }
 
     fn wait_for_client(&mut self, now: Nanos, how: Wait) {

@@ -139,6 +139,8 @@ pub enum Stage {
     Submitted,
     /// A worker of this node runs the statement. Holds the worker's cancellation flag.
     AtWorker(Arc<AtomicBool>),
+    /// The statement has left its worker, and waits for admission as a heavy one.
+    Queued(Box<super::run::LocalQuery>),
     /// The statement's `setval` calls are at a leader. Holds its outcome until they are written.
     SettingSequences(Outcome),
     /// The outcome is known. The session receives it after the remaining rows.
@@ -157,6 +159,7 @@ impl Stage {
             | Self::Sleeping(_)
             | Self::AwaitingValues(_)
             | Self::AtWorker(_)
+            | Self::Queued(_)
             | Self::Ended(_) => false,
         }
     }

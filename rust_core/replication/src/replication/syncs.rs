@@ -26,6 +26,7 @@ const KEEP_NS: Nanos = 10_000_000_000;
 #[derive(Debug, Default)]
 pub(super) struct SyncWatch {
     next_look: Nanos,
+    recent_ns: Nanos,
     kept_until: Map<GroupId, Nanos>,
 }
 
@@ -43,6 +44,11 @@ fn median(mut times: Vec<Nanos>) -> Nanos {
 }
 
 impl Replication {
+    /// The longest of the log's latest syncs, as of the last check.
+    pub fn recent_sync_ns(&self) -> Nanos {
+        self.syncs.recent_ns
+    }
+
     /// Checks the members' sync latencies if due, and acts on them.
     pub(super) fn check_sync_latencies(&mut self, now: Nanos) {
         if now < self.syncs.next_look {
@@ -50,6 +56,7 @@ impl Replication {
         }
         self.syncs.next_look = now + LOOK_EVERY_NS;
         let pace = self.log.pace(now);
+        self.syncs.recent_ns = pace.recent;
         // Include recent syncs: members do not all notice at once that their disks have become
         // slow.
         self.stamps.set_sync(pace.usual.max(pace.recent));

@@ -299,6 +299,9 @@ impl Gateway {
                 flow.has_rows |= !sequences.events.is_empty();
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
+            Reply::Queued(it) => {
+                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Queued(it)));
+            }
             Reply::RowsRead(count) => {
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::RowsRead(count)));
             }
@@ -339,7 +342,7 @@ impl Gateway {
                     flow.give_up = context.now + LEADER_WAIT_NS;
                 }
                 if flow.redirects > NOT_LEADER_MAX {
-                    let error = no_leader(flow.fragment.group, flow.is_write);
+                    let error = no_leader(flow.fragment.group, flow.is_write, context.leaders);
                     self.finish(id, FlowEvent::Failed(error));
                 } else {
                     // The local replica will soon learn the leader, and the hint may be out of date.

@@ -191,7 +191,7 @@ pub enum Effect {
     Notify(Owner, FlowEvent),
 }
 
-/// A result of a flow, delivered to its owner. All but `Rows`, `Sequences` and `RowsRead` end the flow.
+/// A result of a flow, delivered to its owner. All but the first four end the flow.
 #[derive(Debug)]
 pub enum FlowEvent {
     /// A part of the result rows.
@@ -200,6 +200,8 @@ pub enum FlowEvent {
     Sequences(SideEffects),
     /// The number of rows that a part of the statement has scanned.
     RowsRead(u64),
+    /// Whether the statement now waits for admission (`heavy`).
+    Queued(bool),
     /// Rows of system relations.
     SystemRows(SystemRows),
     /// Success, with the row count and the commit timestamp.
@@ -245,6 +247,10 @@ pub trait Leaders {
     fn position(&self) -> (u64, Timestamp);
     /// The voters of a group, if they are known.
     fn voters(&self, _group: GroupId) -> Vec<NodeId> {
+        Vec::new()
+    }
+    /// The names of the members from which this node receives nothing.
+    fn unreachable(&self) -> Vec<String> {
         Vec::new()
     }
     /// Whether this node has a replica of a group that may be read.

@@ -3,7 +3,7 @@
 use phantom_base::{Error, Nanos, NodeId, Set, sqlstate};
 use phantom_replication::frame::Section;
 
-use super::{Context, Effect, FlowEvent, Gateway, LEADER_WAIT_NS, wire};
+use super::{Context, Effect, FlowEvent, Gateway, LEADER_WAIT_NS, wire, with_unreachable};
 use crate::leader::work::{FlowId, ToLeader};
 
 /// The limit on retries of a read after lost leaders.
@@ -13,7 +13,7 @@ const LOSSES_MAX: u32 = 3;
 const BREAKS_MAX: u32 = 1;
 /// How long a former leader may be silent before its flows are withdrawn. Every node sends its
 /// status to the others twice a second.
-const SILENCE_NS: Nanos = 2_000_000_000;
+pub const SILENCE_NS: Nanos = 2_000_000_000;
 
 impl Gateway {
     /// Handles a closed link: retries or fails the flows that were sent to the peer.
@@ -88,6 +88,7 @@ impl Gateway {
                 .with_hint("Nothing was done; try again.")
         } else if flow.losses == LOSSES_MAX || flow.breaks > BREAKS_MAX {
             let message = format!("the leader was lost {} times: {why}", flow.losses + 1);
+            let message = with_unreachable(message, context.leaders);
             Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
                 .with_hint("Nothing was done; see `phantomdb status`, then try again.")
         } else {

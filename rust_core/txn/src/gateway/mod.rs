@@ -45,6 +45,7 @@ pub use self::inputs::{
     Context, Effect, FlowEvent, Input, Leaders, Owner, Part, Spanned, Start, TaskId, Transaction,
     Written,
 };
+pub use self::leaving::SILENCE_NS;
 pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
 
 use crate::leader::unknown_outcome;
@@ -252,7 +253,7 @@ impl Gateway {
             } else {
                 let error = match flow.in_doubt_term {
                     Some(_) => unknown_outcome(),
-                    None => no_leader(flow.fragment.group, flow.is_write),
+                    None => no_leader(flow.fragment.group, flow.is_write, context.leaders),
                 };
                 self.finish(id, FlowEvent::Failed(error));
             }
@@ -317,11 +318,18 @@ fn txn_id(node: NodeId, begin: Timestamp, number: u64) -> TxnId {
     id
 }
 
-fn no_leader(group: GroupId, is_write: bool) -> Error {
-    let message = format!("group {} has no leader", group.0);
+/// Adds the members that this node cannot reach, if any, to an error's message.
+pub fn with_unreachable(message: String, leaders: &dyn Leaders) -> String {
+    let names = leaders.unreachable().join(", ");
+    if names.is_empty() { message } else { format!("{message}; this node cannot reach {names}") }
+}
+
+/// The error of a request that has waited in vain for a group's leader.
+pub fn no_leader(group: GroupId, is_write: bool, leaders: &dyn Leaders) -> Error {
+    let message = with_unreachable(format!("group {} has no leader", group.0), leaders);
     let code =
         if is_write { sqlstate::READ_ONLY_SQL_TRANSACTION } else { sqlstate::CANNOT_CONNECT_NOW };
     Error::new(code, message)
-        .with_detail("A majority of its members must be up. Nothing was done.")
-        .with_hint("See `phantomdb status` for the members that are missing.")
+        .with_detail("No leader is elected, or this node has no route to it. Nothing was done.")
+        .with_hint("See `phantomdb status` for the members and links that are down.")
 }

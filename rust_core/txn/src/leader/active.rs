@@ -7,6 +7,7 @@ use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
+use phantom_runtime::Pool;
 use phantom_types::{QueryMemory, Share, SideEffects};
 
 use super::Context;
@@ -334,7 +335,7 @@ pub enum Stage {
     Values,
     /// Running on a worker.
     Working,
-    /// Waiting for the gateway to consume rows.
+    /// Waiting for the gateway to consume rows, or for admission as a heavy query.
     Credit,
     /// Waiting for an entry with intents for these sorted keys. Holds the answer if the entry is
     /// the last.
@@ -421,6 +422,14 @@ pub enum Worked {
 }
 
 impl Task {
+    /// The workers for the task. Those of a statement by key run no scans.
+    pub fn pool(&self) -> Pool {
+        match self {
+            Self::Fetch(_) | Self::Keys(_) | Self::Evaluate(..) | Self::Scan(..) => Pool::Point,
+            Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
+        }
+    }
+
     /// Runs one turn of the task on the calling thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {

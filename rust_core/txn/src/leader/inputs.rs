@@ -16,6 +16,8 @@ pub enum Input {
     Run(Origin, Fragment),
     /// A gateway has consumed this many bytes of rows.
     Credit(Origin, u64),
+    /// A heavy query has entered the queue for admission (true), or was admitted.
+    Queued(RequestId, bool),
     /// A transaction of a gateway has ended without a commit.
     End(TxnId),
     /// An open transaction releases advisory locks, or downgrades them to the given modes.

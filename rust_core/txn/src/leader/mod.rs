@@ -196,6 +196,7 @@ impl GroupLeader {
         match input {
             Input::Run(origin, fragment) => self.run(context, origin, fragment),
             Input::Credit(origin, bytes) => self.credit(context, origin, bytes),
+            Input::Queued(request, is_queued) => self.on_queued(context, request, is_queued),
             Input::Cancel(origin) => self.cancel(context, origin),
             Input::End(txn) => self.end_transaction(txn),
             Input::Leave(txn, locks) => self.leave_locks(txn, &locks),

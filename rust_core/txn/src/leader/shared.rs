@@ -2,7 +2,9 @@
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Clock, Error, Nanos, NodeId, Result, SecureRandom, SeededRandom, sqlstate};
+use phantom_base::{
+    Clock, Error, GroupId, Nanos, NodeId, Result, SecureRandom, SeededRandom, sqlstate,
+};
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::bound::codec;
@@ -19,6 +21,7 @@ use super::{ENTRY_BYTES_MAX, RequestId};
 use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit_records::Records;
+use crate::heavy::{HeavyQueue, Ticket, Waiter};
 use crate::indexes::{IndexResources, Watcher};
 
 /// The size limit of a cached plan's encoded tree, in bytes. A decoded plan takes several times as
@@ -49,6 +52,8 @@ pub struct Shared {
     pub indexes: Watcher,
     /// Memory limits and accounting for queries.
     pub memory: QueryMemory,
+    /// The queue of heavy statements; without it, all run at once.
+    pub heavy: Option<Arc<HeavyQueue>>,
     plans: Cache<u128, Arc<Planned>>,
     next_request: RequestId,
     /// The source of randomness for volatile functions.
@@ -97,7 +102,13 @@ impl Shared {
             intents_from_bytes: ENTRY_BYTES_MAX / 2,
             resolve_after_ns: 0,
             clock: None,
+            heavy: None,
         }
+    }
+
+    /// The admission ticket of a new query.
+    pub(super) fn ticket(&self, group: GroupId, request: RequestId) -> Ticket {
+        self.heavy.as_ref().map(|it| it.ticket(Waiter::Leader(group, request))).unwrap_or_default()
     }
 
     /// This node.

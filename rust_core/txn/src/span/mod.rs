@@ -33,7 +33,7 @@ use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::catalog::Table;
 use phantom_replication::Replication;
-use phantom_replication::features::RECOVERY;
+use phantom_replication::features::{DETOURS, RECOVERY};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
@@ -51,6 +51,7 @@ pub use self::tables::TableLocking;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Spanned, Start};
+use crate::heavy::{HeavyQueue, Ticket, Waiter};
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
 use crate::leader::{Running, Shared, Stepped};
 
@@ -131,6 +132,8 @@ pub struct Resources {
     pub catalog: Catalog,
     /// The memory of one query.
     pub memory: QueryMemory,
+    /// The queue of heavy statements.
+    pub heavy: Arc<HeavyQueue>,
     /// The SQL workers.
     pub runtime: Arc<Runtime>,
     /// The vector indexes of this node's replicas.
@@ -187,6 +190,10 @@ struct Link {
     in_flight: Set<GroupId>,
     /// `Routes::voter_changes` when its last clock round began; `None` if that round was partial.
     covered_voters: Option<u64>,
+    /// Set once a statement has used the workers.
+    ticket: Option<Ticket>,
+    /// Whether the last report to the owner was a wait for admission.
+    is_reported_queued: bool,
     end: Option<FlowEvent>,
 }
 
@@ -290,6 +297,27 @@ impl Flows<'_, '_> {
         let features = self.context.replication.common_features();
         if let Some(count) = count.filter(|_| features & RECOVERY != 0) {
             self.notify(FlowEvent::RowsRead(count));
+        }
+    }
+
+    /// The admission ticket for a new task of the job.
+    fn ticket(&mut self) -> Ticket {
+        let new = || self.context.node.heavy.ticket(Waiter::Span(self.id));
+        self.job.ticket.get_or_insert_with(new).share()
+    }
+
+    /// Whether the job waits for admission on this node.
+    fn is_queued(&self) -> bool {
+        self.job.ticket.as_ref().is_some_and(Ticket::is_queued)
+    }
+
+    /// Reports the start or the end of a wait for admission, here or on another node.
+    fn report_queued(&mut self, is_queued_elsewhere: bool) {
+        let is_queued = is_queued_elsewhere || self.is_queued();
+        if std::mem::replace(&mut self.job.is_reported_queued, is_queued) != is_queued
+            && self.context.replication.common_features() & DETOURS != 0
+        {
+            self.notify(FlowEvent::Queued(is_queued));
         }
     }
 
@@ -428,10 +456,10 @@ impl Spans {
         };
         let id = self.next;
         self.next += 1;
-        self.jobs.insert(
-            id,
-            (kind, Link { owner, caller, in_flight: Set::new(), covered_voters: None, end: None }),
-        );
+        let (in_flight, covered_voters, ticket, is_reported_queued, end) = Default::default();
+        let link =
+            Link { owner, caller, in_flight, covered_voters, ticket, is_reported_queued, end };
+        self.jobs.insert(id, (kind, link));
         assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} has one job at a time");
         self.events.push_back((id, Event::Start));
     }
@@ -466,6 +494,11 @@ impl Spans {
         self.events.push_back((id, Event::Answer(group, result)));
     }
 
+    /// A job has entered the queue of heavy statements, or was admitted.
+    pub fn on_admission(&mut self, id: u64) {
+        self.events.push_back((id, Event::Task(TaskEvent::Admission)));
+    }
+
     /// Takes a peer's answer to a clock round.
     pub fn clock_answered(&mut self, peer: NodeId, round: u64) {
         self.queues.rounds.note_answer(peer, round);
@@ -488,7 +521,9 @@ impl Spans {
                     }
                     Event::Resume
                 }
-                Wait::Clock(_, give_up) if now >= give_up => Event::Failed(no_majority()),
+                Wait::Clock(_, give_up) if now >= give_up => {
+                    Event::Failed(no_majority(replication))
+                }
                 Wait::Replica(group, index, give_up)
                     if replication.applied_index(group) >= index || now >= give_up =>
                 {
@@ -563,8 +598,9 @@ impl Spans {
     }
 }
 
-fn no_majority() -> Error {
+fn no_majority(replication: &Replication) -> Error {
     let message = "cannot take a snapshot: a majority of the nodes does not answer";
+    let message = gateway::with_unreachable(message.to_owned(), replication);
     Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
         .with_hint("Nothing was done. See `phantomdb status` for the members that are missing.")
 }
@@ -579,6 +615,7 @@ impl Resources {
     ) -> Self {
         Self {
             fetchers,
+            heavy: leaders.heavy.clone().expect("a node has a queue of heavy statements"),
             engine: Arc::clone(&leaders.engine),
             horizon: Arc::clone(&leaders.horizon),
             catalog: leaders.catalog.clone(),

@@ -47,7 +47,7 @@ enum Stage {
     Fences(Fences),
     /// A worker.
     Working,
-    /// The client, to consume rows, or the fragments, to deliver some.
+    /// The client, to consume rows; the fragments, to deliver some; or admission.
     Credit,
     /// The leaders of its writes. With the end of the run, if these writes are its last.
     Applying(Applying, Then, Option<Finished>),
@@ -255,7 +255,7 @@ impl Statement {
                 Gather::start((&self.query, pushdown), &input, (&storage, read_ts, indexes), flows);
             (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
         }
-        let running = Running::spanning(input, rows, check, part_bytes, cancelled);
+        let running = Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
         flows.work(running, &storage);
         Ok(())
     }
@@ -342,8 +342,8 @@ impl Statement {
         }
         if let Some(gather) = &mut self.run.gather {
             gather.on_event(event, flows);
-            self.add_credit(0, flows);
         }
+        self.add_credit(0, flows);
         Ok(())
     }
 
@@ -389,7 +389,12 @@ impl Statement {
             gather.return_credit(flows);
             gather.is_starved()
         });
-        if self.credit > 0 && !is_starved && matches!(self.stage, Stage::Credit) {
+        flows.report_queued(self.run.gather.as_ref().is_some_and(|it| it.has_queued_task()));
+        if self.credit > 0
+            && !is_starved
+            && !flows.is_queued()
+            && matches!(self.stage, Stage::Credit)
+        {
             self.next_step(flows);
         }
     }

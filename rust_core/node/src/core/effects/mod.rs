@@ -16,6 +16,7 @@ use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
 use phantom_txn::gateway::wire::{self, envelope};
 use phantom_txn::gateway::{self, FlowEvent, Owner};
+use phantom_txn::heavy::Waiter;
 use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId, Turn};
 use phantom_txn::span::is_fragment_message;
@@ -77,7 +78,7 @@ impl NodeCore {
             leader::Effect::Hurry(group) => replication.hurry(group),
             leader::Effect::Work(group, request, task) => {
                 let worked = self.leaders.worked.clone();
-                let mut task = Some(task);
+                let (pool, mut task) = (task.pool(), Some(task));
                 let turns = move || {
                     match task.take().expect("it ends once").turn() {
                         Turn::Again(rest) => task = Some(rest),
@@ -85,7 +86,7 @@ impl NodeCore {
                     }
                     task.is_some()
                 };
-                self.runtime.submit_turns(Box::new(turns));
+                self.runtime.submit_turns_to(pool, Box::new(turns));
             }
             leader::Effect::Catalog(group, request) => {
                 self.ask_catalog_barrier(now, Purpose::Request(group, request));
@@ -216,6 +217,20 @@ impl NodeCore {
             self.leaders.step(&mut self.replication, group, Input::Worked(request, worked));
         }
         moved
+    }
+
+    /// Notifies the owners of heavy statements that were queued or admitted.
+    pub(super) fn poll_admissions(&mut self, now: Nanos) {
+        for (waiter, is_queued) in self.span_resources.heavy.poll(now) {
+            match waiter {
+                Waiter::Leader(group, request) => {
+                    let input = Input::Queued(request, is_queued);
+                    self.leaders.step(&mut self.replication, group, input);
+                }
+                Waiter::Span(job) => self.spans.on_admission(job),
+                Waiter::Session(id, statement) => self.sessions.resume_here(now, id, statement),
+            }
+        }
     }
 
     /// Handles one part of a peer's message.

@@ -1,13 +1,13 @@
 //! Queries that read no stored row, on a worker of this node.
 
-use phantom_base::Error;
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_base::{Error, Nanos};
 use phantom_exec::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
-use phantom_runtime::Pool;
 use phantom_txn::gateway::Delivery;
+use phantom_txn::heavy::{Ticket, Waiter};
 use phantom_txn::leader::cancelled;
-use phantom_types::{EvalContext, Meter};
+use phantom_types::{EvalContext, Meter, QueryMemory};
 use phantom_wire::pg::Outcome;
 
 use crate::session::slow::Wait;
@@ -19,7 +19,44 @@ pub(in crate::session) struct LocalRun {
     session: SessionId,
     /// The statement's number, since the session may have moved on.
     statement: u64,
-    result: Result<(Vec<Delivery>, Finished), Error>,
+    query: Box<LocalQuery>,
+    /// `None` if the query must wait for admission.
+    result: Option<Result<Finished, Error>>,
+}
+
+/// A query that reads no stored row, and buffers all of its result.
+pub struct LocalQuery {
+    /// Builds `fragment` in the first step.
+    build: Option<Box<dyn FnOnce() -> Result<Fragment, Error> + Send>>,
+    fragment: Option<Fragment>,
+    batches: Vec<Delivery>,
+    memory: QueryMemory,
+    ticket: Ticket,
+    is_cancelled: Arc<AtomicBool>,
+}
+
+impl LocalQuery {
+    /// Runs one step, unless the query is queued. Returns its outcome after the last step.
+    fn step(&mut self) -> Result<Option<Finished>, Error> {
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            return Err(cancelled());
+        }
+        if let Some(build) = self.build.take() {
+            self.fragment = Some(build()?);
+        }
+        let fragment = self.fragment.as_mut().expect("the first step builds it");
+        let budget = self.ticket.begin_step(fragment.demand_bytes(), StepBudget::WORKER);
+        match budget.map_or(Ok(Step::Yield), |budget| fragment.step(&NoStorage, budget))? {
+            Step::Batch(batch) => {
+                let mut memory = self.memory.share();
+                memory.resize(batch.size_bytes())?;
+                self.batches.push(Delivery { batch, credit: 0, memory });
+            }
+            Step::Yield => {}
+            Step::Done(finished) => return Ok(Some(finished)),
+        }
+        Ok(None)
+    }
 }
 
 impl Sessions {
@@ -32,13 +69,11 @@ impl Sessions {
             Err(error) => return self.fail_running(services, id, error),
         };
         let views = self.shard_views(services, id, &planned);
-        let memory = services.gateway.memory();
+        let memory = services.gateway.memory().for_fragments();
         let session = self.live.get_mut(&id).expect("it has just been answered");
-        session.timing.wait(services.now, Some(Wait::Worker));
         let Some(running) = &mut session.running else { return };
-        let worker = Arc::new(AtomicBool::new(false));
-        running.stage = Stage::AtWorker(worker.clone());
-        let meter = Meter::of_query(memory, worker.clone());
+        let is_cancelled = Arc::new(AtomicBool::new(false));
+        let meter = Meter::of_query(&memory, is_cancelled.clone());
         let mut input = FragmentInput {
             query: planned.query.clone(),
             tables: planned.tables.clone(),
@@ -50,15 +85,51 @@ impl Sessions {
             clock: self.clock.clone(),
             known: Vec::new(),
         };
-        let (local, number) = (self.local.clone(), running.number);
-        let job = move || {
-            let result = contain("executor", || {
-                views.map_or(Ok(()), |views| views.supply(&mut input))?;
-                run_without_storage(input, &worker)
-            });
-            local.post(LocalRun { session: id, statement: number, result });
+        let build = move || {
+            views.map_or(Ok(()), |views| views.supply(&mut input))?;
+            Fragment::new(input)
         };
-        self.runtime.submit(Pool::Sql, Box::new(job));
+        let number = running.number;
+        let ticket = self.heavy.as_ref().map(|it| it.ticket(Waiter::Session(id, number)));
+        running.stage = Stage::Queued(Box::new(LocalQuery {
+            build: Some(Box::new(build)),
+            fragment: None,
+            batches: Vec::new(),
+            memory,
+            ticket: ticket.unwrap_or_default(),
+            is_cancelled,
+        }));
+        self.resume_here(services.now, id, number);
+    }
+
+    /// Gives a session's `LocalQuery` to the workers, unless it waits for admission.
+    pub(crate) fn resume_here(&mut self, now: Nanos, id: SessionId, statement: u64) {
+        let Some(session) = self.live.get_mut(&id) else { return };
+        let running = session.running.as_mut().filter(|it| it.number == statement);
+        let Some(Running { stage, .. }) = running else { return };
+        let Stage::Queued(query) = stage else { return };
+        if query.ticket.is_queued() {
+            return session.timing.wait(now, Some(Wait::Admission));
+        }
+        session.timing.wait(now, Some(Wait::Worker));
+        let at_worker = Stage::AtWorker(query.is_cancelled.clone());
+        let Stage::Queued(query) = std::mem::replace(stage, at_worker) else {
+            unreachable!("matched above")
+        };
+        let (mailbox, mut next) = (self.local.clone(), Some(query));
+        self.runtime.submit_turns(Box::new(move || {
+            let mut query = next.take().expect("it ends once");
+            let result = contain("executor", || query.step()).transpose();
+            if result.is_some() {
+                // Freeing the operators' rows may take too long for the node's thread.
+                query.fragment = None;
+            } else if !query.ticket.is_queued() {
+                next = Some(query);
+                return true;
+            }
+            mailbox.post(LocalRun { session: id, statement, query, result });
+            false
+        }));
     }
 
     pub(in crate::session) fn on_local_run(
@@ -72,14 +143,18 @@ impl Sessions {
         let Some(running) = running.filter(|running| running.number == local.statement) else {
             return;
         };
-        match local.result {
-            Ok((batches, Finished { count, side_effects, .. })) => {
+        let Some(result) = local.result else {
+            running.stage = Stage::Queued(local.query);
+            return self.resume_here(services.now, id, local.statement);
+        };
+        match result {
+            Ok(Finished { count, side_effects, .. }) => {
                 self.note_signals(id, &side_effects.signals);
                 let session = self.live.get_mut(&id).expect("looked up above");
                 let running = session.running.as_mut().expect("looked up above");
                 session.pg.note_sequences(&side_effects);
                 running.sets = side_effects.set;
-                running.output.batches.extend(batches);
+                running.output.batches.extend(local.query.batches);
                 running.stage = Stage::Ended(Outcome::Done { rows: count, notices: Vec::new() });
             }
             Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
@@ -123,29 +198,5 @@ impl Storage for NoStorage {
         end: Option<&[u8]>,
     ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
         self.scan(table, start, end)
-    }
-}
-
-/// Runs a query to completion and buffers all of its rows. Checks for cancellation between steps.
-fn run_without_storage(
-    input: FragmentInput,
-    is_cancelled: &AtomicBool,
-) -> Result<(Vec<Delivery>, Finished), Error> {
-    let account = input.memory.clone();
-    let mut fragment = Fragment::new(input)?;
-    let mut batches = Vec::new();
-    loop {
-        if is_cancelled.load(Ordering::Relaxed) {
-            return Err(cancelled());
-        }
-        match fragment.step(&NoStorage, StepBudget::WORKER)? {
-            Step::Batch(batch) => {
-                let mut memory = account.share();
-                memory.resize(batch.size_bytes())?;
-                batches.push(Delivery { batch, credit: 0, memory });
-            }
-            Step::Yield => {}
-            Step::Done(finished) => return Ok((batches, finished)),
-        }
     }
 }

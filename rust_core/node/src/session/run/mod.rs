@@ -41,7 +41,7 @@ use super::slow::Wait;
 use super::state::{Again, Procedure, Running, Stage};
 use super::{SessionId, Sessions, TxnServices, plans};
 pub(super) use draws::SharedDraws;
-pub(super) use here::LocalRun;
+pub(super) use here::{LocalQuery, LocalRun};
 use own_rows::OwnRows;
 
 /// The limit on how often a statement is bound again after schema changes.

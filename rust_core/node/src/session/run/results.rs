@@ -49,6 +49,7 @@ impl Sessions {
                 return self.cancel(services, id, error);
             }
             FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
+            FlowEvent::Queued(it) => return session.timing.note_queued(services.now, it),
             FlowEvent::RowsRead(count) => return session.timing.note_rows_read(count),
             FlowEvent::Sequences(sequences) => {
                 session.pg.note_sequences(&sequences);

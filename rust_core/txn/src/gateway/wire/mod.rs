@@ -264,6 +264,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         }
         Reply::Registered(receipt) => write_grant(*receipt, out.array(3)?.u8(9)?.u64(flow)?)?,
         Reply::Shard(reply) => shards::write_reply(reply, out.array(3)?.u8(10)?.u64(flow)?)?,
+        Reply::Queued(it) => _ = out.array(3)?.u8(13)?.u64(flow)?.bool(*it)?,
         Reply::RowsRead(count) => _ = out.array(3)?.u8(12)?.u64(flow)?.u64(*count)?,
         Reply::NeedPlan => {
             out.array(2)?.u8(5)?.u64(flow)?;
@@ -302,6 +303,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
         (4, 3) => Reply::NotLeader(NodeId(input.u32()?)),
         (5, 2) => Reply::NeedPlan,
         (12, 3) => Reply::RowsRead(input.u64()?),
+        (13, 3) => Reply::Queued(input.bool()?),
         (9, 3) => Reply::Registered(read_grant(&mut input)?),
         (10, 3) => Reply::Shard(shards::read_reply(&mut input)?),
         (6, 3) => Reply::SystemRows(list(&mut input, |input| {

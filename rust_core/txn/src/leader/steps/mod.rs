@@ -23,6 +23,7 @@ use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
+use phantom_replication::features::DETOURS;
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
 
@@ -259,7 +260,7 @@ impl GroupLeader {
             self.fail(context, request, lost_locks());
             return;
         }
-        let (memory, clock) = (context.shared.memory.clone(), context.shared.clock.clone());
+        let (memory, clock) = (context.shared.memory.for_fragments(), context.shared.clock.clone());
         let active = self.get(request);
         let known = match &active.job {
             Job::Steps(job) if job.planned.needs_statistics() => {
@@ -314,6 +315,7 @@ impl GroupLeader {
             is_local,
             is_pinned,
             is_cancelled,
+            ticket: context.shared.ticket(self.group, request),
         });
         self.give_to_worker(context, request, Task::Step(running));
     }
@@ -340,11 +342,28 @@ impl GroupLeader {
         }
     }
 
-    /// Gives the next step to a worker.
+    /// Gives the next step to a worker, unless the query waits for admission.
     fn next_step(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let parked = self.steps_job(request).parked.take();
-        let running = parked.expect("a query is parked between steps");
-        self.give_to_worker(context, request, Task::Step(running));
+        let parked = &mut self.steps_job(request).parked;
+        assert!(parked.is_some(), "a query is parked between steps");
+        match parked.take_if(|it| !it.ticket.is_queued()) {
+            Some(running) => self.give_to_worker(context, request, Task::Step(running)),
+            None => self.get(request).stage = Stage::Credit,
+        }
+    }
+
+    /// Reports a heavy query's wait for admission to its gateway, and resumes it afterwards.
+    pub(super) fn on_queued(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        is_queued: bool,
+    ) {
+        let Some(origin) = self.active.get(&request).map(|it| it.origin) else { return };
+        if context.replica.has_feature(DETOURS) {
+            context.reply(origin, Reply::Queued(is_queued));
+        }
+        self.credit(context, origin, 0);
     }
 
     /// Adds flow control credit, and resumes the query if it was waiting for some.

@@ -9,6 +9,7 @@ use phantom_exec::{
 use phantom_mvcc::Reader;
 
 use super::pinned::check_parents;
+use crate::heavy::Ticket;
 use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
@@ -39,6 +40,7 @@ pub struct Running {
     /// Whether it runs in a shard, where no leader compares its parents in reference tables.
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
+    pub(super) ticket: Ticket,
 }
 
 /// A query returned by a worker after a step.
@@ -75,6 +77,7 @@ impl Running {
         check: Option<(StorageCheck, Reader)>,
         intents_from_bytes: usize,
         is_cancelled: Arc<AtomicBool>,
+        ticket: Ticket,
     ) -> Box<Self> {
         Box::new(Self {
             check,
@@ -89,6 +92,7 @@ impl Running {
             is_local: true,
             is_pinned: false,
             is_cancelled,
+            ticket,
         })
     }
 
@@ -100,7 +104,10 @@ impl Running {
             contain("executor", || self.progress())
         };
         match progress.transpose() {
-            Some(result) => Ok(Stepped { running: self, result }),
+            Some(result) => {
+                self.ticket.pause();
+                Ok(Stepped { running: self, result })
+            }
             None => Err(self),
         }
     }
@@ -122,7 +129,11 @@ impl Running {
             return Ok(Some(part));
         }
         let fragment = self.fragment.as_mut().expect("the first step makes it");
-        let step = fragment.step(&*self.storage, self.budget)?;
+        let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), self.budget) else {
+            // The node's thread parks it until it is admitted.
+            return Ok(Some(Progress::Rows(Vec::new())));
+        };
+        let step = fragment.step(&*self.storage, budget)?;
         Ok(match step {
             Step::Batch(batch) => Some(Progress::Rows(rows_for(self.is_local, batch))),
             Step::Yield if fragment.written_bytes() > self.intents_from_bytes => {

@@ -18,6 +18,8 @@ pub enum Reply {
     Sequences(SideEffects),
     /// The rows that a run of the statement has scanned, sent before the final reply.
     RowsRead(u64),
+    /// Whether the statement now waits for admission (`heavy`).
+    Queued(bool),
     /// The request succeeded.
     Finished {
         /// Rows returned or written.

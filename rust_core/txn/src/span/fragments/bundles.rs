@@ -66,7 +66,7 @@ impl Bundles {
             TaskEvent::Replied(of, reply) => *of == number && !matches!(reply, Reply::Fenced(_)),
             TaskEvent::PeerGone(gone) => *gone == peer,
             TaskEvent::Check => is_late,
-            TaskEvent::Stepped(..) => false,
+            TaskEvent::Stepped(..) | TaskEvent::Admission => false,
         };
         self.sent.retain(|number, (peer, fences)| {
             let is_given_up = is_given_up(*number, *peer);

@@ -62,6 +62,8 @@ pub struct Gather {
     lost: Set<NodeId>,
     has_lost_rows: bool,
     tasks: Map<u64, Task>,
+    /// The tasks that have reported a wait for admission on their nodes.
+    queued: Set<u64>,
     began: Nanos,
     is_stopped: Arc<AtomicBool>,
     outbox: Mailbox<Outgoing>,
@@ -122,6 +124,7 @@ impl Gather {
             lost: lost.clone(),
             has_lost_rows: false,
             tasks: Map::new(),
+            queued: Set::new(),
             began: flows.context.now,
             is_stopped: Arc::default(),
             outbox: flows.queues.fragments.outbox.clone(),
@@ -143,6 +146,11 @@ impl Gather {
     /// Whether the gateway's query waits for rows.
     pub fn is_starved(&self) -> bool {
         self.inbox.is_starved()
+    }
+
+    /// Whether a task waits for admission on another node.
+    pub fn has_queued_task(&self) -> bool {
+        self.queued.iter().any(|number| self.tasks.contains_key(number))
     }
 
     /// If a fragment has failed only because a node was lost: has the next run avoid that node.
@@ -187,6 +195,11 @@ impl Gather {
             TaskEvent::Replied(number, reply) => self.on_reply(number, reply, flows),
             TaskEvent::PeerGone(peer) => {
                 self.lose_node(peer, "The connection to it was lost.", flows);
+            }
+            TaskEvent::Admission => {
+                for number in self.tasks.keys().copied().collect::<Vec<_>>() {
+                    self.resume(number, flows);
+                }
             }
             TaskEvent::Check => {
                 let nodes = self.tasks.values().map(|task| task.node);
@@ -396,15 +409,21 @@ impl Gather {
     ) {
         let task = self.tasks.get_mut(&number).expect("it was just added");
         task.shards = Some(Arc::clone(&storage.shards));
-        task.parked =
-            Some(Running::spanning(input, storage, None, 0, Arc::clone(&self.is_stopped)));
+        task.parked = Some(Running::spanning(
+            input,
+            storage,
+            None,
+            0,
+            Arc::clone(&self.is_stopped),
+            flows.ticket(),
+        ));
         self.resume(number, flows);
     }
 
-    /// Gives a parked local task to the workers, if it has credit.
+    /// Gives a parked local task to the workers, if it has credit and is not queued.
     fn resume(&mut self, number: u64, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get_mut(&number).filter(|task| task.credit > 0) else { return };
-        let mut running = task.parked.take();
+        let mut running = task.parked.take_if(|_| !flows.is_queued());
         let Some(shards) = task.shards.as_ref().filter(|_| running.is_some()) else { return };
         let (id, mailbox) =
             (TaskId { job: self.job, number }, flows.queues.fragments.stepped.clone());
@@ -449,6 +468,8 @@ impl Gather {
                 self.measure(task, flows.context.now, |actual| actual.workers += workers);
                 report::keep_task_plan(&mut self.inbox.report.lock(), task.fragment, task_plan);
             }
+            Reply::Queued(true) => _ = self.queued.insert(number),
+            Reply::Queued(false) => _ = self.queued.remove(&number),
             Reply::RowsRead(count) => flows.report_rows_read(Some(count)),
             Reply::Done => self.end_task(number, None, flows),
             Reply::Failed(error) if is_about_node(&error) => {

@@ -82,6 +82,8 @@ pub(super) enum TaskEvent {
     PeerGone(NodeId),
     /// It is time to look for silent peers.
     Check,
+    /// The statement has entered the queue of heavy statements on this node, or was admitted.
+    Admission,
 }
 
 /// A message for a peer.

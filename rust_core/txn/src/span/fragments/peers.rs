@@ -81,6 +81,7 @@ impl Spans {
                 }
             }
             FlowEvent::Failed(error) => Reply::Failed(error),
+            FlowEvent::Queued(is_queued) => Reply::Queued(is_queued),
             FlowEvent::RowsRead(count) => Reply::RowsRead(count),
             FlowEvent::Fenced(answers) => Reply::Fenced(answers),
             FlowEvent::Finished(..) => Reply::Done,

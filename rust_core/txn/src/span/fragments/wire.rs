@@ -78,6 +78,8 @@ pub enum Reply {
     },
     /// The number of rows that one of its tasks has scanned.
     RowsRead(u64),
+    /// Whether the statement now waits for admission (`heavy`).
+    Queued(bool),
     /// The index at which each group was fenced.
     Fenced(Vec<(GroupId, LogIndex)>),
     Done,
@@ -169,6 +171,7 @@ impl Reply {
             Self::Summary { workers, task_plan } => {
                 encode(id, (1, 2), |out| out.encode(workers)?.encode(task_plan).map(drop))
             }
+            Self::Queued(it) => encode(id, (6, 1), |out| out.bool(*it).map(drop)),
             Self::RowsRead(count) => encode(id, (4, 1), |out| out.u64(*count).map(drop)),
             Self::Fenced(answers) => encode(id, (5, 1), |out| write_fenced(answers, out)),
             Self::Done => encode(id, (2, 0), |_| Ok(())),
@@ -190,6 +193,7 @@ impl Reply {
             (5, 1) => Self::Fenced(read_fenced(&mut input)?),
             (2, 0) => Self::Done,
             (4, 1) => Self::RowsRead(input.u64()?),
+            (6, 1) => Self::Queued(input.bool()?),
             (3, 1) => Self::Failed(read_error(&mut input)?),
             other => return Err(Wrong::message(format!("reply {other:?} of a fragment"))),
         };
