@@ -328,6 +328,12 @@ class Reactor:
     def dial(self, token: int, to: str, message: bytes) -> None:
         """Connect to a numeric address and send a message; the reply is an event."""
 
+    def dial_through(self, token: int, conn: int, message: bytes) -> None:
+        """Like `dial`, over a connection that its peer has spliced."""
+
+    def splice(self, conn: int, to: str, message: bytes) -> None:
+        """Send a last message on a connection, then relay its bytes to and from an address."""
+
     def say_last(self, conn: int, message: bytes) -> None:
         """Send a last message on a connection that is not part of a link, then close it."""
 

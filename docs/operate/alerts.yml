@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a member that is down or unhealthy"
           runbook: runbooks.md#a-node-is-down
+      - alert: PhantomDBPeerLinkImpaired
+        expr: phantomdb_peer_link_impaired == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The link from {{ $labels.instance }} to {{ $labels.peer }} is {{ $labels.state }}"
+          runbook: runbooks.md#two-nodes-cannot-reach-each-other
       - alert: PhantomDBNoQuorum
         expr: phantomdb_raft_unavailable_groups > 0
         for: 30s

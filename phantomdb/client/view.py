@@ -88,6 +88,20 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
+class Link:
+    """A link between two running members that is `down`, or `routed` through the member `via`."""
+
+    nodes: tuple[str, ...]
+    state: str
+    via: str | None
+
+    def trouble(self) -> str:
+        """Return a sentence that describes the link's problem."""
+        through = f" through {self.via}" if self.via else ""
+        return f"the link between {' and '.join(self.nodes)} is {self.state}{through}"
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterView:
     """Members and groups. `network` is empty if the node's version does not report it."""
 
@@ -101,6 +115,7 @@ class ClusterView:
     answered_by: str = ""
     #: The age of the oldest retention hold; 0 without one.
     hold_age_s: float = 0.0
+    impaired_links: tuple[Link, ...] = ()
 
     @property
     def primary(self) -> Member | None:
@@ -115,6 +130,7 @@ class ClusterView:
     def problems(self) -> list[str]:
         """Return what keeps the cluster from being healthy, in sentences."""
         troubled = [trouble for member in self.members if (trouble := member.trouble())]
+        troubled += [link.trouble() for link in self.impaired_links]
         return troubled + [f"group {g.id} has no leader" for g in self.groups if g.leader is None]
 
     def notices(self) -> list[str]:
@@ -238,6 +254,10 @@ def _view(body: bytes) -> ClusterView:
         dict(answer.get("scheduled_switchover", {})),
         str(answer.get("answered_by", "")),
         hold_age_s=float(answer.get("hold_age_s", 0)),
+        impaired_links=tuple(
+            Link(tuple(map(str, it["nodes"])), str(it["state"]), it["via"] and str(it["via"]))
+            for it in answer.get("impaired_links", ())
+        ),
     )
 
 

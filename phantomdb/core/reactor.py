@@ -159,7 +159,20 @@ class Reactor:
         The caller must `adopt` or `close` the connection. Raises `NobodyAnswers`, or its subclass
         `HandshakeFailed` if either side cannot authenticate the other.
         """
-        reply = await self._replies.ask(lambda token: self._core.dial(token, str(to), message))
+        return await self._dial(str(to), lambda token: self._core.dial(token, str(to), message))
+
+    async def dial_through(self, connection: int, message: bytes) -> Answered:
+        """Like `dial`, over a connection that a relay has spliced. TLS starts anew."""
+        return await self._dial(
+            "behind the relay", lambda token: self._core.dial_through(token, connection, message)
+        )
+
+    def splice(self, connection: int, to: Address, message: bytes) -> None:
+        """Answer a first message, then relay the connection's bytes to and from an IP address."""
+        self._core.splice(connection, str(to), message)
+
+    async def _dial(self, to: str, submit: Callable[[int], None]) -> Answered:
+        reply = await self._replies.ask(submit)
         if isinstance(reply, DialFailed):
             if reply.is_refused:
                 raise HandshakeFailed(reply.why)

@@ -18,7 +18,7 @@ from kit.cluster import (
     wait_caught_up,
     wait_until,
 )
-from kit.members import listed, running, wait_members, wait_state, wait_voters
+from kit.members import running, wait_members, wait_state, wait_voters
 from kit.plans import (
     DISTRIBUTE_TENANTS,
     STRATEGIES,
@@ -35,7 +35,7 @@ from kit.steady import settled as steady
 from kit.waiting import result
 
 from acceptance.purchases import run_purchase
-from phantomdb.control.cluster.availability.roster import AWAY
+from phantomdb.client import view
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -102,8 +102,8 @@ class TestDistributedComprehensive:
                 with Tellers(cluster, books):
                     # A partial link: ap reaches only us, and must not depose the leaders in eu.
                     with here.cut_from([far]):
-                        wait_until(ap, "ap misses eu", lambda: listed(ap)[eu.name].state in AWAY)
-                        books.wait_for(5, through=[eu, us])
+                        wait_until(ap, "us relays", lambda: view.ask(ap.admin, 10).impaired_links)
+                        books.wait_for(5, through=[eu, us, ap])
                         assert leader_of(cluster, ROWS_GROUP) is eu
 
                     # The leaders' region is cut off, and so is the other cluster.

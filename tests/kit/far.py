@@ -186,4 +186,6 @@ def near_places(count: int) -> Iterator[list[FarPlace]]:
             _ip(*there, "addr", "add", f"{place.host}/24", "dev", place.name)
             _ip(*there, "link", "set", place.name, "up")
             _ip("-n", hub, "link", "set", place.name, "master", "bridge0", "up")
+        # The kernel removes a namespace's devices only later, and the next test needs this name.
+        stack.callback(_ip, "link", "del", hub)
         yield places

@@ -9,6 +9,7 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -103,11 +104,12 @@ def metrics_page() -> list[str]:
     # A labelled family shows its label only if it has a sample.
     counts = defaultdict(int, {f"{prefix}any": 0 for *_, prefix in metrics._LABELLED.values()})
     link = {"name": "shop", "database": "shop", "state": "running", "lag_s": 0}
+    [own] = health.cluster().members
     exposed, _ = metrics.exposition(
         counts,
         Distributions(empty, empty, {}),
         [a_group(1, leader=1)],
-        health.cluster(),
+        replace(health.cluster(), members=(own, replace(own, name="n2"))),
         reported=Reported(links=[link]),
         certificate_left_s=0,
     )

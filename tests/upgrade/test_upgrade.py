@@ -18,7 +18,7 @@ from kit.cluster import running_cluster, session
 from upgrade.control_messages import MESSAGES
 
 from phantomdb.core import messages
-from phantomdb.core.messages import activity, cache, catalog, membership, search
+from phantomdb.core.messages import activity, cache, catalog, detours, membership, search
 from phantomdb.core.messages.snapshots import SnapshotMessage
 from phantomdb.tools.processes import NodeProcess
 
@@ -33,6 +33,7 @@ NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, member
 NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}
 NEWER |= {*get_args(activity.ActivityMessage)}
+NEWER |= {detours.LinkReport, detours.LinkProbe, detours.Splice, detours.Spliced}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
 #: Infinite dates are more than Python's own can say: the last two columns are read as text too.

@@ -18,6 +18,7 @@ from phantomdb.core.messages import DiskReport, GroupReport, HandOver, Malformed
 from phantomdb.core.messages.activity import ActivityMessage, ActivityPart, ActivityWanted
 from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
+from phantomdb.core.messages.detours import LinkReport
 from phantomdb.core.messages.membership import NodeListUpdate
 from phantomdb.core.messages.search import SearchPart
 from phantomdb.core.messages.snapshots import SnapshotMessage
@@ -48,6 +49,7 @@ class Control:
         self._decoded: dict[int, tuple[bytes, GroupReport]] = {}
         self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
         self.on_activity_message: Callable[[int, ActivityMessage], None] = lambda *_: None
+        self.on_link_report: Callable[[int, LinkReport], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:
@@ -65,6 +67,8 @@ class Control:
                 self._roster.on_group_reports(self._reports.heard(peer, report))
             case NodeReport() as report:
                 self._roster.heard(peer, report)
+            case LinkReport() as report:
+                self.on_link_report(peer, report)
             case HandOver() as wish:
                 self._switcher.heard(wish)
             case DiskReport() as report:

@@ -1,7 +1,7 @@
 """Handles the first message of each connection to the peer listener.
 
 Formation messages are answered at any time, so that a member that missed the formation can learn of
-it later. Links, joins and lists of nodes are accepted only once this node has opened its directory.
+it later. All others are accepted only once this node has opened its directory.
 """
 
 import logging
@@ -10,12 +10,14 @@ from dataclasses import dataclass
 
 import trio
 
+from phantomdb.control.cluster.detours.relay import Relay
 from phantomdb.control.cluster.joining.admission import Admission
 from phantomdb.control.cluster.links import Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.core import Reactor, messages
 from phantomdb.core.events import FirstMessage
 from phantomdb.core.messages import Hello, MalformedMessage, Message
+from phantomdb.core.messages.detours import LinkProbe, Splice
 from phantomdb.core.messages.membership import Join, NodeListUpdate
 
 logger = logging.getLogger("phantomdb.cluster.greetings")
@@ -26,11 +28,12 @@ Answer = Callable[[Message], Message]
 
 @dataclass(frozen=True, slots=True)
 class MemberServices:
-    """The services of an open node that answer other nodes. Joins run in `nursery`."""
+    """The services of an open node that answer other nodes. Slow answers run in `nursery`."""
 
     links: Links
     membership: Membership
     admission: Admission
+    relay: Relay
     nursery: trio.Nursery
 
 
@@ -53,12 +56,16 @@ class Greetings:
 
     def _take(self, first: FirstMessage) -> None:
         message, services = messages.decode(first.message), self.services
-        if not isinstance(message, Hello | Join | NodeListUpdate):
+        if not isinstance(message, Hello | Join | NodeListUpdate | LinkProbe | Splice):
             self._reply(first, self._answer(message))
         elif services is None:
             self._reactor.close(first.connection)  # Not formed yet: the peer dials again.
         elif isinstance(message, Hello):
             services.links.greeted(first.connection, message, first.certified)
+        elif isinstance(message, LinkProbe):
+            self._reply(first, services.relay.answer(message))
+        elif isinstance(message, Splice):
+            services.nursery.start_soon(services.relay.splice, first, message)
         elif isinstance(message, Join):
             services.nursery.start_soon(self._admit, services.admission, first, message)
         else:

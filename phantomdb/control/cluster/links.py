@@ -4,7 +4,8 @@ The reactor moves a link's bytes on two streams: 0 for consensus and control, an
 so that a large result never delays a vote. The handshake is one `Hello` each way on each stream.
 
 Both nodes of a pair dial, the one with the lower ID first and the other a second later. The newest
-link wins. A failed link is redialled after 0.1 to 3 s, one attempt at a time.
+link wins. A failed link is redialled after 0.1 to 3 s, one attempt at a time. `detours` replaces
+a link that is silent or stays down.
 
 A data directory that was copied and started twice could vote twice. So each node remembers every
 peer's newest incarnation, and refuses an older one or a second process with the same one (TAKEN).
@@ -15,6 +16,7 @@ Two nodes that disagree on who is a member exchange their lists of nodes. That i
 was away learns of joiners, or of its own removal.
 """
 
+import hmac
 import logging
 import math
 from collections import defaultdict
@@ -26,11 +28,12 @@ import trio
 from phantomdb.base.errors import IdentityTaken
 from phantomdb.base.settings import Limits
 from phantomdb.base.world import Address, Random
-from phantomdb.control.cluster.dialling import Dialler
+from phantomdb.control.cluster.dialling import Dialler, LinkRefused
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.core import FEATURES, Node, Reactor, Stream, messages
-from phantomdb.core.events import LinkDown, LinkUp
+from phantomdb.core.events import Answered, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
+from phantomdb.core.messages.detours import DIRECT, Splice
 from phantomdb.core.messages.membership import NodeListUpdate
 
 logger = logging.getLogger("phantomdb.cluster.links")
@@ -48,10 +51,6 @@ _SILENT_S = 2.0
 _OVERLAP_S = 1.0
 
 
-class LinkRefused(Exception):
-    """The peer rejected the link, or is not the expected peer."""
-
-
 @dataclass(slots=True, eq=False)
 class _Peer:
     """What is known of the link to a peer."""
@@ -64,6 +63,9 @@ class _Peer:
     rival: tuple[bytes, float] = (b"", 0.0)
     #: The ID of the link that is up.
     up: bytes | None = None
+    #: When that link came up, and its relay.
+    up_at: float = -math.inf
+    via: int = DIRECT
     #: Set, and replaced, whenever a link of this peer has come or gone.
     changed: trio.Event = field(default_factory=trio.Event)
 
@@ -80,6 +82,7 @@ class _Arriving:
     node: int
     incarnation: int
     life: bytes
+    via: int
     streams: set[int] = field(default_factory=set)
 
 
@@ -135,6 +138,22 @@ class Links:
         """Return the connected peers that support a feature."""
         return frozenset(it for it in self.connected if self._node.announced[it] & feature)
 
+    def routes(self, silent_s: float) -> dict[int, int]:
+        """Return the relay, or `DIRECT`, of each link that has not been silent for so long."""
+        since = trio.current_time() - silent_s
+        return {
+            number: peer.via
+            for number, peer in self._peers.items()
+            if peer.up is not None and max(peer.heard_at, peer.up_at) > since
+        }
+
+    def is_linked_process(self, number: int, life: bytes, certified: str | None) -> bool:
+        """Whether a `life` and a certificate's name are those of a linked peer."""
+        name, _ = self._node.members.get(number, ("", ""))
+        _, known = self._lives.get(number, (0, b""))
+        is_known = bool(known) and hmac.compare_digest(known, life)
+        return number in self.connected and is_known and certified in (None, name)
+
     async def finish(self) -> None:
         """Flush and half-close all links, and wait until the peers have closed them.
 
@@ -150,9 +169,13 @@ class Links:
 
     def came(self, event: LinkUp) -> None:
         """Record that a link is up."""
-        self._arriving.pop(event.link, None)
-        logger.info("peer %d is up", event.peer)
-        self._peers[event.peer].change(event.link)
+        link, peer = self._arriving.pop(event.link, None), self._peers[event.peer]
+        peer.via, peer.up_at = link.via if link else DIRECT, trio.current_time()
+        if peer.via == DIRECT:
+            logger.info("peer %d is up", event.peer)
+        else:
+            logger.warning("peer %d is up, but only through peer %d", event.peer, peer.via)
+        peer.change(event.link)
         self._membership.send_list(event.peer)
 
     def heard(self, peer: int) -> None:
@@ -193,7 +216,7 @@ class Links:
         """Add a connection to its link as a stream. Return false if it conflicts with another."""
         link = self._arriving.get(hello.link)
         if link is None:
-            link = _Arriving(hello.node, hello.incarnation, hello.life)
+            link = _Arriving(hello.node, hello.incarnation, hello.life, hello.via)
         is_same = (link.node, link.incarnation) == (hello.node, hello.incarnation)
         if hello.stream in link.streams or not is_same:
             return False
@@ -246,15 +269,22 @@ class Links:
             # One that the peer has dialled may be about to come up.
             await trio.sleep(retry_s * (0.5 + self._random.random()))
             retry_s = min(max(retry_s * 2, _RETRY_FIRST_S), _RETRY_MAX_S)
-            for address in self.addresses(number):
-                if number in self.connected or self._is_finishing:
-                    break
-                try:
-                    await self._dial(number, peer, address)
-                except (OSError, trio.TooSlowError) as error:
-                    logger.debug("peer %d at %s: %r", number, address, error)
-                except (LinkRefused, MalformedMessage) as error:
-                    logger.warning("peer %d at %s: %s", number, address, error)
+            if number not in self.connected:
+                await self.connect(number, DIRECT)
+
+    async def connect(self, number: int, via: int) -> None:
+        """Make one attempt at a new link, which replaces the current one. Raises as `keep` does."""
+        peer = self._peers[number]
+        old = peer.up
+        for address in self.addresses(number if via == DIRECT else via):
+            if peer.up not in (None, old) or self._is_finishing:
+                break
+            try:
+                await self._dial(number, address, via)
+            except (OSError, trio.TooSlowError) as error:
+                logger.debug("peer %d at %s: %r", number, address, error)
+            except (LinkRefused, MalformedMessage) as error:
+                logger.warning("peer %d at %s: %s", number, address, error)
 
     def addresses(self, number: int) -> list[Address]:
         """Return the addresses at which a peer may be, the most recent first.
@@ -279,29 +309,54 @@ class Links:
         known = [it for it in newest if it is not None and it not in in_use]
         return list(dict.fromkeys([*known, *listed]))
 
-    async def _dial(self, number: int, peer: _Peer, address: Address) -> None:
+    async def _dial(self, number: int, address: Address, via: int) -> None:
         """Dial all streams of one link, and return once it is up or another is."""
-        name = self._random.randbytes(NAME_BYTES)
-        taken: list[int] = []
+        name, peer = self._random.randbytes(NAME_BYTES), self._peers[number]
+        old, hellos = peer.up, [replace(self._hello(name, it), via=via) for it in STREAMS]
+        answers: dict[int, Answered] = {}
         try:
             with trio.fail_after(self._limits.handshake_s):
-                for stream in STREAMS:
-                    answered = await self._dialler.dial(address, self._hello(name, stream))
-                    taken.append(answered.connection)
-                    answer = messages.decode(answered.message)
-                    if isinstance(answer, Refusal) and self._may_know_other_nodes(answer):
-                        await self._exchange_lists(address)
-                    checked = self._checked(answer, number, answered.certified)
-                    # The peer supplies its identity, but the dialler names the link.
-                    hello = replace(checked, link=name, stream=stream)
-                    if not self._adopt(answered.connection, hello, None):
-                        raise LinkRefused("the peer restarted during the handshake")
-                while peer.up is None and name in self._arriving:
+                if via != DIRECT:
+                    await self._dial_through(address, number, hellos, answers)
+                for sent in hellos:
+                    if via == DIRECT and peer.up not in (None, old):
+                        return
+                    if via == DIRECT:
+                        answers[sent.stream] = await self._dialler.dial(address, sent)
+                    await self._on_answer(number, address, sent, answers[sent.stream])
+                while name in self._arriving:
                     await peer.changed.wait()
         finally:
             if peer.up != name:
-                for connection in taken:
-                    self._reactor.close(connection)
+                for answered in answers.values():
+                    self._reactor.close(answered.connection)
+
+    async def _dial_through(
+        self, relay: Address, target: int, hellos: Sequence[Hello], answers: dict[int, Answered]
+    ) -> None:
+        """Dial all streams at once: one by one, they would miss the deadline on a slow network."""
+        request = Splice(self._node.id, self._life, target)
+
+        async def dial(hello: Hello) -> None:
+            answers[hello.stream] = await self._dialler.dial_through(relay, request, hello)
+
+        try:
+            async with trio.open_nursery() as nursery:
+                for hello in hellos:
+                    nursery.start_soon(dial, hello)
+        except BaseExceptionGroup as group:
+            errors = [it for it in group.exceptions if not isinstance(it, trio.Cancelled)]
+            raise (errors[0] if errors else group) from None
+
+    async def _on_answer(self, number: int, address: Address, sent: Hello, it: Answered) -> None:
+        answer = messages.decode(it.message)
+        if isinstance(answer, Refusal) and self._may_know_other_nodes(answer):
+            await self._exchange_lists(address)
+        checked = self._checked(answer, number, it.certified)
+        # The peer supplies its identity, but the dialler names the link.
+        hello = replace(checked, link=sent.link, stream=sent.stream, via=sent.via)
+        if not self._adopt(it.connection, hello, None):
+            raise LinkRefused("the peer restarted during the handshake")
 
     def _may_know_other_nodes(self, refusal: Refusal) -> bool:
         """Whether a refusal may come from a node with another version of the list of nodes."""

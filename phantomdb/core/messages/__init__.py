@@ -181,7 +181,8 @@ class Hello(Message):
     The dialling side draws `link`, which both streams of a link share. Each process draws `life` at
     startup, so two values with one `incarnation` reveal two processes with one identity. `address`
     is the sender's current peer address, or empty. `features` has a bit for each capability of its
-    release; a capability is used only once all members have announced it.
+    release; a capability is used only once all members have announced it. `via` is the node
+    that relays the stream, or 0.
     """
 
     protocol_min: int
@@ -196,10 +197,11 @@ class Hello(Message):
     life: bytes = b""
     address: str = ""
     features: int = 0
+    via: int = 0
 
     def __post_init__(self) -> None:
         """Refuse numbers and addresses that no node has."""
-        if max(self.node, self.incarnation) > _KEY_MAX:
+        if max(self.node, self.incarnation, self.via) > _KEY_MAX:
             raise ValueError("a node id and an incarnation have 32 bits")
         if self.address:
             Address.parse(str(self.address))
@@ -210,6 +212,7 @@ class Refusal(Message):
     """Why a link or a join is rejected.
 
     A link's code is WRONG_CLUSTER, WRONG_VERSION, NOT_MEMBER, REMOVED, NOT_READY or TAKEN.
+    A relay's is NO_ROUTE.
     """
 
     code: str

@@ -77,6 +77,15 @@ class GroupHealth:
 
 
 @dataclass(frozen=True, slots=True)
+class LinkHealth:
+    """A link between two running members that is `down`, or `routed` through the member `via`."""
+
+    nodes: tuple[str, str]
+    state: str
+    via: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterHealth:
     """Members and groups, the cluster's ID in hexadecimal, and the responding node's name.
 
@@ -92,6 +101,7 @@ class ClusterHealth:
     scheduled_switchover: dict[str, str] = field(default_factory=dict)
     #: The age of the oldest retention hold; 0 without one.
     hold_age_s: float = 0.0
+    impaired_links: tuple[LinkHealth, ...] = ()
 
 
 class Health(Protocol):

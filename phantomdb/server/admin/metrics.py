@@ -40,6 +40,9 @@ _GAUGES = {
     "sql_memory_bytes": "Bytes held by running statements.",
     "sql_memory_limit_bytes": "Bytes that statements may hold (--sql-memory).",
     "spill_bytes": "Bytes in the temporary files of running statements.",
+    "heavy_statements_admitted": "Unfinished statements that need much memory, and may run.",
+    "heavy_statements_queued": "Statements that need much memory, and wait for admission.",
+    "bulk_unsynced_bytes": "Bytes written to spill, table and index files, and not yet synced.",
     "connections": "Open connections of clients and peers.",
     "links": "Links to peers that are up.",
     "requests": "Unfinished requests in the groups that this node leads.",
@@ -69,6 +72,8 @@ _COUNTERS = {
     "shard_deadlocks": "Deadlocks across shards that were broken at a leader on this node.",
     "sql_memory_refused": "Allocations refused with 53200 because --sql-memory was used up.",
     "spill_bytes_written": "Bytes that statements wrote to temporary files for lack of memory.",
+    "heavy_statement_waits": "Statements that had to wait for admission.",
+    "bulk_pauses": "Pauses in writing spill, table and index files, because the log was slow.",
     "statements": "Statements run for this node's sessions.",
     "contained_panics": "Bugs that failed one request with XX000. Each is logged.",
     "slow_statements": "Statements that took at least --slow-statement-ms.",
@@ -177,6 +182,7 @@ def exposition(
         *_of_search(search or SearchMetrics()),
         *_of_groups(groups),
         *_of_cluster(cluster),
+        _of_links(cluster),
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
         *(_of_reported(reported) if reported else ()),
     ]
@@ -302,6 +308,17 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
         family = GaugeMetricFamily(name, help_, labels=["scope", "name"])
         family.add_metric([cluster.scope, own.name], math.nan if value is None else value)
         yield family
+
+
+def _of_links(cluster: ClusterHealth) -> Metric:
+    help_ = "1 while the link to a running peer is in the state routed or down, else 0."
+    family = GaugeMetricFamily("phantomdb_peer_link_impaired", help_, labels=["peer", "state"])
+    own = cluster.answered_by
+    states = {frozenset(link.nodes): link.state for link in cluster.impaired_links}
+    for peer in (it.name for it in cluster.members if it.name != own):
+        for state in ("routed", "down"):
+            family.add_metric([peer, state], states.get(frozenset((own, peer))) == state)
+    return family
 
 
 def _of_scaling(cluster: ClusterHealth, paused: int) -> Iterator[Metric]:

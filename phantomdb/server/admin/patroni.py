@@ -43,7 +43,7 @@ def cluster(health: Health) -> Response:
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
     # The first release's name for the cluster's id; `scope` is Patroni's.
     described["cluster"] = described["scope"]
-    optional = ("pause", "scheduled_switchover", "hold_age_s")
+    optional = ("pause", "scheduled_switchover", "hold_age_s", "impaired_links")
     return Response.of({name: it for name, it in described.items() if it or name not in optional})
 
 

@@ -70,6 +70,7 @@ class Advisor:
             yield self._of_unled(unled, [it for it in members if it["state"] in AWAY])
         for member in members:
             yield from self._of_member(member, has_quorum=not unled or unled[0] > ROWS_GROUP)
+        yield from map(self._of_link, self._cluster.get("impaired_links", ()))
         if len(versions := sorted({it["version"] for it in members} - {""})) > 1:
             detail = "New features stay off until all nodes have been upgraded."
             steps = [("See which node runs which", self._command("node", "list"))]
@@ -78,6 +79,18 @@ class Advisor:
             detail = "Repairs, rebalancing and scheduled actions do not start."
             steps = [("When you are done", self._command("ha", "resume"))]
             yield Problem("notice", "Maintenance mode is on", detail, steps)
+
+    def _of_link(self, link: Json) -> Problem:
+        title = f"The link between {' and '.join(link['nodes'])} is {link['state']}"
+        steps = [
+            ("From each of them, test the other's peer address", "nc -vz HOST PORT"),
+            ("Watch the link", self._command("status", "--watch")),
+        ]
+        if link["via"] is None:
+            detail = "No member can relay it, so neither can use the groups that the other leads."
+            return Problem("critical", title, detail, steps)
+        detail = "Clients are served. Check the firewall and the network between the two."
+        return Problem("warning", f"{title} through {link['via']}", detail, steps)
 
     def _of_unled(self, groups: Sequence[int], away: Sequence[Json]) -> Problem:
         steps = [_start(it) for it in away[:LISTED_MAX]]

@@ -13,6 +13,7 @@ from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import AWAY, Roster, Seen
+from phantomdb.control.cluster.detours.service import ImpairedLink
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.control.cluster.nodes import NodeState
@@ -23,6 +24,7 @@ from phantomdb.server.admin.health import (
     ClusterHealth,
     DiskSizes,
     GroupHealth,
+    LinkHealth,
     MemberHealth,
     ReplicaHealth,
     SqlMemory,
@@ -114,6 +116,8 @@ class NodeHealth:
         self.paused_policies: Callable[[], int] = int
         #: Returns the seconds until the node's certificate expires.
         self.certificate_left_s: Callable[[], float] = lambda: math.inf
+        #: Returns the links between running nodes that are routed or down.
+        self.impaired_links: Callable[[], list[ImpairedLink]] = list
         self.reported = ReportedCopy(node)
 
     def profile(self, phase: str) -> Profile:
@@ -212,7 +216,14 @@ class NodeHealth:
             self._configured.known.is_paused,
             self._configured.known.scheduled,
             hold_age_s=self._node.stats().get("hold_age_ms", 0) / 1_000,
+            impaired_links=tuple(map(self._link, self.impaired_links())),
         )
+
+    def _link(self, link: ImpairedLink) -> LinkHealth:
+        first, second = (self._roster.member(node).name for node in link.ends)
+        if link.via is None:
+            return LinkHealth((first, second), "down", None)
+        return LinkHealth((first, second), "routed", self._roster.member(link.via).name)
 
     def _member(self, member: Member, seen: Seen, system: GroupStatus | None) -> MemberHealth:
         address = Address.parse(member.pg) if member.pg else None

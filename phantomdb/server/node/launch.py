@@ -177,7 +177,9 @@ class Launcher:
         for event in self._backlog:
             reactor.on_event(event)
         admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
-        greetings.services = MemberServices(parts.links, parts.membership, admission, nursery)
+        greetings.services = MemberServices(
+            parts.links, parts.membership, admission, parts.relay, nursery
+        )
         nursery.start_soon(self._stop_when_removed, parts.membership)
         nursery.start_soon(discovery.announce)
         await parts.start(nursery)

@@ -17,6 +17,8 @@ from phantomdb.control.cluster.availability.event_history import EventHistory
 from phantomdb.control.cluster.availability.roster import Roster
 from phantomdb.control.cluster.availability.switchover import Switcher
 from phantomdb.control.cluster.control import Control
+from phantomdb.control.cluster.detours.relay import Relay
+from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.formation import Self
@@ -85,18 +87,7 @@ class Parts:
         self._reactor = reactor
         self._labels = None if settings.labels is None else dict(settings.labels)
         self.membership = Membership(node, own)
-        where = Where(own.peer, self.membership.peer_address, settings.join)
-        dialler = Dialler(reactor, world.network)
-        self.links = Links(
-            node,
-            reactor,
-            dialler,
-            world.random,
-            settings.limits,
-            software,
-            where=where,
-            membership=self.membership,
-        )
+        self.links, self._detours, self.relay = self._make_links(world, settings, own, software)
         disks = self._disks = Disks(node)
         self._disk_log = DiskLog(disks)
         self._reports = Reports(node, disks)
@@ -134,12 +125,30 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
+        self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
         self.serving = self._make_serving(listening, Layouts(survey, roster))
         self.scaling = self._make_scaling(survey, world)
         self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
         self.sessions = Sessions(self._activity)
+
+    def _make_links(
+        self, world: World, settings: NodeSettings, own: Self, software: str
+    ) -> tuple[Links, Detours, Relay]:
+        dialler = Dialler(self._reactor, world.network)
+        links = Links(
+            self.node,
+            self._reactor,
+            dialler,
+            world.random,
+            settings.limits,
+            software,
+            where=Where(own.peer, self.membership.peer_address, settings.join),
+            membership=self.membership,
+        )
+        detours = Detours(self.node, links, dialler, lambda: self._elections.network)
+        return links, detours, Relay(self.node, links, detours, dialler)
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
         monitor = Monitor(survey, self.roster, world.processors)
@@ -181,6 +190,7 @@ class Parts:
             Statements(self._activity),
             CitusActivity(self._activity),
         )
+        control.on_link_report = self._detours.on_report
         control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)
         prefixes = PrefixBarrier(self.node, nursery, partial(self.links.reading, CATALOG_BARRIERS))
@@ -209,6 +219,7 @@ class Parts:
         nursery.start_soon(self._snapshots.run)
         nursery.start_soon(self._transactions.run)
         nursery.start_soon(self.links.run)
+        nursery.start_soon(self._detours.run)
         nursery.start_soon(self._reports.run, lambda: self.links.connected)
         nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)

@@ -254,6 +254,14 @@ impl Reactor {
         self.say(Command::Dial { token, to, message });
     }
 
+    fn dial_through(&self, token: u64, conn: u64, message: Vec<u8>) {
+        self.say(Command::DialThrough(token, ConnId::of(conn), message));
+    }
+
+    fn splice(&self, conn: u64, to: String, message: Vec<u8>) {
+        self.say(Command::Splice(ConnId::of(conn), to, message));
+    }
+
     fn say_last(&self, conn: u64, message: Vec<u8>) {
         self.say(Command::Say(ConnId::of(conn), message));
     }

@@ -91,10 +91,10 @@ class FaultyCluster:
 
     @contextmanager
     def cut_one_link(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
-        """Cut two nodes apart. Any transaction may need that link, so no progress is expected."""
+        """Cut two nodes apart. A third relays their link, so all must make progress."""
         one, other = draw.sample(self.nodes, 2)
         with self._place_of[one].cut_from([self._place_of[other]]):
-            yield self.nodes
+            yield []
 
     @contextmanager
     def join(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:

@@ -12,8 +12,10 @@ from kit.fake_world import FakeWorld
 from trio.testing import MockClock, wait_all_tasks_blocked
 
 from phantomdb.base.errors import IdentityTaken
-from phantomdb.base.settings import Limits
+from phantomdb.base.settings import Limits, Network
 from phantomdb.base.world import Address
+from phantomdb.control.cluster.detours.relay import Relay
+from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.formation import Self
 from phantomdb.control.cluster.greetings import Greetings, MemberServices
@@ -23,6 +25,7 @@ from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.core import FEATURES, messages
 from phantomdb.core.events import FirstMessage, LinkDown, LinkUp
 from phantomdb.core.messages import Hello, MalformedMessage, Message, Refusal
+from phantomdb.core.messages.detours import Splice, Spliced
 
 NAME, OTHER = b"a" * 16, b"b" * 16
 LIFE, TWIN = b"life" * 4, b"twin" * 4
@@ -60,6 +63,8 @@ class Fixture:
             where=Where(Address("127.0.0.1", 7000 + number), self.rows.get, self.list),
             membership=self.membership,
         )
+        detours = Detours(self.node, self.links, dialler, lambda: Network.LAN)
+        self.relay = Relay(self.node, self.links, detours, dialler)
         self.greetings = Greetings(self.reactor, self._answer)
         self._connection = 0
         #: Whose certificate they show who are dialled.
@@ -121,7 +126,7 @@ def fixture() -> Fixture:
 # Those who dial.
 
 
-def test_a_link_has_both_streams_of_one_name(fixture: Fixture) -> None:
+async def test_a_link_has_both_streams_of_one_name(fixture: Fixture) -> None:
     assert fixture.greet(hello(1, 1, features=5)) is None
     assert fixture.greet(hello(1, 0, features=5)) is None
     said = fixture.core.said.copy()
@@ -171,7 +176,9 @@ def test_a_link_without_a_name_is_none(fixture: Fixture) -> None:
         fixture.greet(hello(1, link=b"short"))
 
 
-def test_an_older_life_and_a_twin_are_told_that_the_identity_is_taken(fixture: Fixture) -> None:
+async def test_an_older_life_and_a_twin_are_told_that_the_identity_is_taken(
+    fixture: Fixture,
+) -> None:
     for stream in STREAMS:
         assert fixture.greet(hello(1, stream, incarnation=5)) is None
     fixture.links.came(LinkUp(1, NAME))
@@ -209,7 +216,7 @@ def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fi
     early = FirstMessage(8, "127.0.0.1:9", None, messages.encode(hello(1)))
     fixture.greetings.heard(early)
     assert fixture.core.take("close") == [(8,)], "it has no links yet"
-    fixture.greetings.services = MemberServices(fixture.links, fixture.membership, None, None)
+    fixture.greetings.services = MemberServices(fixture.links, fixture.membership, None, None, None)
     fixture.greetings.heard(early)
     assert fixture.adopted() == [(8, 1, 0)]
     for message in (b"", b"GET /", messages.encode(Refusal("TAKEN", ""))):
@@ -386,3 +393,49 @@ async def test_finishing_waits_until_peers_have_hung_up_and_takes_nobody_new(
         dialling.core.emit("link_down", 3, link, "the peer has hung up")
     await trio.sleep(100)
     assert dialling.core.take("dial") == []
+
+
+# Relaying.
+
+
+@pytest.mark.parametrize(
+    ("asked", "certified", "routed", "why"),
+    [
+        (Splice(1, LIFE, 3), "n1", None, None),
+        (Splice(1, TWIN, 3), None, None, "not a linked member"),
+        (Splice(1, LIFE, 3), "n3", None, "not a linked member"),
+        (Splice(9, b"", 3), None, None, "not a linked member"),
+        (Splice(1, LIFE, 9), None, None, "no direct link to node 9"),
+        (Splice(1, LIFE, 2), None, None, "no direct link to node 2"),
+        (Splice(1, LIFE, 1), None, None, "the target is the sender"),
+        (Splice(1, LIFE, 3), None, 1, "no direct link to node 1"),
+        (Splice(1, LIFE, 3), None, 3, "no direct link to node 3"),
+    ],
+)
+async def test_a_node_relays_only_between_members_and_for_one_hop(asked, certified, routed, why):
+    made = Fixture()
+    for peer in (1, 3):
+        for stream in STREAMS:
+            made.greet(hello(peer, stream, via=4 if peer == routed else 0))
+        made.links.came(LinkUp(peer, NAME))
+    first = FirstMessage(connection=77, whence="there", certified=certified, message=b"")
+    await made.relay.splice(first, asked)
+    if why is None:
+        assert made.core.take("splice") == [(77, str(THERE), messages.encode(Spliced()))]
+    else:
+        [(_, refusal)] = made.core.take("say_last")
+        assert why in messages.decode(refusal).detail
+        assert made.core.take("splice") == []
+
+
+async def test_a_relay_cannot_pose_as_the_node_behind_it(nursery, autojump_clock, caplog):
+    made = Fixture()
+    nursery.start_soon(made.reactor.run)
+    nursery.start_soon(made.links.connect, 3, 1)
+    for command, answer in (("dial", Spliced()), ("dial_through", hello(3))):
+        await trio.sleep(0.1)
+        for connection, (token, *_) in enumerate(made.core.take(command)):
+            made.core.emit("answer", token, connection, "n1", messages.encode(answer))
+    await trio.sleep(0.1)
+    assert (made.adopted(), len(made.core.take("close"))) == ([], 2)
+    assert "the certificate is for n1, but node 3 is n3" in caplog.text

@@ -46,6 +46,12 @@ CASES = {
     "The disk of n2 does not respond": advisor(member("n2", "stalled")).of_cluster(),
     "n2 lags by 9 s": advisor(member("n2", "running", lag_ms=9_000)).of_cluster(),
     "The nodes run 1 and 2": advisor(member("n2", version="2")).of_cluster(),
+    "The link between n1 and n2 is routed through n3": advisor(
+        impaired_links=[{"nodes": ["n1", "n2"], "state": "routed", "via": "n3"}]
+    ).of_cluster(),
+    "The link between n1 and n2 is down": advisor(
+        impaired_links=[{"nodes": ["n1", "n2"], "state": "down", "via": None}]
+    ).of_cluster(),
     "Maintenance mode is on": advisor(pause=True).of_cluster(),
     "A drain cannot go on": advisor().of_rebalancing(STATUS | {"waiting": "no node is free"}),
     "Job 7 failed": advisor().of_rebalancing(

@@ -18,6 +18,8 @@ impl Connections {
         self.stirred = true;
         match command {
             Command::Dial { token, to, message } => self.dial(net, token, &to, &message, now),
+            Command::DialThrough(token, id, message) => self.dial_through(token, id, &message, now),
+            Command::Splice(id, to, message) => self.splice(net, id, &to, &message, now),
             Command::Say(id, message) => {
                 if let Some((socket, greeting)) = self.greeting(id) {
                     greeting.part();

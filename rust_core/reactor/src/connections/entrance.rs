@@ -6,10 +6,12 @@ use std::io;
 use phantom_base::{Error, Nanos};
 use phantom_node::session;
 
-use super::greeting::Greeting;
+use super::greeting::{Greeting, framed};
 use super::operators::Operator;
 use super::socket::Socket;
+use super::splice::Splice;
 use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
+use crate::filter::Filter;
 use crate::net::{AcceptError, ConnId, ListenerId, Net};
 use crate::traffic::Event;
 
@@ -273,7 +275,7 @@ impl Connections {
             Ok(id) => {
                 let mut socket = Socket::new(id, None, to.to_owned(), self.security.dial_filter());
                 socket.deadline = Some(now + self.limits.handshake_ns);
-                socket.push(super::greeting::framed(message));
+                socket.push(framed(message));
                 let part = Part::Greeting(Greeting::new(Some(token)));
                 self.conns.put(id, Conn { socket, part, is_queued: false });
                 self.queue(id);
@@ -283,6 +285,45 @@ impl Connections {
                 self.events.push_back(Event::DialFailed { token, why, is_refused: false });
             }
         }
+    }
+
+    /// Starts a new handshake on a connection that its peer has spliced to a third node.
+    pub(super) fn dial_through(&mut self, token: u64, id: ConnId, message: &[u8], now: Nanos) {
+        let (filter, deadline) = (self.security.dial_filter(), now + self.limits.handshake_ns);
+        let Some((socket, greeting)) = self.greeting(id) else {
+            let why = "the relay has closed the connection".to_owned();
+            return self.events.push_back(Event::DialFailed { token, why, is_refused: false });
+        };
+        *greeting = Greeting::new(Some(token));
+        socket.deadline = Some(deadline);
+        socket.replace_filter(filter);
+        socket.push(framed(message));
+        self.queue(id);
+    }
+
+    /// Answers a peer's first message, and splices its connection to a new one.
+    pub(super) fn splice(
+        &mut self,
+        net: &mut dyn Net,
+        id: ConnId,
+        to: &str,
+        message: &[u8],
+        now: Nanos,
+    ) {
+        let conn = self.conns.get_mut(id).filter(|it| matches!(it.part, Part::Greeting(_)));
+        let Some(conn) = conn else { return };
+        let other = match net.dial(to) {
+            Ok(other) => other,
+            Err(error) => return self.close(net, id, &Ending::Lost(error.to_string()), now),
+        };
+        conn.socket.push(framed(message));
+        conn.socket.replace_filter(Filter::Plain);
+        conn.part = Part::Splice(Splice::new(other));
+        let mut socket = Socket::new(other, None, to.to_owned(), Filter::Plain);
+        socket.deadline = Some(now + self.limits.handshake_ns);
+        let part = Part::Splice(Splice::new(id));
+        self.conns.put(other, Conn { socket, part, is_queued: false });
+        self.write_one(net, id, now);
     }
 
     /// Looks up a peer connection that is still in its handshake.

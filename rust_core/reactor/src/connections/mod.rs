@@ -27,6 +27,7 @@
 //! serving    the route of Redis and search events to the serving process
 //! greeting   the handshake between nodes
 //! link       the streams between two nodes
+//! splice     a stream that this node relays for two others
 //! distrust   reports of failed TLS handshakes between nodes
 //! commands   commands from the control plane
 //! ending     reasons for closing a connection
@@ -46,6 +47,7 @@ mod resp;
 mod security;
 mod serving;
 mod socket;
+mod splice;
 mod turn;
 
 use std::collections::VecDeque;
@@ -70,6 +72,7 @@ use operators::{Board, Operator};
 use resp::RespClient;
 pub use security::Security;
 use socket::Socket;
+use splice::Splice;
 pub use turn::{Laps, Turn};
 
 /// How much of a socket is read at once, in bytes.
@@ -123,6 +126,7 @@ enum Part {
     Refused(Refused),
     Greeting(Greeting),
     Stream(Stream),
+    Splice(Splice),
     Operator(Box<Operator>),
 }
 
@@ -147,6 +151,8 @@ enum Disposition {
     Stays,
     /// The peer has sent EOF on this stream.
     Ended,
+    /// The connection may have input or room for this other connection of its splice.
+    Forwards(ConnId),
     Closes(Ending),
 }
 
@@ -403,6 +409,12 @@ impl Connections {
             Disposition::Closes(why) => self.close(net, id, &why, now),
             Disposition::Ended => self.stream_ended(net, id, now),
             Disposition::Stays => self.queue(id),
+            Disposition::Forwards(other) => {
+                match splice::exchange(&mut self.conns, net, [id, other]) {
+                    Some(why) => self.close(net, id, &why, now),
+                    None => [id, other].into_iter().for_each(|id| self.queue(id)),
+                }
+            }
         }
     }
 
@@ -415,6 +427,7 @@ impl Connections {
             Part::Arrived(_) | Part::Refused(_) => true,
             Part::Operator(operator) => operator.wants_bytes(),
             Part::Greeting(greeting) => greeting.wants_bytes(),
+            Part::Splice(splice) => splice.wants_bytes(),
             Part::Stream(stream) => {
                 if stream.holds() {
                     self.holding.insert(id);
@@ -424,7 +437,7 @@ impl Connections {
         };
         if socket.has_to_read() && wants_bytes && !*is_queued {
             *is_queued = true;
-            let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_));
+            let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_) | Part::Splice(_));
             let queue =
                 if is_clients { &mut self.clients_to_read } else { &mut self.peers_to_read };
             queue.push_back(id);
@@ -536,6 +549,7 @@ impl Connections {
             Part::Operator(operator) => operator.serve(socket, context),
             Part::Refused(refused) => refused.write(socket, context),
             Part::Greeting(greeting) => greeting.write(socket, context),
+            Part::Splice(splice) => splice.write(socket, context.net),
             Part::Stream(stream) => {
                 has_more = stream.write(socket, context, is_finishing)?;
                 Ok(Disposition::Stays)
@@ -614,6 +628,7 @@ impl Connections {
                 }
             }
             Part::Resp(client) => self.resp_closed(id, &client),
+            Part::Splice(splice) => self.close(net, splice.other, why, now),
             Part::Greeting(Greeting { dial: Some(token), .. }) => {
                 let is_refused = matches!(why, Ending::BadTls(_));
                 let why = why.to_string();

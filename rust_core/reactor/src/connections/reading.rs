@@ -81,6 +81,7 @@ impl Connections {
                 Part::Refused(refused) => refused.read(socket, context),
                 Part::Greeting(greeting) => greeting.read(socket, context),
                 Part::Stream(stream) => stream.read(socket, context),
+                Part::Splice(splice) => splice.read(socket, context),
             }
         });
     }

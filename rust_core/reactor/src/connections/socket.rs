@@ -86,6 +86,13 @@ impl Socket {
         &self.filter
     }
 
+    /// Continues under another filter. Unread plaintext is dropped, so that a relay cannot pass its
+    /// own bytes off as those of the node behind it.
+    pub fn replace_filter(&mut self, mut filter: Filter) {
+        filter.begin(&mut self.unsent.bytes);
+        (self.filter, self.unread) = (filter, Unread::default());
+    }
+
     /// Reads once; `None` if no bytes are available now, 0 at the end of input.
     pub fn recv(&mut self, net: &mut dyn Net, into: &mut [u8]) -> io::Result<Option<usize>> {
         if self.filter.is_plain() && self.unread.plain.is_empty() {

@@ -205,6 +205,11 @@ pub enum Command {
         /// The message, without its length prefix.
         message: Vec<u8>,
     },
+    /// Like `Dial`, over a connection that its peer has spliced: a token, the connection, a message.
+    DialThrough(u64, ConnId, Vec<u8>),
+    /// Answers a `First` event, and from then on relays the connection's bytes to and from a numeric
+    /// address: the connection, the address, and the answer.
+    Splice(ConnId, String, Vec<u8>),
     /// Sends a message on a peer connection that is not part of a link, then closes it.
     Say(ConnId, Vec<u8>),
     /// Makes a connection a stream of a link. The link is up once it has all its streams.

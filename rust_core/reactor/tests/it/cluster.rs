@@ -81,6 +81,8 @@ pub struct Cluster {
     pub shards: u32,
     /// The feature bits that the nodes announce to each other.
     pub features: u64,
+    /// Whether nodes route silent links through each other.
+    pub has_detours: bool,
     /// The longest delay of lazy output. It is drawn from the seed.
     pub lazy_ns: Nanos,
     /// Whether the test answers requests for plans itself.
@@ -159,6 +161,7 @@ impl Cluster {
             shards: 0,
             features: FEATURES,
             lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),
+            has_detours: false,
             keeps_plans: false,
             keeps_elections: None,
             packets,
@@ -369,6 +372,10 @@ impl Simulation for Cluster {
         up.runtime.let_log_wait(is_sync_delayed);
         up.runtime.let_sql_wait(now < host.sql_waits_until);
         let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
+        if self.has_detours {
+            let replication = up.connections.look().expect("it was attached").replication();
+            up.control.route_silent_links(at, replication, &mut up.commands);
+        }
         up.control.look(at, &mut up.commands);
         if now >= host.coordinator_waits_until {
             up.commands.append(&mut up.control.transactions.commands);

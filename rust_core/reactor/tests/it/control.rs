@@ -9,6 +9,7 @@ use phantom_base::{GroupId, Map, Nanos, NodeId, Random, SeededRandom};
 use phantom_reactor::net::ConnId;
 use phantom_reactor::net::sim::address;
 use phantom_reactor::traffic::{Command, Event, LinkName, Peer};
+use phantom_replication::Replication;
 use phantom_replication::features::FEATURES;
 use phantom_replication::link::STREAMS;
 use phantom_sim::MS;
@@ -27,6 +28,16 @@ const HIGHER_DIALS_AFTER: Nanos = 1_000 * MS;
 const BACK_OFF_MAX: Nanos = 300 * MS;
 /// The extra election delay of a node without free disk space, so that others win first.
 const PATIENCE_WHEN_FULL: Nanos = 3_000 * MS;
+
+/// How long a link is silent before its lower end dials through a relay, and between attempts.
+const DETOUR_AFTER: Nanos = 3_000 * MS;
+/// A relay's answer.
+pub const SPLICED: &[u8] = b"spliced";
+
+/// Asks a relay for a connection to a host's peer port.
+pub fn splice_request(host: usize) -> Vec<u8> {
+    format!("splice {host}").into_bytes()
+}
 
 /// The first message on each stream of a link.
 #[derive(Clone, Copy)]
@@ -73,6 +84,8 @@ pub struct Control {
     dial_at: Vec<Nanos>,
     /// The link being dialled to each peer: one at a time.
     dialled: Vec<Option<LinkName>>,
+    /// When each peer is next dialled through a relay, if it stays silent.
+    detour_at: Map<usize, Nanos>,
     campaigns: Map<GroupId, Nanos>,
     changes: Changes,
     pub transactions: Transactions,
@@ -98,6 +111,7 @@ impl Control {
             linked: vec![None; nodes],
             dial_at: vec![0; nodes],
             dialled: vec![None; nodes],
+            detour_at: Map::new(),
             campaigns: Map::new(),
             changes: Changes::new(node, incarnation, shards),
             transactions: Transactions::default(),
@@ -111,7 +125,7 @@ impl Control {
         for peer in (0..self.nodes).filter(|peer| *peer != own) {
             let may_dial = self.linked[peer].is_none() && self.dialled[peer].is_none();
             if may_dial && now >= self.dial_at[peer] {
-                self.dial(peer, commands);
+                self.dial(peer, None, commands);
             }
         }
         let due: Vec<_> =
@@ -120,6 +134,38 @@ impl Control {
             self.campaigns.retain(|gid, _| !due.contains(gid));
             commands.push(Command::Campaign(due));
         }
+    }
+
+    /// Dials each peer that stays silent through one that is not.
+    pub fn route_silent_links(
+        &mut self,
+        now: Nanos,
+        links: &Replication,
+        commands: &mut Vec<Command>,
+    ) {
+        let (heard, silent): (Vec<_>, Vec<_>) = (0..self.nodes)
+            .filter(|peer| *peer != self.node)
+            .partition(|peer| links.hears(NodeId(*peer as u32 + 1), 500 * MS));
+        self.detour_at.retain(|peer, _| silent.contains(peer));
+        for peer in silent {
+            let next = now + DETOUR_AFTER + if peer < self.node { HIGHER_DIALS_AFTER } else { 0 };
+            if now >= *self.detour_at.entry(peer).or_insert(next) && !heard.is_empty() {
+                self.detour_at.insert(peer, next);
+                let relay = heard[self.random.below(heard.len() as u64) as usize];
+                self.dial(peer, Some(relay), commands);
+            }
+        }
+    }
+
+    fn on_first_message(&self, conn: ConnId, message: &[u8]) -> Command {
+        if let Some(host) = (0..=self.nodes).find(|host| splice_request(*host) == message) {
+            return Command::Splice(conn, address(host, PEER), SPLICED.to_vec());
+        }
+        let Some(hello) = Hello::decode(message) else {
+            return Command::Say(conn, b"who?".to_vec());
+        };
+        let Self { node, incarnation, .. } = *self;
+        hello.adopt(conn, self.features, Some(Hello { node, incarnation, ..hello }.encode()))
     }
 
     /// Gives up a campaign that is due.
@@ -132,7 +178,7 @@ impl Control {
         self.dial_at[peer] = now + REDIAL + self.random.below(REDIAL);
     }
 
-    fn dial(&mut self, peer: usize, commands: &mut Vec<Command>) {
+    fn dial(&mut self, peer: usize, relay: Option<usize>, commands: &mut Vec<Command>) {
         let (a, b) = (self.random.next_u64(), self.random.next_u64());
         let link = (u128::from(a) << 64 | u128::from(b)).to_be_bytes();
         self.dialled[peer] = Some(link);
@@ -144,8 +190,8 @@ impl Control {
             self.dials.insert(token, (peer, hello));
             commands.push(Command::Dial {
                 token,
-                to: address(peer, PEER),
-                message: hello.encode(),
+                to: address(relay.unwrap_or(peer), PEER),
+                message: if relay.is_some() { splice_request(peer) } else { hello.encode() },
             });
         }
     }
@@ -167,17 +213,15 @@ impl Control {
                     self.campaigns.entry(*group).or_insert(at);
                 }
             }
-            Event::First { conn, message, .. } => commands.push(match Hello::decode(message) {
-                Some(hello) => {
-                    let Self { node, incarnation, .. } = *self;
-                    hello.adopt(
-                        *conn,
-                        self.features,
-                        Some(Hello { node, incarnation, ..hello }.encode()),
-                    )
-                }
-                None => Command::Say(*conn, b"who?".to_vec()),
-            }),
+            Event::First { conn, message, .. } => {
+                commands.push(self.on_first_message(*conn, message))
+            }
+            Event::Answer { token, conn, message, .. } if message == SPLICED => {
+                commands.push(match self.dials.get(token) {
+                    Some((_, hello)) => Command::DialThrough(*token, *conn, hello.encode()),
+                    None => Command::Close(*conn),
+                });
+            }
             Event::Answer { token, conn, message, .. } => {
                 // A connection that is closed here is reported as a failed dial.
                 let adopted = self.dials.get(token).and_then(|(peer, said)| {

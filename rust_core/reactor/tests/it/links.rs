@@ -8,7 +8,7 @@ use phantom_vfs::Crash;
 use crate::client::{Client, query};
 use crate::cluster::{Cluster, PEER, Plan};
 
-fn framed(message: &[u8]) -> Vec<u8> {
+pub fn framed(message: &[u8]) -> Vec<u8> {
     [&(message.len() as u32).to_be_bytes()[..], message].concat()
 }
 

@@ -13,6 +13,7 @@
 //! shards       the statements' workloads on distributed tables, and commits across shards
 //! slow         the slow statement log
 //! sockets      the thread, on the machine's sockets
+//! splices      a node that relays a stream
 //! statements   the outcomes of statements, with a fault at every step and with random faults
 //! trace        a seed gives the same run in every process
 //! upgrade      the bytes of former releases
@@ -33,6 +34,7 @@ mod schema;
 mod shards;
 mod slow;
 mod sockets;
+mod splices;
 mod statements;
 mod trace;
 mod upgrade;

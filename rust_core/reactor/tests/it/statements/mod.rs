@@ -13,6 +13,7 @@
 //! client     one connection: messages out, one answer in
 //! control    the rows that make a table
 //! costly     statements that take long by what they compute
+//! cuts       progress while one link is cut
 //! damage     every byte of a node's files flipped, then queried as a client
 //! returns    a leader is left, and comes back to lead
 //! resets     a link goes at every step of a statement
@@ -25,6 +26,7 @@ mod collected;
 mod commands;
 pub mod control;
 mod costly;
+mod cuts;
 mod damage;
 mod judges;
 pub mod resets;

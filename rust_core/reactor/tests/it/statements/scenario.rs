@@ -53,6 +53,7 @@ impl Run {
     fn new(seed: u64, shards: u32) -> Self {
         let mut cluster = Cluster::new(seed, NODES);
         cluster.shards = shards;
+        cluster.has_detours = seed % 5 == 4;
         if seed % 7 == 6 {
             // As during an upgrade from a release without them.
             cluster.features &= !(TABLE_QUEUES | DECISIONS | NUMBERED_PARTS);

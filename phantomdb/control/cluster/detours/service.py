@@ -1,0 +1,152 @@
+"""Watches this node's links, reports them to its peers, and replaces those that are broken.
+
+A cut cable closes no socket, so a link counts as broken when it falls silent. It stays open until
+its replacement is up: a peer that was merely slow loses nothing.
+"""
+
+import math
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+import trio
+
+from phantomdb.base.settings import Network
+from phantomdb.control.cluster.detours import policy
+from phantomdb.control.cluster.dialling import Dialler
+from phantomdb.control.cluster.links import Links
+from phantomdb.core import Node, messages
+from phantomdb.core.messages import MalformedMessage
+from phantomdb.core.messages.detours import DETOURS, DIRECT, LinkProbe, LinkReport
+
+#: The interval between checks, and between probes.
+CHECK_S = 0.5
+#: The least silence that counts as a fault. Peers send control messages twice a second.
+SILENT_S = 2.0
+#: A link is shown as down only after this long, which is more than a restarted node needs.
+SHOWN_AFTER_S = 5.0
+#: A report is sent when it changes, and at this interval in case it was lost.
+_REPEAT_S = 3.0
+#: A probe fills several packets, because some broken paths drop only full ones.
+_PADDING = bytes(32 << 10)
+
+
+@dataclass(frozen=True, slots=True)
+class ImpairedLink:
+    """A link between two running nodes that is routed through `via`, or down if that is `None`."""
+
+    ends: tuple[int, int]
+    via: int | None
+
+
+class Detours:
+    """The routes of one node's links."""
+
+    def __init__(
+        self, node: Node, links: Links, dialler: Dialler, network: Callable[[], Network]
+    ) -> None:
+        self._node = node
+        self._links = links
+        self._dialler = dialler
+        self._network = network
+        self._reports: dict[int, LinkReport] = {}
+        #: Since when only other members have received from a peer.
+        self._down_since: dict[int, float] = {}
+        self._repairing: set[int] = set()
+        #: By peer: its link's relapses, and when it was last restored.
+        self._restored: dict[int, tuple[int, float]] = {}
+
+    def on_report(self, peer: int, report: LinkReport) -> None:
+        """Store a peer's report."""
+        self._reports[peer] = report
+
+    def routes(self) -> dict[int, int]:
+        """Return the relay, or `DIRECT`, of each working link."""
+        return self._links.routes(max(SILENT_S, self._network().support_s))
+
+    def impaired(self) -> list[ImpairedLink]:
+        """Return the impaired links of this node, and of the peers that it receives from."""
+        reports = self._current_reports()
+        found = {
+            (min(node, peer), max(node, peer)): via
+            for node, report in reports.items()
+            for peer, via in [*report.routes.items(), *((it, None) for it in report.down)]
+            if via != DIRECT
+        }
+        return [ImpairedLink(ends, found[ends]) for ends in sorted(found)]
+
+    def probe_of(self, target: int) -> LinkProbe:
+        """Return the message that only `target` echoes."""
+        return LinkProbe(self._node.cluster, target, _PADDING)
+
+    async def run(self) -> None:
+        """Watch the links until cancelled. Raises as `Links.keep` does."""
+        sent, sent_at = None, -math.inf
+        async with trio.open_nursery() as nursery:
+            while True:
+                await trio.sleep(CHECK_S)
+                now, reports = trio.current_time(), self._current_reports()
+                own = reports[self._node.id]
+                if own != sent or now - sent_at >= _REPEAT_S:
+                    sent, sent_at = own, now
+                    for peer in self._links.reading(DETOURS):
+                        self._node.send_control(peer, messages.encode(own))
+                alive = {peer for report in reports.values() for peer in report.routes}
+                alive &= self._node.members.keys() - {self._node.id}
+                down = alive - own.routes.keys()
+                self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
+                for peer in sorted(alive - self._repairing):
+                    if own.routes.get(peer) != DIRECT:
+                        self._repairing.add(peer)
+                        nursery.start_soon(self._repair, peer)
+
+    def _current_reports(self) -> dict[int, LinkReport]:
+        """Return this node's report, and those of the peers whose links work."""
+        able, now = self._links.reading(DETOURS), trio.current_time()
+        routes = {peer: via for peer, via in self.routes().items() if peer in able}
+        down = [peer for peer, since in self._down_since.items() if now - since >= SHOWN_AFTER_S]
+        reports = {peer: report for peer, report in self._reports.items() if peer in routes}
+        return reports | {self._node.id: LinkReport(routes, sorted(down - routes.keys()))}
+
+    async def _repair(self, peer: int) -> None:
+        """Probe and dial a peer until its link is direct and works, or no member reaches it."""
+        relapses, restored_at = self._restored.get(peer, (0, -math.inf))
+        relapses = relapses + 1 if trio.current_time() - restored_at < policy.RETURN_MAX_S else 0
+        attempts, was_replaced = 0, False
+        reachable_since: float | None = None
+        while True:
+            is_reachable = await self._probe(peer)
+            now, via = trio.current_time(), self.routes().get(peer)
+            routes = {node: report.routes for node, report in self._current_reports().items()}
+            if via == DIRECT or all(peer not in it for it in routes.values()):
+                break
+            was_replaced |= via is not None
+            reachable_since = (reachable_since or now) if is_reachable else None
+            link = policy.LinkState(
+                is_lower_end=self._node.id < peer,
+                is_open=peer in self._links.connected,
+                broken_s=None if via else now - self._down_since.get(peer, now),
+                reachable_s=None if reachable_since is None else now - reachable_since,
+                attempts=attempts,
+                relapses=relapses,
+            )
+            route = policy.choose(link, policy.relays_between(self._node.id, peer, routes))
+            if route is not None:
+                await self._links.connect(peer, route)
+                has_failed = self.routes().get(peer) != route
+                attempts, was_replaced = attempts + has_failed, was_replaced or not has_failed
+                reachable_since = None
+        if was_replaced:
+            self._restored[peer] = relapses, trio.current_time()
+        self._repairing.discard(peer)
+
+    async def _probe(self, peer: int) -> bool:
+        """Return whether a peer answers on the direct path. Takes at least `CHECK_S`."""
+        probe, ends_at = self.probe_of(peer), trio.current_time() + CHECK_S
+        is_reachable = False
+        with trio.move_on_after(self._network().support_s):
+            for address in self._links.addresses(peer):
+                with suppress(OSError, MalformedMessage):
+                    is_reachable = is_reachable or await self._dialler.ask(address, probe) == probe
+        await trio.sleep_until(ends_at)
+        return is_reachable
