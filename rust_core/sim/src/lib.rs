@@ -2,8 +2,7 @@
 //!
 //! Time passes only when a test advances it, and a seed determines the order of all events. A test
 //! crate implements `Simulation` for its kind of node, and gets starts, crashes, the stepping loop
-//! and random faults from here. Raft's tests have no disks or workers, so they use only `seeds` and
-//! `messages`.
+//! and random faults from here.
 //!
 //! ```text
 //! clock       the clocks of one machine            seeds     selects seeds, reports a failing one

@@ -122,7 +122,8 @@ impl<P> Machines<P> {
         self.time.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn advance(&self, time: Nanos) {
+    /// Advances the time. Unlike `Simulation::pass`, it delivers nothing.
+    pub fn advance(&self, time: Nanos) {
         self.time.fetch_add(time, Ordering::Relaxed);
     }
 

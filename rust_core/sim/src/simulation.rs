@@ -16,6 +16,8 @@ const PATIENCE_NS: Nanos = 60_000 * MS;
 const CALM_STEP_NS: Nanos = 5 * MS;
 /// The most background items that a node runs in a step without faults.
 const CALM_ITEMS: u64 = 100;
+/// The most rounds of `run_until_idle`.
+const ROUNDS_MAX: u32 = 1_000;
 
 /// A simulated cluster. An adapter supplies the process of a node and the network between nodes.
 ///
@@ -131,6 +133,18 @@ pub trait Simulation: DerefMut<Target = Machines<Self::Process>> + Sized {
     /// Runs `ms` steps of a millisecond.
     fn steps(&mut self, ms: u64) {
         (0..ms).for_each(|_| self.calm_step(MS));
+    }
+
+    /// Runs all nodes and delivers their packets, without advancing the time, until no work is left.
+    fn run_until_idle(&mut self, is_idle: impl Fn(&Self) -> bool) {
+        for _ in 0..ROUNDS_MAX {
+            if is_idle(self) {
+                return;
+            }
+            (0..self.nodes.len()).for_each(|n| self.run(n, u64::MAX));
+            self.deliver();
+        }
+        panic!("the cluster does not come to rest");
     }
 
     /// Runs without new faults until `look` returns a value. `what` names it in a failure.

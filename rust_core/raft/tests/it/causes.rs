@@ -28,7 +28,7 @@ fn causes(cluster: &mut Cluster, n: u32) -> Vec<(ElectionCause, u64)> {
 
 fn live(cluster: &mut Cluster, nodes: &[u32], ms: u64) {
     for _ in 0..ms / 10 {
-        cluster.now += 10_000_000;
+        cluster.advance(10_000_000);
         for n in nodes {
             cluster.tick(*n);
         }
@@ -37,7 +37,7 @@ fn live(cluster: &mut Cluster, nodes: &[u32], ms: u64) {
 }
 
 fn campaign(cluster: &mut Cluster, n: u32) {
-    let now = cluster.now;
+    let now = cluster.now();
     cluster.machine(n).campaign(now, GROUP, true).expect("nobody leads");
     cluster.pump(n);
     cluster.settle(&[]);
@@ -47,7 +47,7 @@ fn campaign(cluster: &mut Cluster, n: u32) {
 fn counted_on() -> Cluster {
     let mut cluster = Cluster::new(3, limits(), 1);
     cluster.has_clocks = true;
-    (1..=3).for_each(|n| cluster.start(n, 0));
+    cluster.start_all();
     live(&mut cluster, &[1, 2, 3], 300);
     campaign(&mut cluster, 1);
     live(&mut cluster, &[1, 2, 3], 300);
@@ -67,7 +67,7 @@ fn silence_is_the_cause_where_nothing_else_is_known() {
 #[test]
 fn a_refused_campaign_is_none() {
     let mut cluster = led(3, limits());
-    let now = cluster.now;
+    let now = cluster.now();
     assert!(cluster.machine(2).campaign(now, GROUP, true).is_err());
     assert_eq!(causes(&mut cluster, 2), []);
 }
@@ -84,14 +84,14 @@ fn a_promise_that_was_withdrawn_is_the_cause_where_its_leader_is_silent() {
 #[test]
 fn a_leader_that_goes_and_one_that_names_a_transfer_target_are_causes_of_their_own() {
     let mut cluster = led(3, limits());
-    let now = cluster.now;
+    let now = cluster.now();
     cluster.machine(1).step_down(now, GROUP).expect("it leads");
     cluster.pump(1);
     cluster.settle(&[]);
     campaign(&mut cluster, 2);
     assert_eq!(causes(&mut cluster, 2), [(ElectionCause::Resignation, 1)]);
     live(&mut cluster, &[1, 2, 3], 500);
-    let now = cluster.now;
+    let now = cluster.now();
     cluster.machine(2).leave(now, GROUP).expect("others are there");
     live(&mut cluster, &[1, 2, 3], 500);
     let transfer_target = if cluster.machine(2).leader(GROUP) == NodeId(1) { 1 } else { 3 };
@@ -101,8 +101,8 @@ fn a_leader_that_goes_and_one_that_names_a_transfer_target_are_causes_of_their_o
 #[test]
 fn who_decides_without_the_control_plane_says_so() {
     let mut cluster = Cluster::new(3, limits(), 1);
-    (1..=3).for_each(|n| cluster.start(n, 0));
-    let now = cluster.now;
+    cluster.start_all();
+    let now = cluster.now();
     cluster.machine(1).campaign_alone(now, GROUP).expect("nobody leads");
     assert_eq!(causes(&mut cluster, 1), [(ElectionCause::Alone, 1)]);
 }

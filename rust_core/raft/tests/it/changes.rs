@@ -2,9 +2,9 @@
 
 use phantom_base::{LogIndex, NodeId, Random};
 use phantom_raft::{FreeSpace, Members, RoleName, Step};
-use phantom_sim::seeds;
+use phantom_sim::{Simulation, seeds};
 
-use crate::cluster::{Cluster, GROUP};
+use crate::cluster::{Cluster, GROUP, index_of};
 use crate::random::Chaos;
 
 const NODES: u32 = 6;
@@ -22,8 +22,8 @@ impl Run {
         let founders = 1 + chaos.random.below(4) as u32;
         let mut cluster = Cluster::founded(NODES, founders, chaos.cluster.limits, seed);
         cluster.has_clocks = chaos.cluster.has_clocks;
-        (1..=NODES).for_each(|n| cluster.start(n, 0));
-        (chaos.cluster, chaos.flushed) = (cluster, vec![0; NODES as usize]);
+        cluster.start_all();
+        chaos.cluster = cluster;
         Self { chaos, lists: Vec::new(), snapshots: 0 }
     }
 
@@ -37,7 +37,7 @@ impl Run {
 
     fn step(&mut self) {
         let (n, other) = (self.chaos.any_node(), self.chaos.any_node());
-        if !self.chaos.cluster.is_up(n) {
+        if !self.chaos.cluster.is_running(n) {
             return self.chaos.step();
         }
         match self.chaos.random.below(80) {
@@ -71,9 +71,7 @@ impl Run {
         }
         let back = if is_newest { 0 } else { self.chaos.random.below(3) as usize };
         let Some(list) = self.lists.iter().rev().nth(back) else { return };
-        if self.chaos.cluster.follow(n, list) {
-            self.chaos.flushed[n as usize - 1] = 0;
-        }
+        self.chaos.cluster.follow(n, list);
     }
 
     /// Begins an installation, or ends one; anything may happen between the two.
@@ -81,8 +79,9 @@ impl Run {
         let cluster = &mut self.chaos.cluster;
         if cluster.begin_install(n).is_ok() {
             cluster.pump(n);
-        } else if sender != n && cluster.is_up(sender) && cluster.snapshot(sender, n).is_ok() {
-            self.chaos.flushed[n as usize - 1] = cluster.node(n).applied.len() as u64;
+        } else if sender != n && cluster.is_running(sender) && cluster.snapshot(sender, n).is_ok() {
+            let node = cluster.node(n);
+            node.flushed = node.applied.len() as u64;
             self.snapshots += 1;
         }
     }
@@ -92,7 +91,7 @@ impl Run {
         let cluster = &mut self.chaos.cluster;
         if cluster.status(n).is_some() && !cluster.node(n).log.may_be_installing() {
             let upto = LogIndex(cluster.node(n).applied.len() as u64);
-            self.chaos.flushed[n as usize - 1] = upto.0;
+            cluster.node(n).flushed = upto.0;
             cluster.machine(n).released(GROUP, upto);
             cluster.node(n).log.release(upto);
         }
@@ -100,15 +99,15 @@ impl Run {
 
     /// 50 ms without faults, in which the running nodes act as their control planes would.
     fn calm(&mut self) {
-        self.chaos.cluster.now += 50_000_000;
+        self.chaos.cluster.advance(50_000_000);
         for n in 1..=NODES {
-            if self.chaos.cluster.is_up(n) {
+            if self.chaos.cluster.is_running(n) {
                 self.follow(n, true);
                 let sender = self.chaos.any_node();
                 self.install(n, sender);
                 self.chaos.cluster.tick(n);
                 if self.chaos.random.one_in(10) {
-                    let now = self.chaos.cluster.now;
+                    let now = self.chaos.cluster.now();
                     let _ = self.chaos.cluster.machine(n).campaign(now, GROUP, true);
                     self.chaos.cluster.pump(n);
                 }
@@ -120,8 +119,8 @@ impl Run {
     /// Faults end: every member must come to apply all that was ever committed, and one entry more.
     fn heal(&mut self) {
         for n in 1..=NODES {
-            if !self.chaos.cluster.is_up(n) {
-                self.chaos.cluster.start(n, self.chaos.flushed[n as usize - 1]);
+            if !self.chaos.cluster.is_running(n) {
+                self.chaos.cluster.start(index_of(n));
             }
             self.chaos.cluster.machine(n).set_space(FreeSpace::Enough);
         }
@@ -136,7 +135,7 @@ impl Run {
                 asked = Some(status.term);
             }
             let all: Vec<_> = cluster.seen.committed().values().cloned().collect();
-            let has_all = |node: NodeId| cluster.nodes[node.0 as usize - 1].applied == all;
+            let has_all = |node: NodeId| cluster.states[index_of(node.0)].applied == all;
             if all.len() > before && status.list.nodes().all(has_all) {
                 return;
             }

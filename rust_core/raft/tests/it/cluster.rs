@@ -1,140 +1,48 @@
-//! An in-memory cluster of machines: links that hold encoded parcels, logs with a durable prefix,
-//! and cluster-wide invariants. A script or a seed drives every step.
+//! The adapter of Raft's state machine to `phantom_sim`, with the cluster-wide invariants.
+//!
+//! The harness has the time, the processes and the network. A `FakeLog` replaces the disk, and timers
+//! fire only in `tick`, so that a script or a seed can order every single event.
+//!
+//! The methods of `Cluster` name a node by its id, and those of the harness by `index_of` that id.
 
 use std::collections::VecDeque;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use phantom_base::bytes::Reader;
 use phantom_base::{
-    GroupId, LogIndex, Lsn, Map, Nanos, NodeId, OFFSET_MAX_MS, ReplicaId, SeededRandom, Term,
-    Timestamp,
+    Error, GroupId, LogIndex, Lsn, Map, Nanos, NodeId, OFFSET_MAX_MS, Random, ReplicaId,
+    SeededRandom, Term, Timestamp,
 };
 use phantom_raft::{
-    BarrierOutcome, Body, Entries, Entry, Event, HardState, Identity, LeadershipTransfer, Limits,
-    LogRecord, Machine, Members, Outcome, Parcel, Promise, Ready, Restored, SupportState,
-    decode_parcel, encode_parcel,
+    BarrierOutcome, Body, Entries, Entry, Event, Identity, Limits, Machine, Members, Outcome,
+    Parcel, Promise, Ready, Restored, decode_parcel, encode_parcel,
 };
 use phantom_sim::messages::Messages;
+use phantom_sim::seeds::sometimes;
+use phantom_sim::{Boot, Machines, Simulation, fresh_disks};
+use phantom_vfs::Crash;
+
+use crate::fake_log::FakeLog;
+use crate::transcript::{show_members, show_parcel, show_record};
 
 pub const GROUP: GroupId = GroupId(1);
 
-/// A log of one group: records, of which a prefix is durable.
-#[derive(Default)]
-pub struct FakeLog {
-    records: Vec<LogRecord>,
-    pub durable: usize,
-    released: u64,
-    /// The index of the last snapshot. Unlike `released`, a crash may undo it.
-    installed: u64,
-    is_installing: bool,
-    state: HardState,
-    pub support: SupportState,
-    entries: Vec<Entry>,
+/// The harness's index of the node with id `n`.
+pub fn index_of(n: u32) -> usize {
+    n as usize - 1
 }
 
-impl FakeLog {
-    fn push(&mut self, records: Vec<LogRecord>) -> Lsn {
-        for record in records {
-            self.take(record);
-        }
-        Lsn(self.records.len() as u64)
-    }
-
-    pub fn take(&mut self, record: LogRecord) {
-        match &record {
-            LogRecord::State { state, .. } => self.state = *state,
-            LogRecord::Support(support) => self.support = support.clone(),
-            LogRecord::Installing { .. } => self.is_installing = true,
-            LogRecord::Installed { at, truncates, .. } => {
-                self.entries.retain(|entry| entry.index > at.index && !truncates);
-                self.entries.insert(0, Entry { index: at.index, term: at.term, data: [].into() });
-                (self.installed, self.is_installing) = (at.index.0, false);
-            }
-            LogRecord::Append { entries, .. } => {
-                let first = entries[0].index;
-                self.entries.retain(|entry| entry.index < first);
-                self.entries.extend(entries.iter().cloned());
-            }
-        }
-        self.records.push(record);
-    }
-
-    pub fn sync(&mut self) {
-        self.durable = self.records.len();
-    }
-
-    pub fn pending(&self) -> usize {
-        self.records.len() - self.durable
-    }
-
-    /// Loses the records that are not durable, except for the first `kept`.
-    fn crash(&mut self, kept: usize) {
-        let records: Vec<_> = self.records.drain(..).take(self.durable + kept).collect();
-        let released = self.released;
-        *self = Self { released, ..Self::default() };
-        for record in records {
-            self.take(record);
-        }
-        self.sync();
-    }
-
-    pub fn release(&mut self, upto: LogIndex) {
-        self.released = self.released.max(upto.0);
-    }
-
-    fn last_released(&self) -> u64 {
-        self.released.max(self.installed)
-    }
-
-    /// Whether a snapshot is being installed, or would be after a crash.
-    pub fn may_be_installing(&self) -> bool {
-        let is_end = |record: &LogRecord| matches!(record, LogRecord::Installed { .. });
-        self.is_installing || self.records[self.durable..].iter().any(is_end)
-    }
-
-    /// Durably forgets the group, and keeps the node's promises.
-    pub fn drop_group(&mut self) {
-        let support = std::mem::take(self).support;
-        self.take(LogRecord::Support(support));
-        self.sync();
-    }
-
-    pub fn state(&self) -> HardState {
-        self.state
-    }
-
-    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.entries.iter().filter(|entry| entry.index.0 > self.last_released())
-    }
+fn id_at(index: usize) -> u32 {
+    index as u32 + 1
 }
 
-impl Entries for FakeLog {
-    fn bounds(&self, _: GroupId) -> (LogIndex, LogIndex) {
-        let last = self.entries.last().map_or(0, |entry| entry.index.0);
-        (LogIndex(self.last_released() + 1), LogIndex(last))
-    }
-
-    fn term_at(&self, _: GroupId, index: LogIndex) -> Option<Term> {
-        let known = self.entries.iter().filter(|entry| entry.index.0 >= self.last_released());
-        known.filter(|entry| entry.index == index).map(|entry| entry.term).next()
-    }
-
-    fn read(&self, _: GroupId, from: LogIndex, bytes_max: usize) -> Vec<Entry> {
-        let mut bytes = 0;
-        let fits = |entry: &&Entry| {
-            let first = bytes == 0;
-            bytes += entry.data.len() + 1;
-            first || bytes <= bytes_max
-        };
-        self.entries().filter(|e| e.index >= from).take_while(fits).cloned().collect()
-    }
-}
-
-pub struct Node {
+/// A node's state outside its Raft machine.
+pub struct NodeState {
     pub id: NodeId,
-    pub machine: Option<Machine>,
     pub log: FakeLog,
-    pub incarnation: u32,
+    /// The entries up to this index are not applied again after a restart.
+    pub flushed: u64,
     /// Its hybrid clock, which stays above the timestamps issued before a restart.
     pub hlc: Timestamp,
     /// How far its physical clock is ahead of the slowest.
@@ -171,16 +79,20 @@ pub struct Seen {
 }
 
 pub struct Cluster {
-    pub now: Nanos,
+    pub machines: Machines<Machine>,
     pub limits: Limits,
-    pub nodes: Vec<Node>,
+    pub states: Vec<NodeState>,
     pub net: Messages,
     pub seen: Seen,
     /// Whether machines are given the time, so that they exchange support.
     pub has_clocks: bool,
     /// Whether their releases read sums in heartbeats.
     pub reads_sums: bool,
-    pub seed: u64,
+    /// The directions whose messages are lost, by sender and receiver.
+    one_way_cuts: Vec<(u32, u32)>,
+    /// The rates of `set_packets`.
+    slow: u64,
+    flip: u64,
     stamp: u64,
 }
 
@@ -192,40 +104,40 @@ impl Cluster {
     /// A cluster in which only the first `founders` nodes have a replica.
     pub fn founded(nodes: u32, founders: u32, limits: Limits, seed: u64) -> Self {
         let members = Members::founding(&(1..=founders).map(NodeId).collect::<Vec<_>>(), &[]);
-        let node = |n| Node {
+        let node = |n| NodeState {
             replica: (n <= founders).then(|| members.clone()),
             last_replica: ReplicaId(if n <= founders { n } else { 0 }),
             installed: None,
             id: NodeId(n),
-            machine: None,
             log: FakeLog::default(),
-            incarnation: 0,
+            flushed: 0,
             hlc: Timestamp::MIN,
             ahead_ms: 0,
             to_apply: VecDeque::new(),
             applied: Vec::new(),
         };
-        let nodes = (1..=nodes).map(node).collect();
         Self {
-            now: 1_000_000_000,
+            machines: Machines::new(seed, fresh_disks(seed, nodes, |_, _| {})),
             limits,
-            nodes,
+            states: (1..=nodes).map(node).collect(),
             net: Messages::default(),
             seen: Seen::default(),
             has_clocks: false,
             reads_sums: true,
-            seed,
+            one_way_cuts: Vec::new(),
+            slow: 0,
+            flip: 0,
             stamp: 0,
         }
     }
 
-    pub fn node(&mut self, n: u32) -> &mut Node {
-        &mut self.nodes[n as usize - 1]
+    pub fn node(&mut self, n: u32) -> &mut NodeState {
+        &mut self.states[index_of(n)]
     }
 
     pub fn machine(&mut self, n: u32) -> &mut Machine {
         self.look(n);
-        self.node(n).machine.as_mut().expect("a running node")
+        self.machines.up(index_of(n))
     }
 
     /// Folds physical time into a node's clock, and notifies its machine.
@@ -233,11 +145,11 @@ impl Cluster {
         if !self.has_clocks {
             return;
         }
-        let now_ms = self.now / 1_000_000;
+        let now_ms = self.now() / 1_000_000;
         let node = self.node(n);
         node.hlc = node.hlc.max(Timestamp::from_ms(now_ms + node.ahead_ms));
         let hlc = node.hlc;
-        if let Some(machine) = &mut node.machine {
+        if let Some(machine) = &mut self.machines.nodes[index_of(n)].up {
             machine.look(hlc, OFFSET_MAX_MS);
         }
     }
@@ -254,54 +166,29 @@ impl Cluster {
         node.hlc
     }
 
-    pub fn is_up(&self, n: u32) -> bool {
-        self.nodes[n as usize - 1].machine.is_some()
+    pub fn is_running(&self, n: u32) -> bool {
+        self.machines.is_up(index_of(n))
     }
 
-    /// Starts a node from its log; `flushed` entries need not be applied again.
-    pub fn start(&mut self, n: u32, flushed: u64) {
-        let (now, limits, seed) = (self.now, self.limits, self.seed);
-        let reads_sums = self.reads_sums;
-        let peers: Vec<_> = self.nodes.iter().map(|node| node.id).filter(|id| id.0 != n).collect();
-        let node = self.node(n);
-        assert!(node.machine.is_none(), "n{n} runs");
-        node.incarnation += 1;
-        let identity = Identity { node: node.id, incarnation: node.incarnation };
-        let random = SeededRandom::new(seed).fork(u64::from(n) << 32 | u64::from(node.incarnation));
-        let mut machine =
-            Machine::new(identity, limits, &node.log.support, *b"noop", Box::new(random));
-        let is_installing = node.log.is_installing;
-        let applied = LogIndex(if is_installing { node.log.last_released() } else { flushed });
-        node.applied.truncate(applied.0 as usize);
-        if let Some(made_for) = &node.replica {
-            let (me, hard) = (made_for.on(node.id).expect("it was listed"), node.log.state());
-            let lists = node.applied.iter().filter_map(Members::of_entry);
-            let lists = lists.chain(node.installed.clone()).chain([made_for.clone()]);
-            let members = lists.max_by_key(|list| list.index).expect("one at least");
-            let (gid, spares_full) = (GROUP, true);
-            let restored = Restored { gid, me, members, hard, applied, spares_full, is_installing };
-            machine.add_group(now, restored, &node.log);
+    pub fn start_all(&mut self) {
+        for index in 0..self.states.len() {
+            self.start(index);
         }
-        for peer in peers {
-            machine.set_reads_sums(peer, reads_sums);
-        }
-        node.to_apply.clear();
-        node.machine = Some(machine);
     }
 
-    /// Stops a node as a power cut does; `kept` records that were not durable survive.
-    pub fn crash(&mut self, n: u32, kept: usize) {
+    /// Crashes a node; `kept` records that were not durable survive.
+    pub fn cut_power(&mut self, n: u32, kept: usize) {
+        self.end(index_of(n), false, Crash::LoseAll);
         let node = self.node(n);
-        node.machine = None;
         node.to_apply.clear();
         node.log.crash(kept);
     }
 
     /// Takes a node's `Ready` and performs it, except for syncing and applying.
     pub fn pump(&mut self, n: u32) {
-        let (now, stamp) = (self.now, self.tick_stamp(n));
-        let node = &mut self.nodes[n as usize - 1];
-        let Some(machine) = node.machine.as_mut() else { return };
+        let (now, stamp) = (self.now(), self.tick_stamp(n));
+        let node = &mut self.states[index_of(n)];
+        let Some(machine) = self.machines.nodes[index_of(n)].up.as_mut() else { return };
         let ready = machine.ready(now, stamp, &node.log);
         let Ready { records, messages, committed, done, barriers, events } = ready;
         for record in &records {
@@ -341,7 +228,7 @@ impl Cluster {
             }
         }
         for (to, parcel) in messages {
-            let lost = self.net.is_cut(n, to.0);
+            let lost = self.net.is_cut(n, to.0) || self.one_way_cuts.contains(&(n, to.0));
             let arrow = if lost { "-x" } else { "->" };
             self.seen.lines.push(format!("n{n} {arrow} {to} {}", show_parcel(&parcel)));
             if lost {
@@ -371,10 +258,12 @@ impl Cluster {
     /// Checks that a promise that one node holds is withdrawn only after the giver's clock has
     /// passed it.
     fn judge_promises(&mut self, n: u32) {
-        let (id, incarnation) = (NodeId(n), self.node(n).incarnation);
-        for other in self.nodes.iter().filter(|other| other.id != id) {
-            let Some(peer) = &other.machine else { continue };
-            let held = self.nodes[n as usize - 1].machine.as_ref().expect("it runs").held(other.id);
+        let host = &self.machines.nodes[index_of(n)];
+        let (id, incarnation) = (host.id, host.starts as u32);
+        let machine = host.up.as_ref().expect("it runs");
+        for other in self.states.iter().filter(|other| other.id != id) {
+            let Some(peer) = &self.machines.nodes[index_of(other.id.0)].up else { continue };
+            let held = machine.held(other.id);
             let is_withdrawn = held.epoch > 0 && peer.withdrawn(id) >= held.epoch;
             assert!(
                 !is_withdrawn || other.hlc > held.until,
@@ -385,7 +274,7 @@ impl Cluster {
             let before = self.seen.held.insert((n, other.id.0, incarnation), held);
             // A withdrawal may be announced and then lost in a crash; the promise had expired
             // anyway.
-            let now_ms = self.nodes[n as usize - 1].hlc.ms() + OFFSET_MAX_MS;
+            let now_ms = self.states[index_of(n)].hlc.ms() + OFFSET_MAX_MS;
             let holds = |before: Promise| before.epoch < held.epoch && before.until.ms() > now_ms;
             assert!(
                 !before.is_some_and(holds),
@@ -396,17 +285,17 @@ impl Cluster {
     }
 
     /// Delivers the message at `at` of a link; a node that is down loses it.
-    pub fn deliver(&mut self, from: u32, to: u32, at: usize) {
+    pub fn deliver_at(&mut self, from: u32, to: u32, at: usize) {
         let Some(bytes) = self.net.take(from, to, at) else {
             return;
         };
-        if self.is_up(to) {
+        if self.is_running(to) {
             let (shown, bytes) = bytes.split_at(8);
             let shown = Timestamp(u64::from_le_bytes(shown.try_into().expect("a stamp")));
             let node = self.node(to);
             node.hlc = node.hlc.max(shown);
             let parcel = decode_parcel(&mut Reader::new(bytes)).expect("our own bytes");
-            let now = self.now;
+            let now = self.now();
             let taken = self.machine(to).step(now, NodeId(from), parcel);
             taken.expect("nobody lies here");
             self.pump(to);
@@ -414,11 +303,11 @@ impl Cluster {
     }
 
     pub fn sync(&mut self, n: u32) {
-        let now = self.now;
+        let now = self.now();
         let node = self.node(n);
         node.log.sync();
         let lsn = Lsn(node.log.durable as u64);
-        if let Some(machine) = &mut node.machine {
+        if let Some(machine) = &mut self.machines.nodes[index_of(n)].up {
             machine.durable(now, lsn);
             self.pump(n);
         }
@@ -426,9 +315,9 @@ impl Cluster {
 
     /// Applies up to `count` entries that were handed out.
     pub fn apply(&mut self, n: u32, count: usize) {
-        let now = self.now;
-        let node = &mut self.nodes[n as usize - 1];
-        let Some(machine) = node.machine.as_mut() else { return };
+        let now = self.now();
+        let node = &mut self.states[index_of(n)];
+        let Some(machine) = self.machines.nodes[index_of(n)].up.as_mut() else { return };
         let mut last = None;
         for _ in 0..count {
             let Some(index) = node.to_apply.pop_front() else { break };
@@ -446,7 +335,7 @@ impl Cluster {
     }
 
     pub fn propose(&mut self, n: u32, token: u64, data: &[u8]) -> bool {
-        let (now, data): (_, Arc<[u8]>) = (self.now, Arc::from(data));
+        let (now, data): (_, Arc<[u8]>) = (self.now(), Arc::from(data));
         let answer = self.machine(n).propose(now, GROUP, Arc::clone(&data), token);
         match answer {
             Ok(index) => {
@@ -464,7 +353,7 @@ impl Cluster {
         if !self.has_clocks {
             return false;
         }
-        let (now, stamp) = (self.now, self.tick_stamp(n));
+        let (now, stamp) = (self.now(), self.tick_stamp(n));
         let opened = self.machine(n).lease(now, GROUP, stamp);
         if let Some(BarrierOutcome::Open { applied, stamp, term }) = opened {
             self.seen.lines.push(format!("n{n} reads by lease: {applied} {term}"));
@@ -474,7 +363,7 @@ impl Cluster {
     }
 
     pub fn barrier(&mut self, n: u32, token: u64) {
-        let now = self.now;
+        let now = self.now();
         match self.machine(n).barrier(now, GROUP, token) {
             Ok(()) => {
                 self.seen.barriers.insert(token, self.seen.acknowledged);
@@ -485,43 +374,165 @@ impl Cluster {
     }
 
     pub fn tick(&mut self, n: u32) {
-        if self.is_up(n) {
-            let now = self.now;
+        if self.is_running(n) {
+            let now = self.now();
             self.machine(n).tick(now);
             self.pump(n);
         }
     }
 
+    /// Advances the time, and fires the timers of all nodes.
+    pub fn tick_all(&mut self, time: Nanos) {
+        self.advance(time);
+        (1..=self.states.len() as u32).for_each(|n| self.tick(n));
+    }
+
     /// Syncs, delivers and applies everything, except the syncs of `held` nodes, until the cluster
     /// stays idle for `commit_notice_ns`.
     pub fn settle(&mut self, held: &[u32]) {
-        let mut has_waited = self.limits.commit_notice_ns == 0;
-        for _ in 0..1_000 {
-            let mut quiet = true;
-            for n in 1..=self.nodes.len() as u32 {
-                if self.is_up(n) && !held.contains(&n) && self.node(n).log.pending() > 0 {
-                    self.sync(n);
-                    quiet = false;
+        self.hang_disks(held, Nanos::MAX);
+        self.run_until_idle(Self::is_idle);
+        let notice_ns = self.limits.commit_notice_ns;
+        if notice_ns > 0 {
+            self.tick_all(notice_ns);
+            self.run_until_idle(Self::is_idle);
+        }
+        self.hang_disks(held, 0);
+    }
+
+    fn hang_disks(&mut self, nodes: &[u32], until: Nanos) {
+        for n in nodes {
+            self.machines.nodes[index_of(*n)].hangs_until = until;
+        }
+    }
+
+    fn is_sync_due(&self, index: usize) -> bool {
+        let hangs = self.now() < self.machines.nodes[index].hangs_until;
+        self.is_up(index) && !hangs && self.states[index].log.pending() > 0
+    }
+
+    fn is_idle(&self) -> bool {
+        let has_work =
+            |index: usize| self.is_sync_due(index) || !self.states[index].to_apply.is_empty();
+        !(0..self.states.len()).any(has_work) && self.net.waiting().is_empty()
+    }
+}
+
+impl Deref for Cluster {
+    type Target = Machines<Machine>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.machines
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.machines
+    }
+}
+
+impl Simulation for Cluster {
+    type Process = Machine;
+
+    fn boot(&mut self, index: usize, _: Boot) -> Result<Machine, Error> {
+        let (now, limits, reads_sums) = (self.now(), self.limits, self.reads_sums);
+        let (n, starts) = (id_at(index), self.machines.nodes[index].starts);
+        let random = SeededRandom::new(self.seed()).fork(u64::from(n) << 32 | starts);
+        let peers: Vec<_> = self.states.iter().map(|node| node.id).filter(|id| id.0 != n).collect();
+        let node = self.node(n);
+        let identity = Identity { node: node.id, incarnation: starts as u32 };
+        let mut machine =
+            Machine::new(identity, limits, &node.log.support, *b"noop", Box::new(random));
+        let is_installing = node.log.is_installing;
+        let applied = LogIndex(if is_installing { node.log.last_released() } else { node.flushed });
+        node.applied.truncate(applied.0 as usize);
+        if let Some(made_for) = &node.replica {
+            let (me, hard) = (made_for.on(node.id).expect("it was listed"), node.log.state());
+            let lists = node.applied.iter().filter_map(Members::of_entry);
+            let lists = lists.chain(node.installed.clone()).chain([made_for.clone()]);
+            let members = lists.max_by_key(|list| list.index).expect("one at least");
+            let (gid, spares_full) = (GROUP, true);
+            let restored = Restored { gid, me, members, hard, applied, spares_full, is_installing };
+            machine.add_group(now, restored, &node.log);
+        }
+        for peer in peers {
+            machine.set_reads_sums(peer, reads_sums);
+        }
+        node.to_apply.clear();
+        Ok(machine)
+    }
+
+    fn try_run(&mut self, index: usize, items: u64) -> Result<(), Error> {
+        if items > 0 && !self.is_paused(index) {
+            if self.is_sync_due(index) {
+                self.sync(id_at(index));
+            }
+            self.apply(id_at(index), items as usize);
+        }
+        Ok(())
+    }
+
+    /// Recovery ends at the first missing record, so every policy leaves a prefix of the log.
+    fn crash(&mut self, index: usize, policy: Crash) {
+        let pending = self.states[index].log.pending();
+        let kept = match policy {
+            Crash::LoseAll => 0,
+            Crash::KeepAll => pending,
+            _ => self.machines.random.below(pending as u64 + 1) as usize,
+        };
+        self.cut_power(id_at(index), kept);
+    }
+
+    /// Messages stay in flight: Raft must tolerate those of an earlier incarnation.
+    fn disconnect(&mut self, _: usize, _: bool) {}
+
+    fn deliver(&mut self) {
+        for ((from, to), count) in self.net.waiting() {
+            for _ in 0..count {
+                if self.is_paused(index_of(to)) || sometimes(&mut self.machines.random, self.slow) {
+                    break;
                 }
-                if !self.node(n).to_apply.is_empty() {
-                    self.apply(n, usize::MAX);
-                    quiet = false;
+                if sometimes(&mut self.machines.random, self.flip) {
+                    // A damaged frame fails its checksum, and never reaches Raft.
+                    self.net.take(from, to, 0);
+                } else {
+                    self.deliver_at(from, to, 0);
                 }
-            }
-            for ((from, to), count) in self.net.waiting() {
-                (0..count).for_each(|_| self.deliver(from, to, 0));
-                quiet = false;
-            }
-            if quiet && has_waited {
-                return;
-            }
-            if quiet {
-                has_waited = true;
-                self.now += self.limits.commit_notice_ns;
-                (1..=self.nodes.len() as u32).for_each(|n| self.tick(n));
             }
         }
-        panic!("the cluster does not come to rest");
+    }
+
+    fn set_packets(&mut self, slow: u64, flip: u64) {
+        (self.slow, self.flip) = (slow, flip);
+    }
+
+    fn cut(&mut self, a: usize, b: usize) {
+        self.net.cuts.push((id_at(a), id_at(b)));
+    }
+
+    fn lose(&mut self, from: usize, to: usize) {
+        self.one_way_cuts.push((id_at(from), id_at(to)));
+    }
+
+    fn reset(&mut self, a: usize, b: usize) {
+        for (from, to) in [(id_at(a), id_at(b)), (id_at(b), id_at(a))] {
+            self.net.links.remove(&(from, to));
+            if self.is_running(from) {
+                self.machine(from).connected(NodeId(to));
+                self.pump(from);
+            }
+        }
+    }
+
+    fn mend_links(&mut self) {
+        self.net.cuts.clear();
+        self.one_way_cuts.clear();
+    }
+
+    fn calm_links(&mut self) {
+        self.mend_links();
+        self.set_packets(0, 0);
     }
 }
 
@@ -572,98 +583,4 @@ impl Seen {
     pub fn committed(&self) -> &Map<u64, Entry> {
         &self.committed
     }
-}
-
-pub fn show_record(record: &LogRecord) -> String {
-    match record {
-        LogRecord::State { state, .. } => {
-            let HardState { term, vote, commit, lead, lead_epoch } = state;
-            let epoch = show_epoch(*lead_epoch);
-            format!("state {term} vote={vote} commit={commit} lead={lead}{epoch}")
-        }
-        LogRecord::Support(state) => {
-            let withdrawn: Vec<_> =
-                state.withdrawn.iter().map(|(n, e)| format!(" {n}:{}", show_numbers(*e))).collect();
-            format!("promises bound={} withdrawn={withdrawn:?}", state.bound.ms())
-        }
-        LogRecord::Append { entries, .. } => format!("append {entries:?}"),
-        LogRecord::Installing { .. } => "installing".to_owned(),
-        LogRecord::Installed { at, truncates, .. } => {
-            format!("installed {at:?} truncates={truncates}")
-        }
-    }
-}
-
-pub fn show_members(members: &Members) -> String {
-    let nodes = |list: &[phantom_raft::Member]| list.iter().map(|it| it.node.0).collect::<Vec<_>>();
-    let (voters, learners) = (nodes(&members.voters), nodes(&members.learners));
-    format!("members at {}: voters {voters:?} learners {learners:?}", members.index)
-}
-
-pub fn show_parcel(parcel: &Parcel) -> String {
-    match parcel {
-        Parcel::Group(message) => {
-            let text = match &message.body {
-                Body::Append { prev, commit, entries } => {
-                    format!("Append after {prev:?} commit={commit} {entries:?}")
-                }
-                Body::Round { context } => format!("Round {}", show_context(*context)),
-                Body::RoundAnswer { context } => format!("RoundAnswer {}", show_context(*context)),
-                Body::Ask { request } => format!("Ask {}", show_context(*request)),
-                Body::Answer { request, index, stamp } => {
-                    format!("Answer {} {index} {stamp:?}", show_context(*request))
-                }
-                Body::PreVote { last } => format!("PreVote {{ last: {last:?} }}"),
-                Body::Vote { last, permit } if *permit == LeadershipTransfer::default() => {
-                    format!("Vote {{ last: {last:?} }}")
-                }
-                Body::PreVoteAnswer { granted, .. } => {
-                    format!("PreVoteAnswer {{ granted: {granted} }}")
-                }
-                Body::Resignation { .. } => "Resignation".to_owned(),
-                Body::Handover { transfer_target, .. } => {
-                    format!("Handover {{ transfer target: {transfer_target:?} }}")
-                }
-                Body::Accepted { matched, epoch } => {
-                    format!("Accepted {{ matched: {matched:?} }}{}", show_epoch(*epoch))
-                }
-                other => format!("{other:?}"),
-            };
-            format!("{} {text}", message.term)
-        }
-        Parcel::Heartbeat(beat) => {
-            let Some(line) = beat.lines.first() else { return "Heartbeat, all quiet".into() };
-            format!("{} Heartbeat commit={} all_have={}", line.term, line.commit, line.all_have)
-        }
-        Parcel::HeartbeatAnswer(answer) => {
-            let Some(line) = answer.lines.first() else {
-                return "HeartbeatAnswer, all quiet".into();
-            };
-            let epoch = show_epoch(line.epoch);
-            format!("{} HeartbeatAnswer applied={}{epoch}", line.term, line.applied)
-        }
-        Parcel::SupportAsked(wish) => format!("SupportAsked {}", show_promise(*wish)),
-        Parcel::SupportGiven(given) => format!("SupportGiven {}", show_promise(*given)),
-    }
-}
-
-/// An epoch: incarnation and number.
-fn show_numbers(epoch: u64) -> String {
-    format!("{}.{}", epoch >> 32, epoch & u64::from(u32::MAX))
-}
-
-/// An epoch, or an empty string if there is none.
-fn show_epoch(epoch: u64) -> String {
-    if epoch == 0 { String::new() } else { format!(" epoch={}", show_numbers(epoch)) }
-}
-
-fn show_promise(promise: Promise) -> String {
-    let until = promise.until.ms();
-    let epoch = show_numbers(promise.epoch);
-    if until == 0 { format!("withdrawn={epoch}") } else { format!("epoch={epoch} until={until}") }
-}
-
-/// Incarnation and number.
-fn show_context(context: u64) -> String {
-    format!("{}.{}", context >> 40, context & ((1 << 40) - 1))
 }

@@ -3,8 +3,9 @@
 
 use phantom_base::{OFFSET_MAX_MS, Random, SeededRandom};
 use phantom_raft::{Limits, RoleName};
+use phantom_sim::Simulation;
 
-use crate::cluster::{Cluster, GROUP};
+use crate::cluster::{Cluster, GROUP, index_of};
 
 const STEP_NS: u64 = 50_000_000;
 
@@ -23,7 +24,7 @@ impl Run {
         cluster.has_clocks = true;
         for n in 1..=nodes {
             cluster.node(n).ahead_ms = random.below(OFFSET_MAX_MS);
-            cluster.start(n, 0);
+            cluster.start(index_of(n));
         }
         Self { cluster, random, nodes, token: 0 }
     }
@@ -37,7 +38,7 @@ impl Run {
 
     /// Advances time for all nodes but one, and runs their pending work.
     fn step(&mut self, asleep: u32) {
-        self.cluster.now += STEP_NS;
+        self.cluster.advance(STEP_NS);
         for n in (1..=self.nodes).filter(|n| *n != asleep) {
             self.cluster.tick(n);
         }
@@ -50,7 +51,7 @@ impl Run {
         } else if self.random.one_in(2) {
             let n = 1 + self.random.below(u64::from(self.nodes)) as u32;
             if n != asleep {
-                let now = self.cluster.now;
+                let now = self.cluster.now();
                 let _ = self.cluster.machine(n).campaign(now, GROUP, true);
                 self.cluster.pump(n);
                 self.cluster.settle(&[]);
@@ -80,18 +81,18 @@ impl Run {
             self.step(leader);
             self.cluster.lease(leader);
         }
-        self.cluster.net.cuts.clear();
+        self.cluster.mend_links();
     }
 
     /// Transfers leadership, delaying the messages of the leader and its target.
     fn hand_over(&mut self) {
-        let (leader, now) = (self.led(), self.cluster.now);
+        let (leader, now) = (self.led(), self.cluster.now());
         self.cluster.machine(leader).leave(now, GROUP).expect("another misses nothing");
         self.cluster.pump(leader);
         for _ in 0..self.random.below(200) {
             let (from, to) = (self.any(), self.any());
             if from != to && to != leader {
-                self.cluster.deliver(from, to, 0);
+                self.cluster.deliver_at(from, to, 0);
                 self.cluster.sync(to);
                 self.cluster.apply(to, usize::MAX);
             }

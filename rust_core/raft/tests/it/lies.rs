@@ -12,7 +12,7 @@ use crate::rules::led;
 
 /// Sends the parcel to `to`, which must refuse it, keep its state and keep serving.
 fn refused(cluster: &mut Cluster, from: u32, to: u32, parcel: Parcel) -> Contradiction {
-    let (now, before) = (cluster.now, cluster.machine(to).status(GROUP));
+    let (now, before) = (cluster.now(), cluster.machine(to).status(GROUP));
     let said = cluster.machine(to).step(now, NodeId(from), parcel);
     assert_eq!(cluster.machine(to).status(GROUP), before);
     assert!(cluster.propose(1, 7, b"after"), "node 1 leads on");

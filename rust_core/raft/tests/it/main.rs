@@ -4,6 +4,7 @@
 mod causes;
 mod changes;
 mod cluster;
+mod fake_log;
 mod idle;
 mod leases;
 mod lies;
@@ -11,3 +12,4 @@ mod random;
 mod replicas;
 mod rules;
 mod scripts;
+mod transcript;

@@ -6,18 +6,17 @@ use std::sync::Arc;
 
 use phantom_base::{LogIndex, OFFSET_MAX_MS, Random, SeededRandom};
 use phantom_raft::{FreeSpace, Limits, RoleName};
+use phantom_sim::Simulation;
 use phantom_sim::messages::Faults;
 use phantom_sim::seeds::{self, sometimes};
+use phantom_sim::trouble::{self, Trouble};
 
-use crate::cluster::{Cluster, GROUP};
+use crate::cluster::{Cluster, GROUP, index_of};
 
 pub struct Chaos {
     pub cluster: Cluster,
     pub random: SeededRandom,
     token: u64,
-    /// The index up to which each node has flushed. These entries are not applied again after a
-    /// crash.
-    pub flushed: Vec<u64>,
     faults: Faults,
     crash: u64,
     /// Leaders change constantly.
@@ -44,9 +43,8 @@ impl Chaos {
         let mut cluster = Cluster::new(nodes, limits, seed);
         cluster.has_clocks = random.one_in(2);
         cluster.reads_sums = !random.one_in(4);
-        (1..=nodes).for_each(|n| cluster.start(n, 0));
-        let flushed = vec![0; nodes as usize];
-        Self { cluster, random, token: 0, flushed, faults, crash, stormy }
+        cluster.start_all();
+        Self { cluster, random, token: 0, faults, crash, stormy }
     }
 
     pub fn any_node(&mut self) -> u32 {
@@ -55,15 +53,15 @@ impl Chaos {
 
     fn deliver_one(&mut self) {
         if let Some((from, to, at)) = self.cluster.net.draw(&mut self.random, self.faults) {
-            self.cluster.deliver(from, to, at);
+            self.cluster.deliver_at(from, to, at);
         }
     }
 
     pub fn step(&mut self) {
         let n = self.any_node();
-        if !self.cluster.is_up(n) {
+        if !self.cluster.is_running(n) {
             if self.random.one_in(20) {
-                self.cluster.start(n, self.flushed[n as usize - 1]);
+                self.cluster.start(index_of(n));
             }
             return;
         }
@@ -73,7 +71,7 @@ impl Chaos {
         if sometimes(&mut self.random, self.crash) && self.random.one_in(5) {
             let pending = self.cluster.node(n).log.pending() as u64;
             let kept = self.random.below(pending + 1) as usize;
-            return self.cluster.crash(n, kept);
+            return self.cluster.cut_power(n, kept);
         }
         match self.random.below(40) {
             0..=19 => self.deliver_one(),
@@ -83,8 +81,7 @@ impl Chaos {
                 self.cluster.apply(n, count);
             }
             30..=32 => {
-                self.cluster.now += self.random.below(60_000_000);
-                (1..=self.flushed.len() as u32).for_each(|n| self.cluster.tick(n));
+                self.cluster.tick_all(self.random.below(60_000_000));
             }
             33..=35 => {
                 self.token += 1;
@@ -117,41 +114,40 @@ impl Chaos {
         if one == other || one == voter || other == voter {
             return;
         }
-        let now = self.cluster.now;
+        let now = self.cluster.now();
         for candidate in [one, other] {
             let _ = self.cluster.machine(candidate).campaign(now, GROUP, false);
             self.cluster.pump(candidate);
             self.cluster.sync(candidate);
         }
-        self.cluster.deliver(one, voter, 0);
+        self.cluster.deliver_at(one, voter, 0);
         if self.random.one_in(2) {
             let pending = self.cluster.node(voter).log.pending() as u64;
             let kept = self.random.below(pending + 1) as usize;
-            self.cluster.crash(voter, kept);
-            self.cluster.start(voter, 0);
+            self.cluster.cut_power(voter, kept);
+            self.cluster.start(index_of(voter));
         }
-        self.cluster.deliver(other, voter, 0);
+        self.cluster.deliver_at(other, voter, 0);
         self.cluster.sync(voter);
         for candidate in [one, other] {
-            (0..4).for_each(|_| self.cluster.deliver(voter, candidate, 0));
+            (0..4).for_each(|_| self.cluster.deliver_at(voter, candidate, 0));
         }
     }
 
     /// One message there, synced, and one back.
     fn exchange(&mut self, leader: u32, follower: u32) {
-        self.cluster.deliver(leader, follower, 0);
+        self.cluster.deliver_at(leader, follower, 0);
         self.cluster.sync(follower);
-        self.cluster.deliver(follower, leader, 0);
+        self.cluster.deliver_at(follower, leader, 0);
     }
 
     /// Silence, after which two nodes campaign at once.
     fn storm(&mut self, n: u32) {
-        self.cluster.now += 2_100_000_000;
-        (1..=self.flushed.len() as u32).for_each(|n| self.cluster.tick(n));
+        self.cluster.tick_all(2_100_000_000);
         let rival = self.any_node();
         for candidate in [n, rival] {
-            if self.cluster.is_up(candidate) {
-                let now = self.cluster.now;
+            if self.cluster.is_running(candidate) {
+                let now = self.cluster.now();
                 let _ = self.cluster.machine(candidate).campaign(now, GROUP, false);
                 self.cluster.pump(candidate);
             }
@@ -159,7 +155,7 @@ impl Chaos {
     }
 
     fn decide(&mut self, n: u32) {
-        let now = self.cluster.now;
+        let now = self.cluster.now();
         let (prevote, peer) = (!self.random.one_in(4), self.any_node());
         match self.random.below(9) {
             8 => {
@@ -180,7 +176,7 @@ impl Chaos {
             return;
         }
         let flushed = self.cluster.node(n).applied.len() as u64;
-        self.flushed[n as usize - 1] = flushed;
+        self.cluster.node(n).flushed = flushed;
         let all_have = self.cluster.machine(n).all_have(GROUP).expect("the group").0;
         let upto = LogIndex(all_have.min(flushed));
         self.cluster.machine(n).released(GROUP, upto);
@@ -189,20 +185,20 @@ impl Chaos {
 
     /// Ends the faults. All nodes must agree, and every acknowledged entry must be present.
     fn heal(&mut self) {
-        let nodes = self.flushed.len() as u32;
+        let nodes = self.cluster.nodes.len() as u32;
         for n in 1..=nodes {
-            if !self.cluster.is_up(n) {
-                self.cluster.start(n, self.flushed[n as usize - 1]);
+            if !self.cluster.is_running(n) {
+                self.cluster.start(index_of(n));
             }
             self.cluster.machine(n).set_space(FreeSpace::Enough);
         }
         self.token += 1;
         let data = format!("last {}", self.token);
         for _ in 0..400 {
-            self.cluster.now += 50_000_000;
+            self.cluster.advance(50_000_000);
             for n in 1..=nodes {
                 self.cluster.tick(n);
-                let now = self.cluster.now;
+                let now = self.cluster.now();
                 if self.random.one_in(20) {
                     let _ = self.cluster.machine(n).campaign(now, GROUP, true);
                     self.cluster.pump(n);
@@ -218,7 +214,7 @@ impl Chaos {
             {
                 self.cluster.propose(leader, self.token, data.as_bytes());
             }
-            let last = |n: u32| self.cluster.nodes[n as usize - 1].applied.last();
+            let last = |n: u32| self.cluster.states[index_of(n)].applied.last();
             let has = |n| last(n).is_some_and(|entry| *entry.data == *data.as_bytes());
             if (1..=nodes).all(has) {
                 return;
@@ -236,19 +232,18 @@ fn falling_leaders(seed: u64) {
     let mut chaos = Chaos::new(seed);
     let nodes = if seed.is_multiple_of(2) { 5 } else { 3 };
     let mut cluster = Cluster::new(nodes, limits, seed);
-    (1..=nodes).for_each(|n| cluster.start(n, 0));
-    (chaos.cluster, chaos.flushed) = (cluster, vec![0; nodes as usize]);
+    cluster.start_all();
+    chaos.cluster = cluster;
     for _ in 0..80 {
         // Silence: the messages in flight are lost.
         chaos.cluster.net.links.clear();
-        chaos.cluster.now += 2_100_000_000;
-        (1..=nodes).for_each(|n| chaos.cluster.tick(n));
+        chaos.cluster.tick_all(2_100_000_000);
         if chaos.random.one_in(4) {
             chaos.rivals();
             continue;
         }
         let leader = chaos.any_node();
-        let now = chaos.cluster.now;
+        let now = chaos.cluster.now();
         let _ = chaos.cluster.machine(leader).campaign(now, GROUP, false);
         chaos.cluster.pump(leader);
         chaos.cluster.sync(leader);
@@ -280,12 +275,45 @@ fn run(seed: u64) -> [u64; 3] {
         chaos.step();
         chaos.cluster.seen.lines.clear();
     }
+    heal_and_check(&mut chaos)
+}
+
+/// Runs under the harness's faults, which add lasting and one-way partitions, pauses and hung disks.
+fn run_with_trouble(seed: u64) -> [u64; 3] {
+    let mut chaos = Chaos::new(seed);
+    chaos.cluster = Cluster::new(3, chaos.cluster.limits, seed);
+    chaos.cluster.start_all();
+    let faults = Trouble::draw(&mut chaos.cluster, 1);
+    for token in 1..=1_000_u64 {
+        faults.strike(&mut chaos.cluster);
+        faults.tick(&mut chaos.cluster);
+        let n = chaos.any_node();
+        if chaos.cluster.is_running(n) && !chaos.cluster.is_paused(index_of(n)) {
+            chaos.cluster.tick(n);
+            chaos.token = token;
+            match chaos.random.below(20) {
+                0 => chaos.decide(n),
+                1 | 2 => chaos.cluster.barrier(n, token),
+                3..=6 => {
+                    chaos.cluster.propose(n, token, &token.to_be_bytes());
+                }
+                _ => {}
+            }
+        }
+        chaos.cluster.seen.lines.clear();
+    }
+    trouble::end(&mut chaos.cluster);
+    heal_and_check(&mut chaos)
+}
+
+/// Returns the acknowledged index, and the counts of superseded proposals and of lease reads.
+fn heal_and_check(chaos: &mut Chaos) -> [u64; 3] {
     chaos.heal();
     let world = &chaos.cluster.seen;
     world.judge_superseded();
     let all: Vec<Arc<[u8]>> =
         world.committed().values().map(|entry| Arc::clone(&entry.data)).collect();
-    for node in &chaos.cluster.nodes {
+    for node in &chaos.cluster.states {
         let applied: Vec<_> = node.applied.iter().map(|entry| Arc::clone(&entry.data)).collect();
         assert_eq!(applied, all, "{} applied something else", node.id);
     }
@@ -311,4 +339,11 @@ fn nothing_acknowledged_is_lost_whatever_happens() {
         assert!(superseded > 10, "only {superseded} proposals were superseded");
         assert!(lease_reads > 1_000, "only {lease_reads} reads were by lease");
     }
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_in_partitions_and_pauses() {
+    let (count, [acknowledged, ..]) =
+        seeds::run_all(env!("CARGO_PKG_NAME"), "random", 100, run_with_trouble);
+    assert!(count < 100 || acknowledged > 5 * count, "only {acknowledged} proposals went through");
 }

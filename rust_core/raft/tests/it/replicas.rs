@@ -3,12 +3,13 @@
 
 use phantom_base::{LogIndex, NodeId};
 use phantom_raft::{Entries, GroupStatus, Members, Position, Refused, Step};
+use phantom_sim::Simulation;
 
-use crate::cluster::{Cluster, GROUP};
+use crate::cluster::{Cluster, GROUP, index_of};
 
 impl Cluster {
-    pub fn status(&mut self, n: u32) -> Option<GroupStatus> {
-        self.node(n).machine.as_ref()?.status(GROUP)
+    pub fn status(&self, n: u32) -> Option<GroupStatus> {
+        self.machines.nodes[index_of(n)].up.as_ref()?.status(GROUP)
     }
 
     /// Changes the list at `expected`, by default the one in force at `n`.
@@ -19,7 +20,7 @@ impl Cluster {
         expected: Option<LogIndex>,
     ) -> Result<(), Refused> {
         let expected = expected.or(self.status(n).map(|it| it.list.index)).unwrap_or_default();
-        let now = self.now;
+        let now = self.now();
         self.machine(n).change_members(now, GROUP, expected, (step, NodeId(node))).map(drop)
     }
 
@@ -33,16 +34,17 @@ impl Cluster {
         }
         node.last_replica = listed.map_or(node.last_replica, |it| it.replica);
         node.replica = listed.map(|_| members.clone());
-        node.machine = None;
+        node.flushed = 0;
         node.log.drop_group();
-        self.start(n, 0);
+        self.machines.nodes[index_of(n)].up = None;
+        self.start(index_of(n));
         true
     }
 
     /// Installs the applied entries of `from` on `to`, whose installation has begun.
     pub fn snapshot(&mut self, from: u32, to: u32) -> Result<(), Refused> {
         self.sync(to);
-        let (now, wanted) = (self.now, self.status(to).ok_or(Refused::NoGroup)?);
+        let (now, wanted) = (self.now(), self.status(to).ok_or(Refused::NoGroup)?);
         if !wanted.is_installing {
             return Err(Refused::NeedsNoSnapshot);
         }
@@ -62,7 +64,7 @@ impl Cluster {
     }
 
     pub fn begin_install(&mut self, n: u32) -> Result<(), Refused> {
-        let now = self.now;
+        let now = self.now();
         self.machine(n).begin_install(now, GROUP)?;
         self.node(n).to_apply.clear();
         Ok(())

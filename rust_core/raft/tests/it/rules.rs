@@ -8,13 +8,14 @@ use phantom_raft::{
     Message, Outcome, Parcel, Position, Refused, Restored, RoleName, SupportState,
 };
 
-use crate::cluster::{Cluster, FakeLog, GROUP};
+use crate::cluster::{Cluster, GROUP};
+use crate::fake_log::FakeLog;
 
 /// A cluster whose first node leads.
 pub fn led(nodes: u32, limits: Limits) -> Cluster {
     let mut cluster = Cluster::new(nodes, limits, 1);
-    (1..=nodes).for_each(|n| cluster.start(n, 0));
-    let now = cluster.now;
+    cluster.start_all();
+    let now = cluster.now();
     cluster.machine(1).campaign(now, GROUP, true).expect("nobody leads");
     cluster.pump(1);
     cluster.settle(&[]);
@@ -22,7 +23,7 @@ pub fn led(nodes: u32, limits: Limits) -> Cluster {
 }
 
 fn propose(cluster: &mut Cluster, n: u32, bytes: usize) -> Result<LogIndex, Refused> {
-    let now = cluster.now;
+    let now = cluster.now();
     cluster.machine(n).propose(now, GROUP, vec![0; bytes], 1)
 }
 
@@ -62,10 +63,10 @@ fn followers_hear_of_a_commit_with_the_next_entry_or_soon_without() {
     assert!(cluster.propose(1, 2, b"two"));
     hurry(&mut cluster);
     assert_eq!([1, 2].map(|n| applied(&mut cluster, n)), [before + 2, before + 1]);
-    let now = cluster.now;
+    let now = cluster.now();
     let next = cluster.machine(1).next_tick();
     assert!(next <= now + limits.commit_notice_ns, "{next} is more than 2 ms after {now}");
-    cluster.now = next;
+    cluster.advance(next.saturating_sub(now));
     cluster.tick(1);
     hurry(&mut cluster);
     assert_eq!(applied(&mut cluster, 2), before + 2);
@@ -95,7 +96,7 @@ fn the_node_is_busy_with_all_its_groups_together() {
 #[test]
 fn wishes_that_cannot_be_are_refused_by_name() {
     let mut cluster = led(3, Limits { entry_bytes_max: 10, ..Limits::default() });
-    let now = cluster.now;
+    let now = cluster.now();
     let other = GroupId(9);
     assert_eq!(propose(&mut cluster, 1, 11), Err(Refused::TooLarge { bytes: 11 }));
     let refused = Err(Refused::NotLeader { leader: NodeId(1) });
@@ -112,9 +113,9 @@ fn stopping_answers_everything_that_waits() {
     let mut cluster = led(3, Limits::default());
     cluster.propose(1, 7, b"x");
     cluster.barrier(1, 8);
-    let now = cluster.now;
-    let node = &mut cluster.nodes[0];
-    let machine = node.machine.as_mut().expect("it runs");
+    let now = cluster.now();
+    let node = &cluster.states[0];
+    let machine = cluster.machines.up(0);
     machine.stop(now);
     let ready = machine.ready(now, Timestamp::MAX, &node.log);
     assert_eq!(ready.done.len(), 1);
@@ -131,10 +132,10 @@ fn a_campaign_refuses_the_barriers_that_its_former_leader_was_asked_for() {
     cluster.net.cuts = vec![(1, 3), (2, 3)];
     cluster.barrier(3, 8);
     cluster.pump(3);
-    cluster.now += cluster.limits.election_min_ns;
-    let now = cluster.now;
-    let node = &mut cluster.nodes[2];
-    let machine = node.machine.as_mut().expect("it runs");
+    cluster.advance(cluster.limits.election_min_ns);
+    let now = cluster.now();
+    let node = &cluster.states[2];
+    let machine = cluster.machines.up(2);
     assert_eq!(machine.campaign(now, GROUP, true), Ok(()), "the leader is silent");
     let ready = machine.ready(now, Timestamp::MAX, &node.log);
     let refused = BarrierOutcome::Refused(Refused::NotLeader { leader: NodeId::NONE });
@@ -188,7 +189,7 @@ fn an_entry_that_was_cut_and_comes_again_is_durable_only_with_its_second_record(
 #[test]
 fn messages_of_another_replica_change_nothing() {
     let mut cluster = led(3, Limits::default());
-    let now = cluster.now;
+    let now = cluster.now();
     let before = cluster.machine(2).status(GROUP);
     marks::reset();
     let (old, new) = (ReplicaId(2), ReplicaId(7));
@@ -280,8 +281,7 @@ fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() 
         (1..=3)
             .zip(free_spaces)
             .for_each(|(n, free_space)| cluster.machine(n).set_space(free_space));
-        cluster.now += 200_000_000;
-        (1..=3).for_each(|n| cluster.tick(n));
+        cluster.tick_all(200_000_000);
         cluster.settle(&[3]);
     };
     for (free_spaces, is_taken) in [
@@ -298,7 +298,7 @@ fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() 
         cluster.settle(&[]);
         fill(&mut cluster, free_spaces);
         assert_eq!(propose(&mut cluster, 1, 1), Err(Refused::DiskFull), "{free_spaces:?}");
-        let now = cluster.now;
+        let now = cluster.now();
         let answer = cluster.machine(1).propose_removal(now, GROUP, *b"delete", 2);
         assert_eq!(answer.is_ok(), is_taken, "{free_spaces:?}: {answer:?}");
     }

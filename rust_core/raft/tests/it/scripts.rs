@@ -30,8 +30,10 @@ use std::sync::Arc;
 
 use phantom_base::{LogIndex, NodeId, ReplicaId, Term};
 use phantom_raft::{Entry, FreeSpace, HardState, Limits, LogRecord, Step};
+use phantom_sim::Simulation;
 
-use crate::cluster::{Cluster, GROUP, show_members, show_record};
+use crate::cluster::{Cluster, GROUP, index_of};
+use crate::transcript::{show_members, show_record};
 
 struct Script {
     cluster: Cluster,
@@ -72,19 +74,19 @@ impl Script {
     fn run(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let number = |at: usize| -> u32 { words[at].parse().expect(line) };
-        let now = self.cluster.now;
+        let now = self.cluster.now();
         match words[0] {
             "nodes" => {
                 let founders = words.get(2).and_then(|it| it.strip_prefix("founders="));
                 let founders = founders.map_or(number(1), |it| it.parse().expect(line));
                 self.cluster = Cluster::founded(number(1), founders, limits(), 1);
                 if words.get(2) != Some(&"stopped") {
-                    (1..=number(1)).for_each(|n| self.cluster.start(n, 0));
+                    self.cluster.start_all();
                 }
             }
             "log" => self.prepare_log(number(1), words[2], words.get(3)),
-            "start" | "restart" => self.cluster.start(number(1), 0),
-            "crash" => self.cluster.crash(number(1), 0),
+            "start" | "restart" => self.cluster.start(index_of(number(1))),
+            "crash" => self.cluster.cut_power(number(1), 0),
             "campaign" => {
                 let prevote = words.get(2) != Some(&"force");
                 let answer = self.cluster.machine(number(1)).campaign(now, GROUP, prevote);
@@ -173,7 +175,7 @@ impl Script {
             "overtake" => {
                 let (from, to) = words[1].split_once("->").expect("a->b");
                 let ends = (from.parse().expect(line), to.parse().expect(line));
-                self.cluster.deliver(ends.0, ends.1, self.cluster.net.links[&ends].len() - 1);
+                self.cluster.deliver_at(ends.0, ends.1, self.cluster.net.links[&ends].len() - 1);
             }
             "quiet" => self.cluster.seen.lines.clear(),
             other => panic!("unknown command {other}"),
@@ -205,7 +207,7 @@ impl Script {
     }
 
     fn print_transfer_targets(&mut self, n: u32) {
-        let (now, machine) = (self.cluster.now, self.cluster.machine(n));
+        let (now, machine) = (self.cluster.now(), self.cluster.machine(n));
         let (has, may) =
             (machine.has_transfer_target(now, GROUP), machine.may_hand_over(now, GROUP));
         let unknown = machine.awaits_space(now, GROUP);
@@ -247,7 +249,7 @@ impl Script {
             if command == "drop" {
                 self.cluster.net.links.entry((from, to)).or_default().pop_front();
             } else {
-                self.cluster.deliver(from, to, 0);
+                self.cluster.deliver_at(from, to, 0);
             }
         }
     }
@@ -260,7 +262,7 @@ impl Script {
         let chosen: Vec<u32> = nodes.iter().map(|n| n.parse().expect("a node")).collect();
         let chosen = if chosen.is_empty() { all } else { chosen };
         for _ in 0..ms.div_ceil(50) {
-            self.cluster.now += 50_000_000;
+            self.cluster.advance(50_000_000);
             for n in &chosen {
                 self.cluster.tick(*n);
             }
