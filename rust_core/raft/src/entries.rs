@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_cuts_what_stands_at_its_indexes() {
+    fn an_append_replaces_the_entries_at_its_indexes() {
         let mut log = empty();
         log.append(&[entry(1, 1), entry(2, 1), entry(3, 1)]);
         log.synced(position(3, 1));
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_whose_entries_are_all_released_goes_on_where_it_was() {
+    fn a_fully_released_log_continues_at_its_last_index() {
         for next in [5, 6] {
             let mut log = GroupLog::restore(GroupId(1), &Fixed(1, vec![1, 1, 3, 3, 5]));
             log.release(LogIndex(5));

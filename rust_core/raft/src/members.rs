@@ -49,7 +49,7 @@ impl Member {
 /// One change of a member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Adds a replica that receives entries and counts for nothing.
+    /// Adds a replica that receives entries but does not vote.
     AddLearner,
     /// Gives a learner a vote.
     Promote,
@@ -121,7 +121,7 @@ impl Members {
         self.voters.iter().any(|member| member.node == node)
     }
 
-    /// Whether this very replica votes.
+    /// Whether the replica with this id is a voter.
     pub fn has_vote(&self, replica: ReplicaId) -> bool {
         self.voters.iter().any(|member| member.replica == replica)
     }
@@ -267,7 +267,7 @@ pub enum ChangeRefused {
     /// The leader would lose its own vote.
     #[error("the leader must transfer leadership before it loses its vote")]
     OwnVote,
-    /// The node's place in the list does not allow the step.
+    /// The step does not apply to the node's current role in the list.
     #[error("the step {step:?} does not apply to {node} in this member list")]
     Misfit {
         /// The step.
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_founding_list_has_the_bytes_of_older_releases_and_a_changed_one_comes_back() {
+    fn a_founding_list_keeps_its_old_encoding_and_a_changed_list_round_trips() {
         let founders = Members::founding(&[NodeId(1)], &[]);
         assert_eq!(founders.encode(), [1, 0, 1, 0, 0, 0, 1, 0, 0, 0]);
         let changed = three().after(Step::AddLearner, NodeId(4), LogIndex(9)).unwrap();

@@ -195,7 +195,7 @@ pub struct HeartbeatAnswer {
     pub free_space: FreeSpace,
     /// A hash of the groups in which the sender follows the receiver, if the heartbeat had a sum.
     pub follows: Option<u64>,
-    /// A line for each of the heartbeat's of which the answerer has a replica.
+    /// The answer to each heartbeat line whose group has a replica on the sender.
     pub lines: Vec<LineAnswer>,
 }
 

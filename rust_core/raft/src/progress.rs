@@ -173,7 +173,7 @@ impl Progress {
         let large = bytes > limits.alone_bytes;
         match &mut self.state {
             State::Probe { again } => {
-                // An answer waits for a sync, and that perhaps for another.
+                // An answer waits for its own sync, and perhaps for one that is already running.
                 let usual = (PROBE_AGAIN_BEATS * limits.heartbeat_ns).max(2 * limits.sync_ns);
                 let wait = if large { PROBE_LARGE_AGAIN_NS } else { usual };
                 *again = Some(now + wait);

@@ -24,7 +24,7 @@ mod tests {
     /// Enumerates every assignment of the values 0..=3 to one to five voters, and compares with
     /// the definition.
     #[test]
-    fn reached_is_what_a_majority_holds_in_every_shape_up_to_five() {
+    fn reached_matches_its_definition_for_up_to_five_voters() {
         for voters in 1..=5_u32 {
             for code in 0..4_u32.pow(voters) {
                 let mut values: Vec<u32> = (0..voters).map(|v| code / 4_u32.pow(v) % 4).collect();

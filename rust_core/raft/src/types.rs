@@ -102,7 +102,7 @@ impl Limits {
         self.sync_ns.saturating_mul(SYNCS_A_VOTE)
     }
 
-    /// The bounds of the default, and the durations of a network.
+    /// The default size limits, with the timer durations of a network profile.
     pub fn of(network: Network) -> Self {
         let mut limits = Self::default();
         limits.adopt(network);
@@ -225,7 +225,7 @@ pub enum BarrierOutcome {
         /// The term in which leadership was confirmed; compare before a row is read.
         term: Term,
     },
-    /// Not open and never will be: ask again.
+    /// The barrier has failed; the caller may request another.
     Refused(Refused),
 }
 

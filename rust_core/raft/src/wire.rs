@@ -40,10 +40,10 @@ pub enum MalformedParcel {
     /// Entries whose terms decrease, or exceed the sender's term.
     #[error("entries out of order")]
     BadEntries,
-    /// An index that no log reaches.
+    /// An index above the limit.
     #[error("index {0} is out of range")]
     BadIndex(u64),
-    /// A term that no elections reach.
+    /// A term above the limit.
     #[error("term {0} is out of range")]
     BadTerm(u64),
 }
@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_bytes_are_refused() {
+    fn truncated_parcels_are_refused() {
         for parcel in every_kind() {
             let mut bytes = Vec::new();
             encode_parcel(&parcel, &mut bytes);
@@ -525,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_that_leaves_no_space_or_entries_of_the_future_are_refused() {
+    fn a_huge_term_and_entries_above_the_senders_term_are_refused() {
         let at = |index, term| Position { index: LogIndex(index), term: Term(term) };
         let data: Arc<[u8]> = Arc::from(&b"x"[..]);
         let entry = |index, term| Entry { index: LogIndex(index), term: Term(term), data };

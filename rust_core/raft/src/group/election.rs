@@ -65,7 +65,7 @@ impl Group {
         self.send_to_voters(self.term, &Body::Vote { last, permit }, cx);
     }
 
-    /// The own vote for `term` is durable: now it counts.
+    /// Counts the candidate's own vote for `term`, now that it is durable.
     pub fn own_vote_synced(&mut self, term: Term, cx: &mut Context<'_>) {
         if self.term == term
             && let Role::Candidate(votes) = &mut self.role
@@ -131,7 +131,7 @@ impl Group {
     ) {
         let transfer = self.transfer(cx);
         if asked <= self.term {
-            // The asker is behind: the answer carries our term, which it will adopt.
+            // The candidate is behind, and will adopt the term in the answer.
             return self.answer(from, Body::PreVoteAnswer { granted: false, transfer }, cx);
         }
         let is_bound = self.bound_to(cx).is_some_and(|leader| leader != from);

@@ -22,7 +22,7 @@ pub struct Leader {
     /// Entries of this leadership that are not committed, with their sizes.
     uncommitted: VecDeque<(LogIndex, usize)>,
     uncommitted_bytes: usize,
-    /// Followers may have to be sent something.
+    /// Whether followers may have entries or a commit index to receive.
     unsent: bool,
     /// When to send the commit index alone, unless an append carries it first.
     notice_at: Option<Nanos>,
@@ -161,7 +161,7 @@ impl Group {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(follower) = leader.follower(from) else { return };
         follower.heard_at = cx.now;
-        // Where nothing known can match, the search ends before the last released entry.
+        // If no retained entry can match, the search ends before the last released entry.
         let meet = meet.map_or_else(|| first.previous().previous(), |position| position.index);
         if follower.rejected(prev, meet) {
             mark!("fell_back_to_probing");

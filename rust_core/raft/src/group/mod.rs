@@ -93,7 +93,7 @@ pub struct Group {
     commit: LogIndex,
     /// The commit index of the newest `State` record.
     commit_saved: LogIndex,
-    /// Handed out to be applied.
+    /// The last index that was handed to the caller to apply.
     handed: LogIndex,
     applied: LogIndex,
     /// All members hold entries up to here durably.
@@ -114,7 +114,7 @@ pub struct Group {
     needs: Batch,
     /// The batch of the newest record that cut entries.
     cut_in: Batch,
-    /// This node's proposals, by place.
+    /// This node's proposals, by index and term.
     proposals: Map<(LogIndex, Term), Token>,
     /// When the outcome of proposals from a lost leadership is reported as unknown.
     proposals_until: Nanos,
@@ -207,8 +207,8 @@ impl Group {
         self.members().voters.iter().copied().filter(|member| *member != self.me)
     }
 
-    /// Whether a message from `node` runs between another node's replica and this one. The sender
-    /// need not be in the local member list, which may be outdated.
+    /// Whether a message from `node` is from a replica on that node, and addressed to this replica.
+    /// The sender need not be in the local member list, which may be outdated.
     fn is_addressed(&self, node: NodeId, from: ReplicaId, to: ReplicaId) -> bool {
         let sender = Member::of(from);
         if mutant!("unlisted_replica_ignored") && self.members().on(node) != Some(sender) {
@@ -465,7 +465,7 @@ impl Group {
         self.election_due(cx)
     }
 
-    /// When `tick` has something to do at the latest.
+    /// The latest time at which `tick` must be called.
     pub fn next_tick(&self, cx: &Context<'_>) -> Nanos {
         let beat = cx.now + cx.limits.heartbeat_ns;
         if self.is_leader() {

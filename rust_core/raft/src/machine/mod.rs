@@ -26,7 +26,7 @@ use crate::{
     Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
 };
 
-/// How many bits of a context count within one start of the node.
+/// The low bits of a context, which hold a counter. The others hold the node's incarnation.
 const CONTEXT_BITS: u32 = 40;
 
 /// The replicas of one node.

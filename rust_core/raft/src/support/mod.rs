@@ -208,7 +208,7 @@ impl Support {
     pub fn withdraw(&mut self) -> Vec<NodeId> {
         let early_ms = if mutant!("support_withdrawn_early") { 700 } else { 0 };
         let (now_ms, floor) = (self.hlc.ms() + early_ms, self.floor);
-        // Whole milliseconds: stamps that are issued meanwhile let nothing lapse.
+        // Compare whole milliseconds, so that issuing timestamps cannot expire a promise.
         let is_over = |until: Timestamp| now_ms > until.max(floor).ms();
         let mut lapsed = Vec::new();
         for (peer, given) in &mut self.given {
@@ -299,7 +299,7 @@ impl Support {
         Some((next.ms() + 1).saturating_sub(self.hlc.ms()).max(1))
     }
 
-    /// Broken invariants, in words.
+    /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let is_over = |given: &&Given| given.until > self.bound;
         let over = self.given.values().filter(is_over);

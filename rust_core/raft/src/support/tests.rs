@@ -29,7 +29,7 @@ fn wish(epoch: u64, ms: u64) -> Promise {
 }
 
 #[test]
-fn it_asks_for_as_long_as_the_support_lasts_and_not_while_its_disk_is_late() {
+fn support_is_requested_unless_the_disk_is_stalled_or_the_time_unknown() {
     let mut support = node();
     assert_eq!(support.ask(), [(PEER, wish(FIRST, 2_000))]);
     support.is_silent = true;
@@ -84,7 +84,7 @@ fn after_a_restart_promises_last_until_the_bound_that_was_found() {
 }
 
 #[test]
-fn what_an_asker_was_promised_before_its_restart_holds_as_long_as_it_would_have() {
+fn a_promise_outlasts_the_restart_of_its_requester() {
     let mut support = node();
     support.on_asked(PEER, wish(FIRST, 2_000));
     let reborn = FIRST + (1 << 32);

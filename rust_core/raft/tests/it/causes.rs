@@ -65,7 +65,7 @@ fn silence_is_the_cause_where_nothing_else_is_known() {
 }
 
 #[test]
-fn a_refused_campaign_is_none() {
+fn a_refused_campaign_is_not_counted() {
     let mut cluster = led(3, limits());
     let now = cluster.now();
     assert!(cluster.machine(2).campaign(now, GROUP, true).is_err());
@@ -82,7 +82,7 @@ fn a_promise_that_was_withdrawn_is_the_cause_where_its_leader_is_silent() {
 }
 
 #[test]
-fn a_leader_that_goes_and_one_that_names_a_transfer_target_are_causes_of_their_own() {
+fn resignations_and_transfers_are_counted_as_separate_causes() {
     let mut cluster = led(3, limits());
     let now = cluster.now();
     cluster.machine(1).step_down(now, GROUP).expect("it leads");
@@ -99,7 +99,7 @@ fn a_leader_that_goes_and_one_that_names_a_transfer_target_are_causes_of_their_o
 }
 
 #[test]
-fn who_decides_without_the_control_plane_says_so() {
+fn a_campaign_without_the_control_plane_has_its_own_cause() {
     let mut cluster = Cluster::new(3, limits(), 1);
     cluster.start_all();
     let now = cluster.now();

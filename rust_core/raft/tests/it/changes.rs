@@ -116,7 +116,7 @@ impl Run {
         self.chaos.cluster.settle(&[]);
     }
 
-    /// Faults end: every member must come to apply all that was ever committed, and one entry more.
+    /// Ends the faults. Every member must then apply all committed entries, and a new one.
     fn heal(&mut self) {
         for n in 1..=NODES {
             if !self.chaos.cluster.is_running(n) {

@@ -154,7 +154,7 @@ impl Cluster {
         }
     }
 
-    /// A fresh stamp of a node; without clocks one counts for all.
+    /// Issues a timestamp of a node. Without clocks, all nodes share one counter.
     fn tick_stamp(&mut self, n: u32) -> Timestamp {
         self.look(n);
         self.stamp += 1;

@@ -208,13 +208,13 @@ fn one_group_that_is_busy_is_the_only_one_with_lines() {
     let now = nodes.now;
     nodes.machines[leader].propose(now, GroupId(7), *b"write", 99).expect("it leads");
     let sent = nodes.pass(1_000);
-    // To each of two followers and back, in the one or two heartbeats until all is known of all.
+    // Lines to two followers and their answers, in the one or two heartbeats that carry the update.
     assert!((4..=12).contains(&sent.lines), "{sent:?}");
     assert_eq!(nodes.pass(1_000).lines, 0);
 }
 
 #[test]
-fn a_group_that_is_led_no_more_is_missed_though_the_word_of_it_was_lost() {
+fn followers_elect_a_leader_even_if_the_resignation_was_lost() {
     let mut nodes = Nodes::quiet(true);
     nodes.asleep = vec![1, 2];
     let now = nodes.now;
@@ -234,7 +234,7 @@ fn a_group_that_is_led_no_more_is_missed_though_the_word_of_it_was_lost() {
 }
 
 #[test]
-fn a_follower_that_has_forgotten_its_leaders_is_told_again() {
+fn a_restarted_follower_learns_its_leaders_again() {
     let mut nodes = Nodes::quiet(true);
     nodes.machines[2] = machine(3, 2, &nodes.disks[2], nodes.now, true);
     // The groups that the restarted node led hold new elections; until then it checks them together
@@ -265,7 +265,7 @@ fn groups_whose_leader_has_gone_are_led_by_another_and_are_quiet_again() {
 }
 
 #[test]
-fn a_leader_that_was_overtaken_while_it_slept_is_told_in_each_group() {
+fn a_leader_that_was_replaced_during_a_pause_follows_in_each_group() {
     let mut nodes = Nodes::quiet(true);
     nodes.asleep = vec![0];
     nodes.pass(10_000);

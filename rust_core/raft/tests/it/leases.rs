@@ -121,7 +121,7 @@ fn run(seed: u64) -> u64 {
 }
 
 #[test]
-fn whoever_sleeps_or_hands_over_reads_nothing_that_another_has_changed() {
+fn a_paused_or_transferring_leader_serves_no_stale_read() {
     let reads: u64 = (0..60).map(run).sum();
     assert!(reads > 2_000, "only {reads} reads were by lease");
 }

@@ -58,7 +58,7 @@ fn a_second_leader_of_a_term_is_refused_by_the_first_and_by_its_followers() {
 }
 
 #[test]
-fn entries_that_are_not_there_are_counted_by_nobody() {
+fn indexes_beyond_the_end_of_the_log_are_refused() {
     let mut cluster = led(3, Limits::default());
     let term = cluster.machine(1).status(GROUP).expect("a group").term.0;
     let far = LogIndex(1_000);

@@ -134,7 +134,7 @@ impl Chaos {
         }
     }
 
-    /// One message there, synced, and one back.
+    /// Delivers one message to the follower, syncs its log, and delivers one answer.
     fn exchange(&mut self, leader: u32, follower: u32) {
         self.cluster.deliver_at(leader, follower, 0);
         self.cluster.sync(follower);
@@ -322,7 +322,7 @@ fn heal_and_check(chaos: &mut Chaos) -> [u64; 3] {
 }
 
 #[test]
-fn leaders_that_fall_while_they_replicate_lose_nothing() {
+fn leaders_that_fail_during_replication_lose_nothing() {
     seeds::run_all(env!("CARGO_PKG_NAME"), "random", 200, |seed| {
         falling_leaders(seed);
         []

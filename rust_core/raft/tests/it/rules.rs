@@ -53,7 +53,7 @@ fn hurry(cluster: &mut Cluster) {
 }
 
 #[test]
-fn followers_hear_of_a_commit_with_the_next_entry_or_soon_without() {
+fn followers_learn_of_a_commit_with_the_next_entry_or_after_a_short_delay() {
     let limits = Limits { commit_notice_ns: 2_000_000, ..Limits::default() };
     let mut cluster = led(3, limits);
     let before = applied(&mut cluster, 2);
@@ -84,7 +84,7 @@ fn a_follower_that_reads_hears_of_a_commit_at_once() {
 }
 
 #[test]
-fn the_node_is_busy_with_all_its_groups_together() {
+fn the_limit_on_uncommitted_bytes_also_applies_to_the_whole_node() {
     let limits = Limits { uncommitted_node_bytes: 100, ..Limits::default() };
     let mut cluster = led(1, limits);
     assert!(cluster.propose(1, 1, &[0; 60]));
@@ -94,7 +94,7 @@ fn the_node_is_busy_with_all_its_groups_together() {
 }
 
 #[test]
-fn wishes_that_cannot_be_are_refused_by_name() {
+fn invalid_commands_are_refused_with_their_reason() {
     let mut cluster = led(3, Limits { entry_bytes_max: 10, ..Limits::default() });
     let now = cluster.now();
     let other = GroupId(9);
@@ -275,7 +275,7 @@ fn all_groups_share_one_heartbeat_to_a_peer() {
 }
 
 #[test]
-fn a_removal_is_proposed_where_a_majority_that_misses_nothing_has_its_reserve() {
+fn a_removal_is_accepted_if_a_caught_up_majority_has_its_reserve() {
     use FreeSpace::{Enough, None, Scarce, Short};
     let fill = |cluster: &mut Cluster, free_spaces: [FreeSpace; 3]| {
         (1..=3)

@@ -39,7 +39,7 @@ impl Lists {
         let (_, last) = entries.bounds(gid);
         while from <= last && !mutant!("change_forgotten_at_restart") {
             let read = entries.read(gid, from, SEARCH_BYTES);
-            // The caller knows of a failed read, and ends the node.
+            // The caller has recorded the failed read, and stops the node.
             let Some(end) = read.last() else { break };
             from = end.index.next();
             lists.append(&read);
@@ -47,8 +47,8 @@ impl Lists {
         lists
     }
 
-    /// Takes the lists of entries that replace all from their first index on. Returns whether any
-    /// list came or went.
+    /// Records the lists in appended entries, and drops those in the entries that they replace.
+    /// Returns whether any list was added or dropped.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(head) = entries.first() else { return false };
         let count = self.newer.len();
@@ -115,7 +115,7 @@ impl Group {
         }
     }
 
-    /// Refuses any change while this replica is in no state to propose one.
+    /// Fails if this replica may not propose a membership change now.
     pub(super) fn check_may_change(&self) -> Result<(), Refused> {
         if !self.is_leader() {
             Err(self.not_leader())
@@ -168,7 +168,7 @@ impl Group {
         Ok(self.append_own(next.to_entry(), cx))
     }
 
-    /// Follows the lists that came or went with entries that were just logged.
+    /// Updates the member lists after entries were appended or truncated.
     pub(super) fn on_entries(&mut self, entries: &[Entry], cx: &mut Context<'_>) {
         if self.lists.append(entries) {
             self.on_new_list(cx);
