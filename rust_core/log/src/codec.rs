@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_record_comes_back_in_the_size_that_was_said() {
+    fn every_record_round_trips_with_its_predicted_length() {
         let entries = [Entry::new(3, b"abc"), Entry::new(4, b"")];
         let stream = Stream(7);
         for record in [

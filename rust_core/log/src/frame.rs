@@ -259,7 +259,7 @@ mod tests {
     const BASE: Lsn = Lsn(1 << 20);
 
     #[test]
-    fn records_of_any_size_at_any_offset_come_back() {
+    fn records_of_any_size_round_trip_at_any_offset() {
         let framing = Framing::new(&[7; 16], BASE);
         for size in [0, 1, 100, 32_679, 32_680, 32_681, 100_000] {
             for at in [64, PAGE - 30, PAGE - 24, PAGE - 23, PAGE - 1, PAGE] {
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_and_any_wrong_place_is_noticed() {
+    fn a_flipped_bit_or_a_wrong_address_is_detected() {
         let framing = Framing::new(&[7; 16], BASE);
         let mut file = vec![0; PAGE as usize - 10];
         framing.encode(&mut file, PAGE - 10, Lsn(0), 1, b"payload");
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_frame_that_knew_more_durable_proves_the_damage() {
+    fn the_durable_address_in_a_later_frame_proves_corruption() {
         let framing = Framing::new(&[7; 16], BASE);
         for (durable, proof) in [(BASE.0, false), (BASE.0 + 100, true)] {
             let mut file = Vec::new();

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_comes_back_and_every_byte_of_it_is_covered() {
+    fn a_header_round_trips_and_its_checksum_covers_every_byte() {
         let magic = *b"PHTESTFL";
         let header =
             FileHeader { magic, format: FORMAT, database: [3; 16], file: 9, base: Lsn(77) };

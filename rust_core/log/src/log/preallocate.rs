@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preparation_that_hangs_holds_up_only_what_the_present_segment_has_no_space_for() {
+    fn a_hung_preallocation_delays_only_records_that_need_the_next_segment() {
         let log = log(&SimFs::new(1));
         let first = push(&log);
         log.commit(first, Level::Durable).unwrap();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_made_ahead_is_begun_without_a_step_of_its_own() {
+    fn a_preallocated_segment_is_started_without_an_io_step() {
         let fs = SimFs::new(1);
         let log = log(&fs);
         assert!(log.asks_for_segment() && !log.asks_for_segment(), "it asks once");
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_somebody_still_reads_is_not_used_again() {
+    fn a_file_with_a_reader_is_not_recycled() {
         let fs = SimFs::new(1);
         let log = log(&fs);
         log.commit(push(&log), Level::Durable).unwrap();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_prepares_what_was_asked_for_and_the_log_goes_on() {
+    fn the_log_continues_if_preallocation_never_runs() {
         let log = log(&SimFs::new(1));
         for _ in 0..20 {
             log.asks_for_segment();

@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_slow_sync_is_pending_and_not_usual_and_five_are_usual() {
+    fn the_median_ignores_one_slow_sync_but_not_five() {
         let mut pace = Pace::default();
         let mut now = 0;
         let mut turn = |pace: &mut Pace, takes: Nanos| {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_pause_behind_slow_syncs_and_none_behind_quick_ones() {
+    fn the_log_pauses_only_after_slow_syncs() {
         const MS: Nanos = 1_000_000;
         let mut pace = Pace::default();
         for (takes, pause) in

@@ -101,7 +101,7 @@ fn overwrite(fs: &SimFs, path: &Path, at: u64, bytes: &[u8]) {
 }
 
 #[test]
-fn nothing_behind_the_end_is_read_whatever_it_is() {
+fn bytes_after_the_end_of_the_log_are_never_replayed() {
     let fs = disk(2);
     let (log, _) = open(&fs).unwrap();
     // A whole segment with its trailer, from which old content is taken.
@@ -134,7 +134,7 @@ fn nothing_behind_the_end_is_read_whatever_it_is() {
 }
 
 #[test]
-fn a_file_that_holds_records_of_an_earlier_life_alone_is_no_damage_without_its_header() {
+fn a_recycled_file_without_current_records_needs_no_header() {
     let fs = disk(3);
     let log = used(&fs);
     let mut files = fs.list(Path::new(DIR)).unwrap();
@@ -159,7 +159,7 @@ fn a_file_that_holds_records_of_an_earlier_life_alone_is_no_damage_without_its_h
 }
 
 #[test]
-fn a_few_freed_files_are_kept_and_the_log_says_its_own_bytes() {
+fn two_freed_files_are_kept_and_not_counted_in_the_logs_size() {
     let fs = disk(4);
     let (log, _) = open(&fs).unwrap();
     (1..60).for_each(|n| write(&log, n).unwrap());

@@ -23,7 +23,7 @@ fn names(fs: &SimFs) -> Vec<String> {
     names
 }
 
-/// A log with one segment and a little in it.
+/// A log with one partly filled segment.
 fn begun(seed: u64) -> (SimFs, Log) {
     let fs = disk(seed);
     let (log, _) = open(&fs).unwrap();
@@ -32,7 +32,7 @@ fn begun(seed: u64) -> (SimFs, Log) {
 }
 
 #[test]
-fn a_disk_without_space_for_a_segment_makes_none_ahead_and_takes_what_fits() {
+fn a_nearly_full_disk_skips_preallocation_and_accepts_records_that_fit() {
     let (fs, log) = begun(1);
     let space = fs.space().unwrap();
     fs.set_budget(space.total - space.free + 20_000);
@@ -50,7 +50,7 @@ fn a_disk_without_space_for_a_segment_makes_none_ahead_and_takes_what_fits() {
 }
 
 #[test]
-fn only_a_failed_sync_of_a_preparation_ends_the_log() {
+fn preallocation_poisons_the_log_only_if_a_sync_fails() {
     for (op, ends) in [
         ("create", false),
         ("allocate", false),
@@ -77,7 +77,7 @@ fn only_a_failed_sync_of_a_preparation_ends_the_log() {
 }
 
 #[test]
-fn what_no_record_has_entered_is_gone_after_an_open_and_its_addresses_with_it() {
+fn an_open_removes_unused_segments_and_never_reuses_their_addresses() {
     let (fs, log) = begun(3);
     log.prepare_segment();
     assert_eq!(names(&fs), ["0000000001.log", "0000000002.log"]);
@@ -94,7 +94,7 @@ fn what_no_record_has_entered_is_gone_after_an_open_and_its_addresses_with_it() 
 }
 
 #[test]
-fn a_damaged_header_is_named_where_records_were_and_harmless_where_none_were() {
+fn a_damaged_header_is_corruption_only_in_a_segment_with_records() {
     let (fs, log) = begun(4);
     log.prepare_segment();
     let [first, second] = [1, 2].map(|n| PathBuf::from(DIR).join(format!("{n:010}.log")));
@@ -114,7 +114,7 @@ fn a_damaged_header_is_named_where_records_were_and_harmless_where_none_were() {
 }
 
 #[test]
-fn a_torn_tail_before_a_segment_made_ahead_is_a_torn_tail() {
+fn a_torn_tail_before_a_preallocated_segment_is_not_corruption() {
     let (fs, log) = begun(5);
     log.prepare_segment();
     let end = push(&log, 5_000);

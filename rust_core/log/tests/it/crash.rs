@@ -33,7 +33,7 @@ fn changes_of(seed: u64) -> u64 {
 }
 
 #[test]
-fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
+fn any_crash_leaves_a_prefix_with_all_acknowledged_records() {
     let mut random = SeededRandom::new(1);
     for case in 0..crashes() {
         let seed = case / 40;
@@ -95,7 +95,7 @@ fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn a_seed_repeats_its_run() {
     let run = || {
         let fs = disk(5);
         let (log, _) = open(&fs).unwrap();

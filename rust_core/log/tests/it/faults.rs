@@ -65,7 +65,7 @@ fn after_a_failed_sync_no_success_is_reported() {
 /// The pages of a failed sync stay readable but are never written. The next process takes them for part of the
 /// log, so it must make them durable, also when its own recovery meets a failed sync.
 #[test]
-fn a_restart_after_a_failed_sync_keeps_what_it_found_through_a_crash() {
+fn records_recovered_after_a_failed_sync_survive_the_next_crash() {
     let append = |log: &Log, index: u64| {
         let content = [index as u8; 3_000];
         let entries = [Entry::new(1, &content)];
@@ -127,7 +127,7 @@ fn full(entries: u64) -> (SimFs, Vec<PathBuf>) {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
+fn a_flipped_bit_is_reported_or_harmless_but_never_returned() {
     let (fs, files) = full(12);
     assert_eq!(files.len(), 2);
     let (log, batches) = open(&fs.crash(0, Crash::KeepAll)).unwrap();

@@ -47,7 +47,7 @@ fn a_ticket_is_answered_after_its_sync_and_one_sync_answers_all_that_queued() {
 }
 
 #[test]
-fn what_was_answered_survives_the_worst_crash() {
+fn acknowledged_records_survive_the_worst_crash() {
     let fs = disk(1);
     let (log, _) = open(&fs).unwrap();
     for slot in 0..40 {
