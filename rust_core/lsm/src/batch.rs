@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_come_back_as_they_were_packed() {
+    fn packed_operations_round_trip() {
         let mut batch = Batch::new();
         batch.put(Keyspace(9), b"k", b"v").delete_at(Keyspace(1), b"row", 7);
         let ops: Vec<_> = Ops::new(batch.bytes()).collect::<Result<_>>().unwrap();

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_hidden_is_passed_over_and_what_is_its_own_is_seen_wherever_it_is() {
+    fn hidden_versions_are_skipped_and_own_versions_are_always_visible() {
         let sight = Sight { at: 10, hidden: [3, 5, 12].into(), own: [5, 14].into() };
         let seen: Vec<u64> = (0..20).filter(|timestamp| sight.sees(*timestamp)).collect();
         assert_eq!(seen, [0, 1, 2, 4, 5, 6, 7, 8, 9, 10, 14]);

@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn of_writes_between_two_boundaries_the_newest_stays() {
+    fn only_the_newest_write_between_two_boundaries_is_kept() {
         let mut filter = Filter::new(vec![5, 10], false, Garbage::default());
         let judged: Vec<_> =
             [12, 11, 9, 7, 5, 3].map(|seq| filter.judge(b"k", tag(seq, Put), |_| false)).into();
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delete_goes_only_at_the_bottom_and_below_every_snapshot() {
+    fn a_delete_is_dropped_only_at_the_bottom_and_below_every_snapshot() {
         for (seq, is_bottom, wanted) in
             [(3, true, Drop), (3, false, Keep), (7, true, Keep), (12, true, Keep)]
         {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_below_the_newest_collectable_one_go_and_so_does_a_tombstone_at_the_bottom() {
+    fn shadowed_versions_and_tombstones_at_the_bottom_are_collected() {
         let rule = |below| {
             let void = Arc::default();
             vec![GcRule { start: None, end: Some(b"m".to_vec()), below, void }]
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn of_an_unwanted_span_all_goes_that_is_old_and_seen_by_every_read() {
+    fn an_unwanted_span_drops_old_versions_that_every_snapshot_sees() {
         let judge = |key: &[u8], boundary| {
             let unwanted = Unwanted::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
             let garbage = Garbage { unwanted, ..Garbage::default() };
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_expired_goes_by_a_timestamp_of_its_own() {
+    fn an_expired_span_has_its_own_timestamp() {
         let span = |start: &[u8], end: &[u8], below| vec![((start.to_vec(), end.to_vec()), below)];
         let (unwanted, expired) =
             (Unwanted::new(span(b"k", b"l", 20)), Unwanted::new(span(b"e", b"f", 10)));
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_no_read_sees_go_at_once_and_hide_nothing() {
+    fn void_versions_are_dropped_at_once_and_shadow_nothing() {
         let rule = GcRule { start: None, end: None, below: 25, void: [10, 20].into() };
         let mut filter = Filter::new(vec![1], true, of(vec![rule]));
         let versions = [(30, Put), (20, Delete), (15, Put), (10, Put), (5, Put)];

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_has_its_first_key_and_not_the_one_behind_its_last() {
+    fn a_span_includes_its_start_and_excludes_its_end() {
         let spans = [(b"b", b"d"), (b"f", b"g")].map(|(start, end)| (start.to_vec(), end.to_vec()));
         let unwanted = Unwanted::new(spans.into_iter().zip([9, 4]).collect());
         let bounds = [b"a", b"b", b"c", b"d", b"e", b"f", b"g"].map(|key| unwanted.of(key));

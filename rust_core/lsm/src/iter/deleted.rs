@@ -133,7 +133,7 @@ impl DeletedRun {
         let first = std::mem::take(&mut self.first);
         let claim = scope.tree.empty_spans(scope.keyspace).claim(&first, scope.direction);
         if scope.tree.is_detached(scope.seq) {
-            // Its walk would miss the puts since then.
+            // A detached snapshot would miss later puts, so it must not record a span.
             (self.first, self.cost) = (first, 0);
             return Ok(());
         }

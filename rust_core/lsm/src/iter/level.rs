@@ -40,7 +40,7 @@ impl LevelCursor {
     }
 
     pub fn seek(&mut self, target: &[u8], tag: u64) -> Result<()> {
-        // The largest user key is enough: of equal ones the table's last has the smallest tag.
+        // Comparing user keys is enough: among equal ones, the table's last has the smallest tag.
         let i = self.tables.partition_point(|t| t.properties.largest.as_slice() < target);
         match self.open(i) {
             Some(cursor) => cursor.seek(target, tag)?,

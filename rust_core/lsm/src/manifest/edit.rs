@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_of_a_state_makes_the_state_again() {
+    fn a_snapshot_edit_rebuilds_the_state() {
         let placed = |file| Placed { keyspace: 1, level: 2, file };
         let keyspace = KeyspaceOptions { id: Keyspace(1), source: Source::Stream, versioned: true };
         let first = Edit {

@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn large_values_and_empty_keys_have_space() {
+    fn large_values_and_empty_keys_are_stored() {
         let list = SkipList::new();
         list.insert(b"", 1 << 8, &vec![3; 3 << 20]);
         list.insert(b"", 2 << 8, b"");
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seek_beside_a_writer_never_stands_on_a_write_newer_than_it_asked_for() {
+    fn a_concurrent_seek_never_returns_a_write_newer_than_requested() {
         let (list, written) = (SkipList::new(), AtomicU64::new(1));
         let total = if cfg!(miri) { 100 } else { 300_000 };
         list.insert(b"k", 1 << 8, b"");

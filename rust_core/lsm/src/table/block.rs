@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_finds_the_first_entry_at_or_behind_any_key() {
+    fn a_search_finds_the_first_entry_at_or_after_any_key() {
         let mut random = SeededRandom::new(3);
         let key = |random: &mut SeededRandom| -> Vec<u8> {
             (0..random.below(6)).map(|_| b'a' + random.below(3) as u8).collect()
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_elsewhere_or_with_a_flipped_bit_fails() {
+    fn a_misplaced_or_damaged_block_fails_its_checksum() {
         for raw in [vec![5; 300], (0..=255).collect::<Vec<u8>>()] {
             let mut out = Vec::new();
             encode(&raw, &mut out, 7, 100);

@@ -50,7 +50,7 @@ mod tests {
     use crate::key::filter_hash;
 
     #[test]
-    fn no_key_is_missed_and_few_others_pass() {
+    fn there_are_no_false_negatives_and_few_false_positives() {
         let hash = |i: u32| filter_hash(&i.to_le_bytes());
         for count in [0, 1, 7, 1_000, 20_000] {
             let hashes: Vec<u64> = (0..count).map(hash).collect();

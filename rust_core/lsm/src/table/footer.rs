@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn footer_and_properties_come_back_and_short_ones_are_refused() {
+    fn footer_and_properties_round_trip_and_truncated_ones_are_refused() {
         let footer = Footer { file: 3, filter: (10, 20), index: (30, 40), properties: (50, 60) };
         let bytes = footer.encode();
         assert_eq!(Footer::decode(&bytes), Ok(Some(footer)));

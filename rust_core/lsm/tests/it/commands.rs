@@ -41,7 +41,7 @@ fn a_directory_has_one_engine_and_keeps_its_name_and_keyspaces() {
 }
 
 #[test]
-fn batches_that_cannot_be_meant_are_refused_whole() {
+fn an_invalid_batch_is_refused_whole() {
     let engine = open(&SimFs::new(1), tiny()).unwrap();
     let mut mixed = put(b"k", b"v");
     mixed.put(Keyspace(2), b"k", b"v");
@@ -206,7 +206,7 @@ fn a_position_set_to_zero_is_forgotten() {
 }
 
 #[test]
-fn a_writer_far_ahead_of_the_work_does_it_itself() {
+fn a_stalled_writer_runs_background_jobs_itself() {
     let engine = open(&SimFs::new(1), tiny()).unwrap();
     for i in 0..400u32 {
         let key = format!("{:08}", i.wrapping_mul(2_654_435_761));
@@ -218,7 +218,7 @@ fn a_writer_far_ahead_of_the_work_does_it_itself() {
 }
 
 #[test]
-fn a_writer_that_has_no_time_leaves_the_work_to_others() {
+fn a_stalled_writer_fails_if_it_may_neither_wait_nor_run_jobs() {
     let options = EngineOptions { writers_work: false, stall_max: Duration::ZERO, ..tiny() };
     let engine = open(&SimFs::new(1), options).unwrap();
     let mut written = 0..400u32;
@@ -236,7 +236,7 @@ fn a_writer_that_has_no_time_leaves_the_work_to_others() {
 }
 
 #[test]
-fn one_who_must_not_wait_applies_only_while_nobody_is_behind() {
+fn try_apply_changes_nothing_while_flushes_are_behind() {
     let options = EngineOptions { writers_work: false, stall_max: Duration::ZERO, ..tiny() };
     let engine = open(&SimFs::new(1), options).unwrap();
     let row = |i: u64| {
@@ -276,7 +276,7 @@ fn writes_after_a_restart_with_nothing_to_replay_survive_the_next_one() {
 }
 
 #[test]
-fn a_log_that_vanished_is_missed() {
+fn a_missing_log_is_reported_as_corruption() {
     let fs = SimFs::new(1);
     let engine = open(&fs, tiny()).unwrap();
     engine.write(put(b"k", b"v").bytes(), Durability::Disk).unwrap();
@@ -311,7 +311,7 @@ fn it_runs_on_the_real_file_system() {
 }
 
 #[test]
-fn keys_part_a_span_into_pieces_of_like_size() {
+fn split_keys_divide_a_span_into_parts_of_similar_size() {
     const PIECES: usize = 8;
     let engine = open(&SimFs::new(1), tiny()).unwrap();
     for n in 0..4_000_u32 {
@@ -334,7 +334,7 @@ fn keys_part_a_span_into_pieces_of_like_size() {
 }
 
 #[test]
-fn old_tombstones_go_down_to_what_they_hide_though_no_level_is_full() {
+fn old_tombstones_are_compacted_even_if_no_level_is_full() {
     const VERSIONS: Keyspace = Keyspace(11);
     let engine = open(&SimFs::new(1), tiny()).unwrap();
     let settle = |batch: &Batch| {

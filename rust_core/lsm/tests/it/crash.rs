@@ -64,7 +64,7 @@ fn changes_of(seed: u64) -> u64 {
 }
 
 #[test]
-fn what_survives_any_crash_is_a_prefix_that_holds_all_acknowledged() {
+fn any_crash_leaves_a_prefix_with_all_acknowledged_writes() {
     let mut random = SeededRandom::new(1);
     let mut known = (u64::MAX, 0);
     for case in 0..crashes() {

@@ -58,7 +58,7 @@ fn the_second_scan_of_a_deleted_run_seeks_past_it() {
 }
 
 #[test]
-fn a_queue_pays_a_bounded_price_for_each_look_at_its_head() {
+fn reading_the_head_of_a_queue_visits_a_bounded_number_of_keys() {
     let engine = filled(&SimFs::new(1));
     for done in 0..999 {
         let at = u64::from(done) + 2;

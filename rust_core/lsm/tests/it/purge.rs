@@ -40,7 +40,7 @@ fn versions(engine: &Engine, prefix: u8) -> Vec<(u8, u64, OpKind)> {
 }
 
 #[test]
-fn a_scan_of_writes_gives_each_keys_versions_oldest_first_with_tombstones() {
+fn a_scan_of_writes_returns_versions_and_tombstones_oldest_first() {
     let of_key = |n| [(n, 1, OpKind::Put), (n, 2, OpKind::Delete), (n, 3, OpKind::Put)];
     let expected: Vec<_> = (0..200).rev().flat_map(of_key).collect();
     assert_eq!(versions(&filled(&SimFs::new(1)), b'b'), expected);

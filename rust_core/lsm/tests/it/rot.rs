@@ -28,7 +28,7 @@ fn named(error: &Error) -> Option<&Path> {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
+fn a_flipped_bit_is_reported_or_harmless_but_never_returned() {
     let fs = SimFs::new(5);
     let engine = open(&fs, tiny()).unwrap();
     Run::new().script(&engine, 5, 50).unwrap();
@@ -70,7 +70,7 @@ fn a_flipped_bit_anywhere_is_named_or_harmless_but_never_read() {
 }
 
 #[test]
-fn a_missing_or_swapped_file_is_named() {
+fn a_missing_or_swapped_file_is_reported() {
     let fs = SimFs::new(5);
     let engine = open(&fs, tiny()).unwrap();
     Run::new().script(&engine, 5, 150).unwrap();
@@ -93,7 +93,7 @@ fn a_missing_or_swapped_file_is_named() {
 }
 
 #[test]
-fn a_damaged_block_ends_its_reads_and_no_others_and_is_never_compacted_away() {
+fn a_damaged_block_fails_only_its_own_reads_and_is_never_compacted_away() {
     let fs = SimFs::new(5);
     let mut options = tiny();
     options.cache_bytes = Some(0);

@@ -91,7 +91,7 @@ fn every_set_of_options_answers_as_the_oracle() {
 }
 
 #[test]
-fn one_seed_is_one_run() {
+fn a_seed_repeats_its_run() {
     let run = || {
         let fs = SimFs::new(9);
         let engine = open(&fs, tiny()).unwrap();
@@ -147,7 +147,7 @@ fn collected_versions_are_gone_and_no_read_above_the_timestamp_sees_it() {
 }
 
 #[test]
-fn of_what_nobody_wants_nothing_stays_and_all_else_does() {
+fn compaction_removes_unwanted_spans_and_keeps_all_other_data() {
     for seed in 0..6 {
         let mut random = SeededRandom::new(seed);
         let fs = SimFs::new(seed);
