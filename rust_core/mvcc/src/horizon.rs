@@ -53,7 +53,7 @@ struct State {
     prepared: Set<(GroupId, Timestamp)>,
     /// The floors above the minimum; the maximum for a replica that is being purged or installed.
     floors: Map<GroupId, Timestamp>,
-    /// No horizon before the last restart has passed this.
+    /// An upper bound of the horizon before the last restart.
     former: Timestamp,
 }
 
@@ -162,7 +162,7 @@ impl Horizon {
         self.0.lock().former = former;
     }
 
-    /// The highest that the horizon may have been, before or since the start.
+    /// An upper bound of the horizon, before or since the last restart.
     pub fn highest(&self) -> Timestamp {
         let state = self.0.lock();
         state.horizon.max(state.former)
@@ -173,7 +173,7 @@ impl Horizon {
         self.0.lock().records.get(&group).map_or(Timestamp::MIN, |it| it.forgotten_upto)
     }
 
-    /// Takes a group's floor record.
+    /// Records the timestamp in a group's floor record.
     pub fn note_forgotten(&self, group: GroupId, upto: Timestamp) {
         let mut state = self.0.lock();
         let records = state.records.entry(group).or_default();
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn what_intents_lie_over_stays_on_a_replica_that_is_behind() {
+    fn a_lagging_replica_keeps_the_versions_beneath_intents() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
         horizon.applied(group, Timestamp(40));
         assert_eq!(horizon.advance(Timestamp(100)), Timestamp(100));
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_replica_reads_far_below_the_horizon_stays() {
+    fn a_follower_read_far_below_the_horizon_keeps_its_versions() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
         horizon.applied(group, Timestamp(5));
         horizon.advance(Timestamp(100));
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_replica_reads_stays_below_intents_that_are_committed_meanwhile() {
+    fn a_follower_read_keeps_the_versions_beneath_intents_that_commit_meanwhile() {
         let (horizon, group) = (Arc::new(Horizon::default()), GroupId(2));
         horizon.set_fate(group, Timestamp(4), Fate::Pending);
         horizon.applied(group, Timestamp(5));

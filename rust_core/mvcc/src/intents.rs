@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn each_read_is_told_what_was_decided_since_the_last() {
+    fn hidden_intents_follow_each_commit_and_abort() {
         let mut records = records(&[(5, Fate::Pending), (9, Fate::Pending)]);
         assert_eq!(*records.hidden(Timestamp::MAX), [5, 9]);
         records.set(Timestamp(5), Fate::Committed(Timestamp(20)));
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_goes_when_every_read_sees_its_intents_and_is_told_once() {
+    fn a_record_is_settled_once_when_every_read_sees_its_intents() {
         let mut records = records(&[(5, Fate::Committed(Timestamp(20))), (30, Fate::Pending)]);
         records.settle(Timestamp(19));
         assert_eq!(records.take_settled(), []);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_reads_back_and_damage_does_not() {
+    fn a_record_round_trips_and_a_damaged_one_is_refused() {
         for fate in [Fate::Pending, Fate::Aborted, Fate::Committed(Timestamp(7))] {
             let mut ops = Batch::new();
             fate.write(GroupId(2), Timestamp(9), &mut ops);

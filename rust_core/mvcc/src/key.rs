@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_of_a_relation_stand_between_its_prefix_and_its_end() {
+    fn keys_of_a_relation_sort_between_its_prefix_and_its_end() {
         let relation = RelationId { set: 1, number: 16_384 };
         let key = relation.key(&[0xFF; 20]);
         assert!(relation.prefix().as_slice() <= key.as_slice());
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_of_unknown_flags_is_no_row() {
+    fn a_value_with_unknown_flags_is_refused() {
         assert_eq!(row_of(&value_of(b"row")), Some(b"row".as_slice()));
         assert_eq!(row_of(&[1, 2]), None);
         assert_eq!(row_of(&[]), None);

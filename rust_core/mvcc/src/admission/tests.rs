@@ -28,7 +28,7 @@ impl Admissions {
 }
 
 #[test]
-fn thousands_of_writes_hold_up_a_read_and_each_other_without_being_searched() {
+fn a_hundred_thousand_writes_release_their_waiters_in_order() {
     const MANY: u64 = 100_000;
     let mut latches = Admissions::default();
     let key = |request: u64| vec![request.to_be_bytes().to_vec()];
@@ -155,7 +155,7 @@ fn random_requests_keep_the_rules() {
 }
 
 #[test]
-fn modes_leave_to_others_what_postgresqls_leave() {
+fn lock_modes_conflict_as_in_postgresql() {
     let open = [(0, 0), (0, 1), (0, 2), (1, 1)];
     for (a, held) in Mode::ALL.into_iter().enumerate() {
         for (b, wanted) in Mode::ALL.into_iter().enumerate() {
@@ -180,7 +180,7 @@ fn a_transaction_keeps_its_locks_over_its_requests() {
 }
 
 #[test]
-fn sharers_stand_beside_each_other_and_behind_who_came_before() {
+fn shared_locks_coexist_but_queue_behind_a_conflicting_waiter() {
     let mut locks = Admissions::default();
     assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Share), Asked::Held);
     assert_eq!(locks.lock_all(2, 102, keys(&["a"]), Mode::KeyShare), Asked::Held);
@@ -192,7 +192,7 @@ fn sharers_stand_beside_each_other_and_behind_who_came_before() {
 }
 
 #[test]
-fn who_would_close_a_circle_is_told_and_does_not_wait() {
+fn a_request_that_would_deadlock_is_refused_without_waiting() {
     let mut locks = Admissions::default();
     for (owner, key) in [(101, "a"), (102, "b"), (103, "c")] {
         assert_eq!(locks.lock_all(owner - 100, owner, keys(&[key]), Mode::Update), Asked::Held);
@@ -214,7 +214,7 @@ fn who_would_close_a_circle_is_told_and_does_not_wait() {
 
 /// A write of several keys is a transaction by itself that holds some while it waits for others.
 #[test]
-fn a_write_of_two_keys_can_be_in_a_circle_too() {
+fn a_write_of_two_keys_can_be_part_of_a_deadlock() {
     let mut locks = Admissions::default();
     assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Update), Asked::Held);
     assert!(!locks.write(2, keys(&["a", "b"])));
@@ -237,7 +237,7 @@ fn has_a_circle(locks: &Admissions) -> bool {
 }
 
 #[test]
-fn random_transactions_never_stand_still() {
+fn random_transactions_always_make_progress() {
     const OWNERS: u64 = 6;
     let (mut waits, mut circles) = (0, 0);
     for seed in 0..400 {
@@ -301,7 +301,7 @@ fn random_transactions_never_stand_still() {
 }
 
 #[test]
-fn companions_keep_each_other_from_nothing_and_are_waited_for_together() {
+fn companions_never_block_each_other_and_others_wait_for_both() {
     let mut locks = Admissions::default();
     let key = |name: &str| vec![(name.as_bytes().to_vec(), Mode::Update)];
     // A session's locks (1), and its transaction (2); another transaction (3).
@@ -330,7 +330,7 @@ fn companions_keep_each_other_from_nothing_and_are_waited_for_together() {
 }
 
 #[test]
-fn a_lock_that_is_kept_in_a_lower_mode_leaves_space() {
+fn a_downgrade_unblocks_compatible_waiters() {
     let mut locks = Admissions::default();
     let a = b"a".as_slice();
     assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), Asked::Held);
@@ -349,7 +349,7 @@ fn a_lock_that_is_kept_in_a_lower_mode_leaves_space() {
 }
 
 #[test]
-fn what_was_raised_since_a_mark_is_lowered_again_and_no_further() {
+fn a_rollback_to_a_mark_restores_the_earlier_lock_modes() {
     let mut locks = Admissions::default();
     assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::Share), Asked::Held);
     let mark = locks.mark(1);
@@ -363,7 +363,7 @@ fn what_was_raised_since_a_mark_is_lowered_again_and_no_further() {
 }
 
 #[test]
-fn who_keeps_nothing_from_those_that_wait_passes_them() {
+fn a_request_that_conflicts_with_no_waiter_skips_the_queue() {
     let mut locks = Admissions::default();
     assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::NoKeyUpdate), Asked::Held);
     assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::NoKeyUpdate), Asked::Waits);

@@ -57,7 +57,7 @@ fn scanned(
 }
 
 #[test]
-fn a_transaction_sees_its_own_rows_in_their_places() {
+fn a_transaction_sees_its_own_rows_in_key_order() {
     for seed in 0..300 {
         let mut random = SeededRandom::new(seed);
         let stored: Map<Vec<u8>, Vec<u8>> =
@@ -99,7 +99,7 @@ fn a_transaction_sees_its_own_rows_in_their_places() {
 }
 
 #[test]
-fn a_row_that_is_written_again_stands_over_the_same_version() {
+fn a_rewritten_row_keeps_the_version_that_it_first_replaced() {
     let mut overlay = Overlay::default();
     overlay.write(b"key".to_vec(), Some(Arc::from(*b"first")), Timestamp(7));
     let once = overlay.size_bytes();
