@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_in_order_and_names_what_is_missing() {
+    fn a_reader_advances_and_reports_missing_bytes() {
         let mut reader = Reader::new(&[1, 2, 0, 0, 3, 9]);
         assert_eq!(reader.u8(), Ok(1));
         assert_eq!(reader.u16(), Ok(2));

@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_knows_where_it_was_made() {
+    fn an_error_records_its_source_location() {
         let errors = [Error::unsupported("it"), Error::internal("it")];
         for error in errors.into_iter().chain([Error::new(sqlstate::WARNING, "it")]) {
             assert!(error.place.file.ends_with("base/src/error.rs"), "{error:?}");

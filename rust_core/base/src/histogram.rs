@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_has_all_that_took_at_most_its_bound() {
+    fn a_bucket_counts_all_durations_up_to_its_bound() {
         let bounds = Histogram::default().buckets().filter_map(|(it, _)| it).collect::<Vec<_>>();
         let near = bounds.iter().flat_map(|bound| [bound - 1, *bound, bound + 1]);
         let all: Vec<Nanos> = near.chain([0, Nanos::MAX]).collect();

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     #[cfg(not(feature = "model"))]
-    fn only_the_first_ring_for_one_who_lies_wakes() {
+    fn only_the_first_signal_wakes_a_sleeping_owner() {
         let waker = Waker::new();
         assert!(!waker.ring(), "its owner is awake");
         assert!(!waker.prepare_to_sleep() && waker.take_signal() && !waker.take_signal());
@@ -95,7 +95,7 @@ mod tests {
     /// lost wake-up would be reported as a deadlock.
     #[test]
     #[cfg(feature = "model")]
-    fn nobody_sleeps_on_what_was_rung_for() {
+    fn no_wakeup_is_lost() {
         use loom::sync::{Arc, Condvar, Mutex};
 
         #[derive(Default)]

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn below_stays_below() {
+    fn a_bounded_draw_stays_below_its_bound() {
         let mut random = SeededRandom::new(1);
         for bound in [1, 2, 3, 10, u64::MAX] {
             for _ in 0..100 {
