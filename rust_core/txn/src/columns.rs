@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_arrive_as_they_were() {
+    fn rows_round_trip() {
         let batch = batch();
         for rows in [vec![], vec![3], (0..21).collect(), vec![1, 8, 20]] {
             let mut bytes = Vec::new();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_as_drawn() {
+    fn the_encoding_matches_the_documented_layout() {
         let mut batch = Batch::with_types(&[TypeId::INT2, TypeId::TEXT, TypeId::BOOL]);
         batch.push_row(&[Datum::Int2(5), Datum::text("ab"), Datum::Bool(true)]);
         batch.push_row(&[Datum::Null, Datum::text("c"), Datum::Bool(false)]);
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_rows_are_refused_and_never_a_panic() {
+    fn damaged_rows_are_refused_without_a_panic() {
         let (batch, rows) = (batch(), (0..21).collect::<Vec<_>>());
         let mut bytes = Vec::new();
         encode(&batch, &rows, &mut bytes);

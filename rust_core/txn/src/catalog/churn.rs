@@ -48,7 +48,7 @@ impl Catalog {
                 if count.is_none() && !all {
                     continue;
                 }
-                // Shards without a replica here are taken to change like the others.
+                // Assume that shards without a local replica change at the same rate.
                 let here = table.sets().filter(|set| local.contains(set)).count().max(1) as u64;
                 let written = count.unwrap_or(&0) * table.sets().len() as u64 / here;
                 let then = seen.statistics(table);

@@ -582,7 +582,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_of_a_number_tells_it_and_no_other_does() {
+    fn number_keys_round_trip_and_other_keys_are_refused() {
         for number in [0, 1, 255, 256, 16_384, u32::MAX / 2, u32::MAX] {
             assert_eq!(key_number(&number_key(number)), Some(number));
         }

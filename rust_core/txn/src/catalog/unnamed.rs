@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_named_is_in_no_span_and_all_else_of_users_is_in_one() {
+    fn the_spans_cover_exactly_the_user_relations_without_a_descriptor() {
         let named = vec![20_003, 16_384, 20_000, 20_001, 20_001];
         let spans = between(1, named.clone());
         assert!(spans.windows(2).all(|pair| pair[0].1 < pair[1].0), "{spans:?}");

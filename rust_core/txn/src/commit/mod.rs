@@ -264,7 +264,7 @@ impl Commits {
             return self.batch.0.push(number);
         }
         let commit = open.ledger.commit_timestamp().expect("every participant has voted");
-        // Should a reply go wrong, the coordinator takes these requests for the Prepares.
+        // If a reply is unexpected, the coordinator treats it as the reply to a Prepare.
         open.unreported.clear();
         open.memory.release();
         for group in open.ledger.participants().collect::<Vec<_>>() {
@@ -411,7 +411,7 @@ impl Commits {
         }
     }
 
-    /// When `poll` has something to do again.
+    /// The next time at which `poll` has work.
     pub fn next_deadline(&self) -> Option<Nanos> {
         let due = self.due.first().map(|(at, _)| *at);
         let expires = self.open.first_key_value().map(|(_, open)| open.expires);

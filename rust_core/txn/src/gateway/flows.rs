@@ -359,7 +359,7 @@ fn unseen_result() -> Error {
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message).with_hint("Do not send it again.")
 }
 
-/// The types of the rows that work returns.
+/// The column types of a request's result.
 fn types_of(work: &Work) -> Vec<TypeId> {
     match work {
         Work::Query(query) => match &query.call {

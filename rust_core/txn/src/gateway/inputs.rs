@@ -185,7 +185,7 @@ pub enum Effect {
     Here(GroupId, ToLeader),
     /// A message for a peer.
     Send(NodeId, Section, Vec<u8>),
-    /// A request to a peer for which nobody waits.
+    /// A request to a peer that may be delayed, since no client waits for it.
     SendLazily(NodeId, Vec<u8>),
     /// A result for an owner.
     Notify(Owner, FlowEvent),

@@ -35,7 +35,7 @@ const LAST: u8 = 2;
 struct Part {
     section: Section,
     bytes: Vec<u8>,
-    /// Whether nobody waits for it.
+    /// Whether the part may wait for a later frame.
     is_lazy: bool,
 }
 
@@ -202,7 +202,7 @@ mod tests {
     use crate::leader::work::Rows;
 
     #[test]
-    fn parts_make_the_message_and_a_first_part_drops_what_was_begun() {
+    fn parts_are_reassembled_and_a_first_part_discards_an_incomplete_message() {
         let peer = NodeId(2);
         let account = Account::new(0);
         let mut sender = Parts::new(account.share());
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_too_large_to_travel_is_an_error_and_no_end_of_the_link() {
+    fn an_oversized_reply_becomes_an_error_and_keeps_the_link_open() {
         let (mut leader, mut gateway) = (Parts::default(), Parts::default());
         let bytes = vec![0; MESSAGE_BYTES_MAX];
         leader.push_reply(NodeId(2), 7, None, &Reply::Rows(Rows::Remote { count: 1, bytes }));

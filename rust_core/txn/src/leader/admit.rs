@@ -585,7 +585,7 @@ pub(super) fn deadlock() -> Error {
         .with_hint("Nothing of it is done; the transaction might succeed if retried.")
 }
 
-/// A gateway has sent keys of another group.
+/// The error for a request with keys of another group.
 fn misrouted() -> Error {
     Error::internal("a request has reached a group that does not hold its rows")
 }

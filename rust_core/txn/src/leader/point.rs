@@ -404,7 +404,7 @@ impl GroupLeader {
         self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
     }
 
-    /// Whether a request has found no row where it expected one.
+    /// Whether a request needs a stronger lock, because a row that it expected is missing.
     fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
         let active = self.active.get(&request).expect("a request in hand is active");
         let Job::Point(job) = &active.job else { return false };

@@ -244,7 +244,8 @@ impl GroupLeader {
         // commit. The grant makes the commit fail if a new leader has let writers in.
         let changes_schema = |(put, found): (&RowPut, &Option<StoredRow>)| {
             let relation = relation(put.relation);
-            // A key that leaves a shard guards the copy of its rows to their new place.
+            // Deleting a shard's schema key also counts: its lock protects the rows while they are
+            // copied elsewhere.
             let is_guard = put.value.is_some() || relation.set > FIRST_SET;
             relation == RelationId::schema(relation.set) && found.is_some() && is_guard
         };

@@ -175,7 +175,7 @@ enum Wait {
     Stamps,
 }
 
-/// A job's means to act: its flows, its worker and its owner.
+/// The handle through which a job sends flows, starts workers and reports to its owner.
 struct Flows<'a, 'c> {
     context: &'a mut Context<'c>,
     id: u64,
@@ -329,7 +329,7 @@ impl Flows<'_, '_> {
 enum Kind {
     Statement(Box<Statement>),
     Snapshot,
-    /// With the requests that have not been sent, and the joined answers.
+    /// Holds the unsent requests, and the answers joined so far.
     Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
     Tables(TableLocking),
 }
@@ -421,7 +421,7 @@ pub struct Spans {
 }
 
 impl Spans {
-    /// No jobs yet.
+    /// Creates the state with no jobs.
     pub fn new(runtime: &Runtime, intents_from_bytes: usize) -> Self {
         let queues = Queues {
             rounds: ClockRounds::default(),
@@ -464,7 +464,7 @@ impl Spans {
         self.events.push_back((id, Event::Start));
     }
 
-    /// An owner has taken this many bytes of rows.
+    /// Adds credit after an owner has consumed this many bytes of rows.
     pub fn add_credit(&mut self, owner: Owner, bytes: usize) {
         if let Some(id) = self.by_owner.get(&owner) {
             self.events.push_back((*id, Event::Credit(bytes)));
@@ -489,7 +489,7 @@ impl Spans {
         }
     }
 
-    /// Takes the end of a job's flow.
+    /// Handles the result of a job's flow.
     pub fn answered(&mut self, id: u64, group: GroupId, result: FlowEvent) {
         self.events.push_back((id, Event::Answer(group, result)));
     }
@@ -543,7 +543,7 @@ impl Spans {
         is_wanted.then(|| self.queues.rounds.take_due(now)).flatten()
     }
 
-    /// When time alone makes a difference again.
+    /// The earliest timer deadline.
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadlines = self.queues.waiting.values().filter_map(|wait| match wait {
             Wait::Clock(..) => Some(self.queues.rounds.resend_at()),

@@ -56,7 +56,7 @@ impl ReferenceReads {
         gateway.step(Input::Start(start), gateway::Context { leaders: replication, now });
     }
 
-    /// Takes the end of the request in flight.
+    /// Handles the result of the request in flight.
     pub fn answered(&mut self, event: FlowEvent, now: Nanos) {
         let answer = match event {
             FlowEvent::Shard(ShardReply::Newest(index, at)) => Ok((index, at)),
@@ -87,7 +87,7 @@ impl ReferenceReads {
         Some((self.answered.pop_front()?.waiters, result))
     }
 
-    /// When time alone makes a difference again.
+    /// The earliest timer deadline.
     pub fn next_deadline(&self) -> Option<Nanos> {
         self.answered.front().map(|it| it.give_up)
     }

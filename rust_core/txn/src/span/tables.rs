@@ -17,7 +17,7 @@ use crate::leader::work::{Advisory, AdvisoryAsk, FlowId, Kept, TableLocks, Table
 
 #[derive(Clone, Copy)]
 enum Stage {
-    /// With the first flow of the attempt.
+    /// Tries the locks in all groups. Holds the attempt's first flow.
     Try(FlowId),
     /// The first group's gates are closed alone, so that two jobs queue there.
     CloseFirst,

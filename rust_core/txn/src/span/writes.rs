@@ -84,7 +84,8 @@ pub struct Applying {
 impl Applying {
     /// Sends the requests. There is at least one.
     pub fn start(applies: Map<GroupId, Apply>, flows: &mut Flows<'_, '_>) -> Self {
-        // Tables are waited for everywhere at once: writers that come later then queue holding nothing.
+        // Wait for table locks in all groups at once, so that later writers queue before they hold
+        // any lock.
         let waits = applies.len() == 1 || applies.values().all(|it| it.then == Then::HoldTables);
         let applies: Map<_, _> = applies.into_iter().map(|(of, it)| (of, Arc::new(it))).collect();
         let first_flow = flows.next_flow();

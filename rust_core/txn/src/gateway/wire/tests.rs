@@ -82,7 +82,7 @@ fn parts() -> [ToLeader; 4] {
 }
 
 #[test]
-fn messages_come_back_as_they_were_sent() {
+fn messages_round_trip() {
     let error = Error::new(sqlstate::UNIQUE_VIOLATION, "taken").with_table("s", "t");
     let end = ToLeader::End(GroupId(2), [3; 16]);
     let others = [run(), ToLeader::Credit(1, 2), ToLeader::Cancel(3), end];
@@ -117,7 +117,7 @@ fn messages_come_back_as_they_were_sent() {
 }
 
 #[test]
-fn damaged_bytes_are_refused_and_never_panic() {
+fn damaged_bytes_are_refused_without_a_panic() {
     let sent = parts().into_iter().chain([run()]).chain(advisory());
     let sent: Vec<_> = sent.map(|it| encode_to_leader(&it, true)).collect();
     let mut random = SeededRandom::new(1);

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_given_out_once_and_come_back_if_nobody_has_taken_more() {
+    fn values_are_issued_once_and_unused_ones_return_unless_later_ones_were_drawn() {
         let mut sequences = Sequences::default();
         let lacking = Err(Lacking { sequence: 7, count: 2 });
         assert_eq!(sequences.take(&vec![(7, 2)]), lacking);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sequence_that_ends_gives_what_is_left() {
+    fn a_nearly_exhausted_sequence_returns_its_remaining_values() {
         let mut sequences = Sequences::default();
         let end = Some(used_up("s", 1, 3));
         sequences.fill(SequenceValues { end: end.clone(), ..values(3, 1) }, true, (7, 1));

@@ -55,7 +55,7 @@ pub struct Shards {
 }
 
 impl Shards {
-    /// When time alone makes a difference again.
+    /// The earliest timer deadline.
     pub fn next_deadline(&self) -> Option<Nanos> {
         let alarm = self.alarms.first().map(|(at, _)| *at);
         [alarm, self.tidy_at, self.resolve_at].into_iter().flatten().min()

@@ -269,7 +269,7 @@ impl GroupLeader {
         })
     }
 
-    /// The outcome of a transaction may be deleted.
+    /// Queues the deletion of a transaction's outcome.
     pub(in crate::leader) fn forget(&mut self, context: &Context<'_>, txn: TxnId) {
         let record = context.shared.records.get(self.group, txn);
         if self.leads() && record.is_some_and(|record| record.part.is_none()) {
@@ -305,7 +305,7 @@ impl GroupLeader {
     }
 }
 
-/// The entry that ends a part. It takes records along that can be deleted.
+/// The entry that commits or aborts a part. It also deletes the `forgotten` records.
 fn resolution(
     (group, txn): (GroupId, TxnId),
     record: Option<&Record>,

@@ -201,7 +201,7 @@ fn open_references(
 /// The rows of one shard, and of the local and reference tables.
 struct PinnedStorage {
     set: u32,
-    /// A read wants no rows of other shards. A write may, to check a constraint.
+    /// A read never needs rows of other shards. A write may, to check a constraint.
     is_write: bool,
     own: Arc<GroupStorage>,
     references: Option<GroupStorage>,

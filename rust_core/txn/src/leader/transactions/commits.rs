@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_remembered_has_not_committed_unless_it_is_too_long_ago() {
+    fn an_unrecorded_transaction_has_not_committed_unless_it_predates_the_record() {
         let commits = Commits::default();
         commits.begin(GROUP, at(50_000));
         commits.add(GROUP, txn(60_000), at(60_001));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_are_remembered_for_a_while_and_then_nobody_is_told_that_they_were_none() {
+    fn an_old_commit_becomes_unknown_and_is_never_denied() {
         let commits = Commits::default();
         let step = GENERATION_MS / 4;
         for number in 1..100 {

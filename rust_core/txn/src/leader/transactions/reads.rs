@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_read_stays_read_however_much_it_is() {
+    fn a_read_set_covers_all_reads_beyond_its_size_limit() {
         for seed in 0..20 {
             let mut random = SeededRandom::new(seed);
             let mut key =
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_read_is_told_apart() {
+    fn a_read_set_excludes_keys_that_were_not_read() {
         let mut set = ReadSet::default();
         set.add(&Reads::Keys(vec![b"b".to_vec()]));
         set.add(&Reads::Span(b"d".to_vec(), b"f".to_vec()));

@@ -302,7 +302,7 @@ impl LeaderScene {
         RecordWatcher(horizon, Arc::clone(&self.shared.commits)).applied(&applied);
     }
 
-    /// Where the advisory locks are that work counts on.
+    /// The advisory locks of the transaction that the option `held` names.
     fn held(&self, words: &[&str]) -> Option<Held> {
         let txn = named(words, "held")?;
         let grant = self.transactions.get(&txn)?.grant?;

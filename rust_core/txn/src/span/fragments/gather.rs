@@ -37,7 +37,7 @@ struct Task {
     /// The shards of the driving table that it reads.
     sets: Vec<u32>,
     has_rows: bool,
-    /// Of a local task: the bytes that it may still deliver, and its state while that is none.
+    /// For a local task: the bytes that it may still deliver. At zero it waits in `parked`.
     credit: i64,
     parked: Option<Box<Running>>,
     shards: Option<Arc<ShardedStorage>>,

@@ -64,7 +64,7 @@ impl Inbox {
         self.change(fragment, |queue| queue.parcels.push_back(parcel));
     }
 
-    /// All tasks of a fragment have ended.
+    /// Records that all tasks of a fragment have ended.
     pub fn complete(&self, fragment: usize) {
         self.change(fragment, |queue| queue.is_complete = true);
     }

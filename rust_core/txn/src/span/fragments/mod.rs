@@ -107,7 +107,7 @@ impl Fragments {
         Self { stepped, outbox, next_task: 0, watched: Set::new(), check_at: 0, retries: 0 }
     }
 
-    /// The events that workers and time have brought, with their jobs.
+    /// Takes the workers' results and the due liveness checks, each with its job.
     pub(super) fn poll(&mut self, now: Nanos) -> Vec<(u64, TaskEvent)> {
         let event = |(id, it): (TaskId, Stepped)| (id.job, TaskEvent::Stepped(id.number, it));
         let mut events: Vec<_> = self.stepped.take().into_iter().map(event).collect();
@@ -122,7 +122,7 @@ impl Fragments {
         (!self.watched.is_empty()).then_some(self.check_at)
     }
 
-    /// A job has ended.
+    /// Drops the state of a job that has ended.
     pub(super) fn forget(&mut self, job: u64) {
         self.watched.remove(&job);
     }

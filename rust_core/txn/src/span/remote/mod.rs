@@ -178,7 +178,7 @@ impl RemoteReads {
         }
     }
 
-    /// Takes the end of a request, and resumes its run after the last one.
+    /// Handles the result of a request, and resumes its run after the last one.
     pub fn answered(&mut self, (run, request): (u64, u64), result: FlowEvent, runtime: &Runtime) {
         let Some((_, slots)) = self.waiting.get_mut(&run) else { return };
         let Some(slot) = slots.remove(&request) else { return };

@@ -67,7 +67,7 @@ impl RequestedSpans<'_> {
     }
 }
 
-/// How a relation has been read.
+/// The read history of a relation, which sets the size of its next page.
 struct Usage {
     requests: u32,
     has_hit: bool,

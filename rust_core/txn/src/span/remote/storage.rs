@@ -207,7 +207,7 @@ fn columns(key: &[u8]) -> &[u8] {
     RelationId::parse(key).map_or(&[], |(_, columns)| columns)
 }
 
-/// The rows that a scan is in.
+/// A scan's current page of rows.
 enum Rows {
     Stored(Arc<Page>),
     /// A page with the transaction's writes applied.
