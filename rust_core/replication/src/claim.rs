@@ -88,7 +88,7 @@ fn write(fs: &Arc<dyn Vfs>, dir: &Path, name: &Name) -> io::Result<()> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(name);
     bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
-    // Made aside and renamed: a crash leaves the whole file or none.
+    // Write a temporary file and rename it, so that a crash leaves the whole file or none.
     let aside = dir.join("candidate.tmp");
     match fs.remove(&aside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

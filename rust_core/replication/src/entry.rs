@@ -64,7 +64,7 @@ pub struct BoundTable {
     pub version: u32,
 }
 
-/// The body of a batch, as it stands in the entry.
+/// The body of a batch, borrowed from its entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchBody<'a> {
     /// The transaction that wrote it.
@@ -120,7 +120,7 @@ pub struct NewEntry {
     pub bytes: Arc<[u8]>,
     /// Whether it adds no rows, so that a full disk may accept it into its reserve.
     pub is_removal: bool,
-    /// Whether nobody waits for it, so that it may share a later sync and a later frame.
+    /// Whether the entry may wait for a later sync and a later frame.
     pub is_lazy: bool,
 }
 
@@ -214,7 +214,7 @@ pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
     }
 }
 
-/// Takes a batch's body apart.
+/// Decodes a batch's body.
 fn decode_batch(body: &[u8]) -> Result<BatchBody<'_>, MalformedEntry> {
     let mut r = Reader::new(body);
     let txn = r.array()?;
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_comes_back_as_it_was_written() {
+    fn an_entry_round_trips() {
         let mut ops = Batch::new();
         ops.put(Keyspace::PREPARED, b"key", b"value");
         let batch = BatchBody { txn: [9; 16], tables: TABLES.to_vec(), ops: ops.bytes() };
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_of_a_newer_release_is_refused() {
+    fn truncated_entries_and_those_of_a_newer_release_are_refused() {
         let mut bytes = entry(&TABLES[..1]).bytes.to_vec();
         let without_ops = HEADER_BYTES + 20 + 8;
         for cut in 0..bytes.len() {

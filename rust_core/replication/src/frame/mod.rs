@@ -30,7 +30,7 @@ const KIND_SECTIONS: u8 = 1;
 
 /// Bytes before the sections.
 pub const HEADER_BYTES: usize = 36;
-/// Where the checksum stands in the header.
+/// The offset of the checksum in the header.
 const CRC_AT: usize = HEADER_BYTES - 4;
 /// The largest frame, header included.
 pub const FRAME_BYTES_MAX: usize = 1 << 20;

@@ -28,7 +28,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Takes bytes as they come.
+    /// Buffers received bytes.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.buffer.drain(..self.taken);
         self.taken = 0;
@@ -93,7 +93,7 @@ fn check_header(header: &[u8], route: &Route) -> Result<(Timestamp, usize, u32),
     Ok((hlc, len as usize, r.u32()?))
 }
 
-/// Where the sections are whose first begins at `start`.
+/// Finds the kind and range of each section, from the offset `start` on.
 fn split_sections(bytes: &[u8], start: usize) -> Result<Vec<(Section, Range<usize>)>, BadFrame> {
     let mut r = Reader::new(bytes);
     let mut sections = Vec::new();

@@ -69,7 +69,7 @@ fn every_changed_byte_is_refused() {
 }
 
 #[test]
-fn frames_of_others_are_refused_by_name() {
+fn misaddressed_frames_are_refused_with_the_reason() {
     let refused = |route: Route| {
         let mut decoder = Decoder::default();
         decoder.feed(&frame());

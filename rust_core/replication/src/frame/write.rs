@@ -17,7 +17,7 @@ pub struct FrameBuilder {
     bytes: Vec<u8>,
     /// The offset of this frame.
     start: usize,
-    /// The section that is open, and where its length stands.
+    /// The open section, and the offset of its length field.
     open: Option<(Section, usize)>,
 }
 

@@ -283,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_that_needs_what_some_member_does_not_name_is_refused() {
+    fn an_entry_is_refused_if_a_member_lacks_its_feature() {
         assert_eq!(require_features(0, 0), Ok(()));
         assert_eq!(require_features(0b10, 0b11), Ok(()));
         assert_eq!(require_features(0b110, 0b11), Err(Refused::NotNamed { missing: 0b100 }));

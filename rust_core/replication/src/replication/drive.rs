@@ -97,7 +97,7 @@ impl Replication {
         self.links.values().flat_map(waiting).collect()
     }
 
-    /// Whether there was anything to do.
+    /// Runs one pass over the ready work; returns whether there was any.
     fn drive(&mut self, budget_ns: Nanos) -> Result<bool> {
         let start = self.clock.monotonic_ns();
         self.runtime.take_signal();
@@ -127,7 +127,7 @@ impl Replication {
         Ok(moved)
     }
 
-    /// Lets the log's next segment be made before it is needed.
+    /// Starts preallocating the log's next segment, if that is due.
     fn prepare_segment(&self) {
         if self.log.asks_for_segment() {
             let log = Arc::clone(&self.log);
@@ -177,7 +177,7 @@ impl Replication {
             if matches!(event, ClockEvent::Waits { .. }) {
                 let gids: Vec<GroupId> = self.machine.groups().collect();
                 for gid in gids {
-                    // Refused where it does not lead.
+                    // Refused in groups that this node does not lead.
                     let _ = self.machine.step_down(now, gid);
                 }
             }
@@ -278,7 +278,7 @@ impl Replication {
             // A failure here poisons the log, and the next use of the log reports it.
             self.runtime.submit(Pool::Background, Box::new(move || drop(reclaim(&engine))));
         }
-        // Without the entries behind it, a large snapshot would be outdated when it ends.
+        // Keep the entries after a snapshot, or a large one would be outdated once it is installed.
         let is_held = self.has_running_snapshot(now) && !self.disk().is_short();
         let too_long = self.log.bytes() > self.log_bytes_max && !is_held;
         if too_long {

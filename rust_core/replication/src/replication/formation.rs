@@ -181,7 +181,7 @@ fn database_name(formation: &Formation) -> [u8; 16] {
     xxhash_rust::xxh3::xxh3_128(&name.concat()).to_le_bytes()
 }
 
-/// Forming needs no time.
+/// A clock that stands at zero, for work that needs no time.
 pub(super) struct NoClock;
 
 impl Clock for NoClock {
@@ -194,7 +194,7 @@ impl Clock for NoClock {
 }
 
 /// Durably makes a data directory part of a cluster. Repeating the same formation changes nothing;
-/// another one is refused. `bootstrap_record`, the bootstrap record, is stored as opaque bytes.
+/// another one is refused. `bootstrap_record` is stored as opaque bytes.
 pub fn form(
     fs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_formation_comes_back_and_cut_bytes_are_damage() {
+    fn a_formation_round_trips_and_a_truncated_one_is_damaged() {
         let bytes = formation().encode_as(VERSION);
         assert_eq!(Formation::decode(&bytes), Ok(formation()));
         for cut in 0..bytes.len() {
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_before_is_read_and_a_newer_one_is_not() {
+    fn the_previous_version_is_read_and_a_newer_one_is_refused() {
         for (version, is_read) in [(0, false), (1, true), (2, true), (4, true), (5_u16, false)] {
             let mut bytes = formation().encode_as(VERSION);
             bytes[..2].copy_from_slice(&version.to_le_bytes());
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_formation_that_cannot_be_meant_is_refused() {
+    fn an_invalid_formation_is_refused() {
         let stranger = Formation { node: NodeId(9), ..formation() };
         let nobody = Formation { members: Vec::new(), ..formation() };
         let mut twice = formation();
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_comes_back() {
+    fn a_hard_state_round_trips() {
         let state = HardState {
             term: Term(5),
             vote: ReplicaId(2),

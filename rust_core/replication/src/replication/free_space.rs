@@ -34,7 +34,7 @@ const NONE_PART: u64 = 4;
 const MARGIN_PART: u64 = 8;
 /// How long writes wait for a leadership to be handed over before they are refused.
 const LEAVE_NS: Nanos = 2_000_000_000;
-/// How long a leadership that was given up and came back is kept.
+/// How long this node keeps leading if it is elected again after a transfer.
 const KEEP_NS: Nanos = 10_000_000_000;
 
 /// The disk's last measured state; sizes in bytes.
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_ends_with_more_space_than_it_began_with() {
+    fn leaving_a_level_takes_more_free_space_than_entering_it() {
         const MIB: u64 = 1 << 20;
         let mut report =
             DiskReport { free_space: FreeSpace::Enough, free: 0, total: 0, reserve: 0 };

@@ -4,8 +4,8 @@
 //! the next sync of any group, and after a short delay at the latest. Queues keep their order. Raft
 //! tolerates any delay, so nothing here bears on safety.
 //!
-//! Lazy are the entries that are proposed as such, the commit index of a shard when it travels
-//! alone, and the entries for learners. Whoever does wait for a group calls `hurry`.
+//! The lazy output is: entries that are proposed as lazy, a shard's commit index when it is sent
+//! alone, and entries for learners. Code that must wait for a group calls `hurry`.
 
 use std::ops::RangeInclusive;
 

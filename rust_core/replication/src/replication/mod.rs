@@ -366,7 +366,7 @@ fn serve(
     (engine_worker, Snapshots::new(worker))
 }
 
-/// Opens the engine of a directory that was formed; makes none.
+/// Opens the engine of a formed directory; never creates a database.
 fn open_engine(
     fs: Arc<dyn Vfs>,
     dir: &Path,
@@ -387,7 +387,7 @@ fn open_engine(
         // One thread does everything: waiting for a flush would wait for itself.
         options.stall_max = std::time::Duration::ZERO;
     } else {
-        // One thread applies for all groups: it has no time for compactions.
+        // One thread applies the entries of all groups, so it must not run compactions.
         options.writers_work = false;
     }
     Ok(Arc::new(Engine::open(fs, dir, options)?))

@@ -19,7 +19,7 @@ const SLOW_FROM_NS: Nanos = 200_000_000;
 /// A single pending sync marks the disk as slow after this long. By then the other members, which
 /// sync their clock bounds twice a second, have reported whether they are slow too.
 const STALL_NS: Nanos = 1_500_000_000;
-/// How long a leadership that was given up and came back is kept.
+/// How long this node keeps leading if it is elected again after stepping down.
 const KEEP_NS: Nanos = 10_000_000_000;
 
 /// Monitors the log's sync latency.

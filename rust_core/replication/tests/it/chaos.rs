@@ -105,7 +105,7 @@ pub fn run(seed: u64) -> (u64, [u64; 4]) {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_and_nobody_reads_the_past() {
+fn no_acknowledged_write_is_lost_and_no_read_is_stale() {
     let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "chaos", 40, |seed| run(seed).1);
     println!("{seeds} seeds: [writes, barriers, elections, reads by lease] {total:?}");
     assert!(total.iter().all(|count| *count >= 2 * seeds), "too little happened: {total:?}");

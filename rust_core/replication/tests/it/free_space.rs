@@ -202,7 +202,7 @@ fn a_full_node_leads_if_nobody_else_can_and_serves_reads() {
 }
 
 #[test]
-fn a_node_alone_refuses_writes_and_takes_them_again() {
+fn a_single_node_refuses_writes_until_it_has_space_again() {
     let mut world = started(1);
     write(&mut world, 0, 10);
     fill(&mut world, 0, SHORT);
@@ -219,7 +219,7 @@ fn a_node_alone_refuses_writes_and_takes_them_again() {
 }
 
 #[test]
-fn a_disk_without_a_byte_ends_the_node_and_it_starts_again_with_a_few() {
+fn a_completely_full_disk_stops_the_node_and_little_space_restarts_it() {
     let mut world = started(3);
     let lead = leader(&world, ROWS);
     let full = (lead + 1) % 3;

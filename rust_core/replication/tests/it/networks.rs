@@ -19,7 +19,7 @@ fn restart(world: &mut World, n: usize, network: Network) {
 }
 
 #[test]
-fn all_take_the_slowest_network_and_give_it_up_with_the_last_that_was_started_with_it() {
+fn the_slowest_profile_applies_until_its_last_node_restarts_without_it() {
     let mut world = started(3);
     assert_eq!(networks(&mut world), [Network::Lan; 3]);
     restart(&mut world, 1, Network::Shared);

@@ -56,7 +56,7 @@ pub fn leader(world: &World, gid: GroupId) -> usize {
 }
 
 #[test]
-fn a_node_accepts_one_formation_in_its_life() {
+fn a_node_accepts_only_one_formation() {
     let fs: Arc<dyn Vfs> = Arc::new(SimFs::new(1));
     let dir = Path::new("data");
     form(&fs, dir, &formation(7), b"").unwrap();
@@ -66,7 +66,7 @@ fn a_node_accepts_one_formation_in_its_life() {
 
 /// The previous release would vote in breach of promises.
 #[test]
-fn a_directory_of_the_release_before_opens_and_is_its_own_no_more() {
+fn opening_an_older_directory_upgrades_its_version() {
     let fs: Arc<dyn Vfs> = Arc::new(SimFs::new(1));
     let dir = Path::new("data");
     form(&fs, dir, &formation(7), b"").unwrap();
@@ -90,7 +90,7 @@ fn a_directory_of_the_release_before_opens_and_is_its_own_no_more() {
 }
 
 #[test]
-fn what_not_all_members_have_named_is_named_by_none() {
+fn a_feature_is_common_only_if_all_members_announce_it() {
     let mut world = started(3);
     let up = &mut world.nodes[0].up.as_mut().unwrap().replication;
     assert_eq!(up.common_features(), FEATURES);
@@ -237,7 +237,7 @@ fn bytes_that_are_no_frames_only_close_the_link() {
 }
 
 #[test]
-fn messages_beside_rafts_arrive_in_order_and_press_back() {
+fn requests_arrive_in_order_under_back_pressure() {
     let mut world = started(3);
     let sender = &mut world.nodes[0].up.as_mut().unwrap().replication;
     for n in 0..100_u8 {
@@ -279,7 +279,7 @@ fn a_failed_sync_ends_the_node() {
 }
 
 #[test]
-fn a_member_beyond_the_logs_bound_is_told_and_stays_out() {
+fn a_member_that_lags_beyond_the_log_limit_is_reported_as_too_far_behind() {
     let mut world = World::new(1, 3);
     world.common.log_bytes_max = 256 << 10;
     (0..3).for_each(|n| world.start(n));
@@ -308,7 +308,7 @@ fn a_member_beyond_the_logs_bound_is_told_and_stays_out() {
 }
 
 #[test]
-fn entries_go_once_all_have_them_and_tables_hold_them() {
+fn entries_are_released_once_all_members_have_them_and_they_are_flushed() {
     let mut world = started(3);
     let lead = leader(&world, GROUPS[1]);
     for _ in 0..200 {
@@ -356,7 +356,7 @@ fn a_quiet_group_holds_no_segment_of_the_log() {
 }
 
 #[test]
-fn a_stopped_node_answers_everybody_and_takes_nothing() {
+fn a_stopped_node_ends_pending_requests_and_refuses_new_ones() {
     let mut world = started(3);
     let lead = leader(&world, GROUPS[1]);
     world.propose(lead, GROUPS[1], 10).expect("it leads");

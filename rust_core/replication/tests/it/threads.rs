@@ -96,7 +96,7 @@ fn three_threaded_nodes_elect_commit_and_agree() {
         }
     }
     let (gid, mut leads, mut sent, mut done) = (GroupId::ROWS, false, 0, 0);
-    // Once polled, each has passed its former bound, of which a new node has none.
+    // One poll settles the clocks, since a new node has no stored bound to wait for.
     turn(&mut nodes);
     assert_eq!(nodes[0].replication.campaign(&[gid], true), [Ok(())]);
     while done < WRITES {

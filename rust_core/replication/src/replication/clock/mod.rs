@@ -109,7 +109,7 @@ pub struct Stamps {
     pending: Option<(Lsn, Timestamp)>,
     /// A timestamp that may have been issued and that physical time has not passed yet.
     former: Option<Timestamp>,
-    /// How long the log takes to be durable.
+    /// The log's sync latency.
     sync_ns: Nanos,
     /// This node's configured network profile.
     network: Network,

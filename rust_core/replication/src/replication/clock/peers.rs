@@ -33,7 +33,7 @@ pub struct ClockReport {
     /// A lower bound of the receiver's lead over the sender; `i64::MIN` until the sender has
     /// received the receiver's time.
     pub ahead_ns: i64,
-    /// How long the sender's log takes to be durable.
+    /// The sync latency of the sender's log.
     pub sync_ns: Nanos,
     /// Whether the sender issues timestamps, so that its time is not set back.
     pub is_settled: bool,
@@ -92,7 +92,7 @@ struct PeerClock {
     /// The best lower bound, and when it came.
     physical_ns: Nanos,
     at: Nanos,
-    /// Whether the newest came over the link that is up.
+    /// Whether the newest report arrived over the current link.
     is_of_link: bool,
 }
 
@@ -319,7 +319,7 @@ mod tests {
     const S: Nanos = 1_000_000_000;
 
     #[test]
-    fn a_majority_says_what_time_it_is_and_the_fastest_of_two_where_one_is_silent() {
+    fn the_agreed_time_is_that_of_a_majority_and_silent_members_count_as_ahead() {
         assert_eq!(agreed(vec![7], 1), Some(7));
         assert_eq!(agreed(vec![7, 90, 5], 3), Some(7), "one that is wrong moves nobody");
         assert_eq!(agreed(vec![90, 95, 5], 3), Some(90), "two do");
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_message_says_less_and_never_something_wrong() {
+    fn a_delayed_report_is_less_precise_but_never_wrong() {
         let report = |physical_ns, is_settled| ClockReport {
             physical_ns,
             ahead_ns: i64::MIN,
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn only_voters_have_a_say_and_a_node_that_knows_none_follows_its_peers() {
+    fn only_voters_count_and_a_node_that_knows_none_follows_its_peers() {
         let report = |physical_ns| ClockReport {
             physical_ns,
             ahead_ns: i64::MIN,
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slowest_network_that_anybody_was_started_with_holds_for_all() {
+    fn the_slowest_network_profile_of_any_member_applies() {
         let report = |network| ClockReport {
             physical_ns: S,
             ahead_ns: i64::MIN,
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_is_what_it_was_when_it_has_been_sent() {
+    fn a_report_round_trips() {
         let report = ClockReport {
             physical_ns: 1 << 60,
             ahead_ns: -5,

@@ -17,7 +17,7 @@ pub enum Slew {
     Hold,
     /// Towards the wall clock.
     ToWall,
-    /// As slowly as it may: it is ahead of the other nodes.
+    /// Physical time advances at its slowest rate, because it is ahead of the other nodes.
     Back,
 }
 

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn promises_come_back_and_cut_bytes_are_refused() {
+    fn promises_round_trip_and_truncated_bytes_are_refused() {
         let withdrawn = vec![(NodeId(2), 1 << 32), (NodeId(3), 7)];
         let state = SupportState { bound: Timestamp::from_ms(9), withdrawn };
         let bytes = encode_support(&state);

@@ -37,7 +37,7 @@ impl Clock for Set {
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// Of a peer that stamps, with its physical time in ms and how far it sees us ahead of it.
+/// The report of a settled peer: its physical time in ms, and our lead as it measures it.
 fn report(at_ms: u64, we_are_ahead_ms: i64) -> ClockReport {
     let (physical_ns, ahead_ns) = (at_ms * MS, we_are_ahead_ms * MS.cast_signed());
     let network = phantom_raft::Network::Lan;
@@ -56,7 +56,7 @@ fn restore(bound: Option<Bound>, voters: u32, clock: &Set) -> Stamps {
     stamps
 }
 
-/// The clock of a member of three at 100,000 ms that stamps.
+/// The settled clock of one of three members, at 100,000 ms.
 fn settled(clock: &Set) -> Stamps {
     let bound = Bound { at: Timestamp::from_ms(100_000), slack_ms: AHEAD_MS };
     let mut stamps = restore(Some(bound), 3, clock);
@@ -116,7 +116,7 @@ fn a_restart_waits_until_its_clock_has_passed_the_former_bound_whatever_the_wall
 }
 
 #[test]
-fn slow_syncs_are_covered_ahead_and_a_restart_knows_by_how_much() {
+fn slow_syncs_extend_the_bound_and_a_restart_knows_its_lead() {
     let clock = Set::at(10_000, 0);
     let mut stamps = restore(None, 1, &clock);
     stamps.set_sync(800 * MS);
@@ -192,7 +192,7 @@ fn a_node_ahead_of_the_majority_is_silent_until_that_has_passed_its_stamps() {
 }
 
 #[test]
-fn a_new_node_takes_stamps_and_gives_nobody_its_wrong_clock() {
+fn a_new_node_merges_stamps_without_spreading_its_wrong_clock() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
     let mut stamps = restore(None, 3, &clock);
     let stamp = Timestamp::from_ms(20_000);
@@ -204,7 +204,7 @@ fn a_new_node_takes_stamps_and_gives_nobody_its_wrong_clock() {
 }
 
 #[test]
-fn what_was_said_of_a_clock_before_it_was_put_right_is_not_validated() {
+fn reports_from_before_a_clock_step_are_ignored() {
     let clock = Set::at(10_000, 8 * HOUR_MS);
     let mut stamps = restore(None, 3, &clock);
     stamps.hear(NodeId(2), report(20_000, 0), &clock);
@@ -257,7 +257,7 @@ fn form(walls_h: &[u64], seed: u64) -> Vec<(Set, Stamps)> {
 }
 
 #[test]
-fn new_nodes_with_wrong_clocks_agree_on_a_time_whoever_hears_whom_first() {
+fn new_nodes_with_wrong_clocks_agree_in_any_order_of_contact() {
     for seed in 0..300 {
         for (walls_h, middle_h) in
             [(&[16, 8, 5][..], 8), (&[8, 5], 5), (&[30, 20, 9, 8, 5], 9), (&[8, 8, 5, 5], 5)]
@@ -277,7 +277,7 @@ fn new_nodes_with_wrong_clocks_agree_on_a_time_whoever_hears_whom_first() {
 }
 
 #[test]
-fn one_peer_and_the_wall_clock_take_it_forward_and_it_is_silent_while_its_promises_last() {
+fn a_node_steps_to_a_surviving_peers_time_and_waits_out_its_promises() {
     for (wall_ahead, wanted) in
         [(0, None), (HOUR_MS, Some(HOUR_MS)), (9 * HOUR_MS, Some(2 * HOUR_MS))]
     {

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_members_said_comes_back_and_a_cut_is_refused() {
+    fn announced_features_round_trip_and_truncated_bytes_are_refused() {
         let features = Features::from([(NodeId(2), 3), (NodeId(3), u64::MAX)]);
         let bytes = encode(&features);
         assert_eq!(decode(&bytes), Ok(features));

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_comes_back_and_cut_bytes_are_refused() {
+    fn a_list_round_trips_and_truncated_bytes_are_refused() {
         let peer = |n| Peer { node: NodeId(n), name: format!("n{n}"), features: 7 };
         let peers = Peers { version: 3, nodes: vec![peer(1), peer(40)], record: vec![1, 2] };
         let bytes = peers.encode();

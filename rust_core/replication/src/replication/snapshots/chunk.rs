@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chunk_comes_back_and_any_damage_is_noticed() {
+    fn a_chunk_round_trips_and_any_damage_is_detected() {
         let header = Header {
             gid: GroupId(5),
             receiver: ReplicaId(1 << 16 | 4),

@@ -176,13 +176,13 @@ impl Replication {
         if is_sidelined {
             let now = self.clock.monotonic_ns();
             for gid in self.groups().collect::<Vec<_>>() {
-                // Refused where it does not lead.
+                // Refused in groups that this node does not lead.
                 let _ = self.machine.step_down(now, gid);
             }
         }
     }
 
-    /// Has a replica purged: for the command with `token`, or else because it is dropped.
+    /// Queues the purge of a replica: for the command with `token`, or else because it is dropped.
     pub(super) fn clear(&mut self, gid: GroupId, token: Option<Token>) {
         self.set_readable(gid, None);
         let snapshots = &mut self.snapshots;

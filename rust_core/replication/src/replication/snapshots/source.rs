@@ -56,7 +56,7 @@ impl Source {
             }
             match scan.next()? {
                 Some(op) if op.kind == OpKind::Put => _ = ops.put(op.keyspace, op.key, op.value),
-                // Only a version's tombstone hides something that the receiver gets.
+                // Only versioned tombstones are sent, since only they hide data in the snapshot.
                 Some(op) if op.keyspace == Keyspace::DATA => _ = ops.delete(op.keyspace, op.key),
                 Some(_) => {}
                 None => drop(self.scans.pop()),

@@ -178,7 +178,8 @@ impl Worker {
         state.unwritten.remove(&gid);
         state.waits.remove(&gid);
         self.applier.forget(gid);
-        // Collection would take a version for garbage whose successor has not arrived yet.
+        // Turn collection off, or it could drop a version before the rest of its key's versions
+        // arrive.
         let [.., (_, (start, end))] = &spans;
         let rows = Span { start: Some(start), end: Some(end) };
         engine.set_gc(Keyspace::DATA, rows, 0, Arc::default())?;

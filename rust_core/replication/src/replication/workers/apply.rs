@@ -215,7 +215,7 @@ impl State {
         mark
     }
 
-    /// A chunk is in the engine.
+    /// Records that a chunk is in the engine.
     fn applied(&mut self, chunk: &Chunk<'_>) -> Mark {
         phantom_base::panics::fail_point("apply");
         self.queues.get_mut(&chunk.gid).expect("it had a mark").mark = chunk.mark;
@@ -252,7 +252,7 @@ struct Chunk<'a> {
 }
 
 impl<'a> Chunk<'a> {
-    /// Takes entries apart that follow on `before`.
+    /// Decodes the entries that follow the mark `before`.
     fn decode(gid: GroupId, before: Mark, entries: &'a [(u64, Arc<[u8]>)]) -> Result<Self> {
         let mut mark = before;
         let (mut own, mut batches) = (Batch::new(), Vec::new());
@@ -373,7 +373,7 @@ impl Applier {
         Ok(Some(state.applied(&chunk)))
     }
 
-    /// There will be no more ranges.
+    /// Signals that no more ranges will be submitted.
     pub fn close(&self) {
         self.worker_waker.close();
     }

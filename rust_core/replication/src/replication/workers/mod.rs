@@ -72,7 +72,7 @@ impl EngineWorker {
         self.worker_waker.ring();
     }
 
-    /// There will be no more work.
+    /// Signals the workers to exit.
     pub fn close(&self) {
         self.worker_waker.close();
     }

@@ -40,7 +40,7 @@ fn wall_clocks_that_jump_end_no_leadership_and_hold_up_no_write() {
 }
 
 #[test]
-fn a_restart_under_a_wrong_wall_clock_and_one_after_it_take_no_longer_than_any() {
+fn a_wrong_wall_clock_does_not_delay_a_restart_or_the_next_one() {
     for nodes in [&[2][..], &[0, 1, 2]] {
         let mut world = started(3);
         set_wall(&world, nodes, 8 * HOUR);
@@ -88,7 +88,7 @@ fn a_cluster_of_one_goes_on_whatever_its_wall_clock_says() {
 /// After a day of isolation with a slightly fast monotonic clock, a node may have issued timestamps
 /// in its peers' future.
 #[test]
-fn a_node_whose_time_has_run_ahead_is_out_as_long_as_it_was_ahead() {
+fn a_node_whose_time_ran_ahead_is_unavailable_for_the_length_of_its_lead() {
     let mut world = started(3);
     let (away, _) = leadership(&world, GID).expect("a leader");
     world.nodes[away].clock.run_ahead(6_000 * 1_000_000);
@@ -120,7 +120,7 @@ fn a_node_that_was_away_for_hours_takes_the_others_time_when_it_is_back() {
 }
 
 #[test]
-fn who_has_stayed_up_is_not_kept_out_by_two_that_come_back_and_meet_first() {
+fn two_restarted_nodes_that_meet_first_do_not_shut_out_the_survivor() {
     let mut world = started(3);
     (0..2).for_each(|n| world.crash(n, Crash::KeepAll));
     settle(&mut world, 20_000);

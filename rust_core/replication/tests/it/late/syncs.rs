@@ -54,7 +54,7 @@ fn no_heartbeat_waits_for_disks_that_hang() {
 }
 
 #[test]
-fn a_leader_that_is_slow_alone_is_replaced_and_stays_a_member() {
+fn a_leader_with_the_only_slow_disk_is_replaced_and_stays_a_member() {
     for (sync_ms, hang_ms) in [(500, 0), (2_000, 0), (0, 8_000)] {
         let mut world = started(3);
         let (slow, _) = leadership(&world, GID).expect("a leader");
