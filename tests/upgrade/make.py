@@ -15,7 +15,7 @@ from phantomdb.core import messages
 
 HERE = Path(__file__).parent
 # This test makes the bytes twice, and writes them into the folder that the variable names.
-MAKER = "upgrade::make::the_maker_repeats_its_bytes"
+MAKER = "upgrade::make::the_fixture_is_reproducible"
 
 
 def main() -> None:

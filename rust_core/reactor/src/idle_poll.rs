@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_that_comes_late_ends_it_and_one_that_comes_soon_begins_it() {
+    fn a_late_request_stops_polling_and_a_prompt_one_resumes_it() {
         let mut idle = IdlePoll::default();
         assert!(!idle.pays(), "nobody has asked yet");
         for (after, pays) in [(10_000, true), (IdlePoll::AT_MOST_NS, false), (49_999, true)] {

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_never_used_again() {
+    fn an_id_is_never_reused() {
         let mut slots = Slots::default();
         let first = slots.take("a");
         assert_eq!((slots.get(first), slots.len()), (Some(&"a"), 1));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn others_keep_theirs_under_the_same_number() {
+    fn another_map_can_store_values_under_the_same_ids() {
         let (mut sockets, mut conns) = (Slots::default(), Slots::default());
         let ids: Vec<_> = (0..5).map(|n| sockets.take(n)).collect();
         conns.put(ids[3], "late");

@@ -248,7 +248,7 @@ struct Turns {
     count: u64,
     ns: Nanos,
     slow: u64,
-    /// Groups that a campaign was begun for without the control plane.
+    /// The number of campaigns that began without the control plane.
     elections_alone: u64,
 }
 
@@ -350,7 +350,7 @@ impl Thread {
         Ok(false)
     }
 
-    /// Whether the control plane or a worker has something.
+    /// Whether the control plane or a worker has signalled its waker.
     fn has_rung(&self) -> bool {
         self.shared.waker.has_rung() || self.runtime.as_ref().is_some_and(|it| it.has_rung())
     }

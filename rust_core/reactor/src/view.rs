@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_changed_is_shown_soon_and_what_is_told_at_once() {
+    fn a_snapshot_follows_a_change_soon_and_an_event_at_once() {
         let mut pace = Pace::default();
         pace.shown(1_000, false);
         assert!(!pace.turned(2_000, false, false));
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_does_not_answer_is_looked_at_again() {
+    fn snapshots_are_refreshed_while_the_disk_is_stalled() {
         let mut pace = Pace::default();
         pace.shown(1_000, true);
         assert!(!pace.turned(1_000 + DISK_NS - 1, false, false));

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_that_nobody_heard_of_is_held_once() {
+    fn an_election_that_the_control_plane_does_not_take_starts_once() {
         let mut waiting = Fixture::new();
         waiting.push(election(), S).unwrap();
         assert_eq!(waiting.0.overdue(S + ELECTION_NS - 1), Overdue::default());
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_that_was_heard_of_is_the_control_planes() {
+    fn an_election_that_the_control_plane_takes_needs_no_fallback() {
         let mut waiting = Fixture::new();
         waiting.push(election(), S).unwrap();
         assert_eq!(waiting.0.take(9), [election()]);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn events_come_in_their_order_and_no_more_than_were_asked_for() {
+    fn events_are_taken_in_order_up_to_the_requested_count() {
         let mut waiting = Fixture::new();
         for number in 0..5 {
             waiting.push(session(number), S).unwrap();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_comes_sessions_are_told_and_others_lead() {
+    fn an_unresponsive_control_plane_fails_sessions_and_gives_up_leadership() {
         let mut waiting = Fixture::new();
         waiting.push(session(1), S).unwrap();
         waiting.push(Event::ClientsGone, S).unwrap();
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_refuses_sessions_and_keeps_what_it_has() {
+    fn a_full_queue_refuses_sessions_and_keeps_its_events() {
         let mut waiting = Fixture::new();
         for _ in 0..EVENTS_MAX {
             waiting.push(Event::ClientsGone, S).unwrap();

@@ -43,7 +43,7 @@ mod tests {
     const S: Nanos = 1_000_000_000;
 
     #[test]
-    fn the_same_is_told_once_a_minute_and_no_flood_of_it() {
+    fn reports_are_limited_per_host_and_in_total() {
         let mut distrust = Distrust::default();
         let mut is_reported =
             |address: &str, dialled, now| distrust.report(address, dialled, "why", now).is_some();

@@ -170,11 +170,11 @@ struct StepContext<'a> {
     now: Nanos,
     is_starting: bool,
     is_draining: bool,
-    /// Something went into the core.
+    /// Whether the step has given the core work.
     stirred: bool,
-    /// The session that the connection has now.
+    /// The session that the step has opened.
     opened: Option<SessionId>,
-    /// The session that it has given up.
+    /// The session that the step has closed.
     closed: Option<SessionId>,
     /// The connection has more work, for the next turn.
     serves_again: bool,
@@ -196,7 +196,7 @@ pub struct Connections {
     /// Connections with something to be read.
     peers_to_read: VecDeque<ConnId>,
     clients_to_read: VecDeque<ConnId>,
-    /// Connections that may have something to send, and a socket that takes it.
+    /// Writable connections that may have output.
     to_write: Set<ConnId>,
     /// Streams with bytes that the core would not take.
     holding: Set<ConnId>,
@@ -207,7 +207,7 @@ pub struct Connections {
     /// The drain deadline. Sessions end as soon as they are idle, and all are closed at this time.
     drain_until: Option<Nanos>,
     has_reported_drained: bool,
-    /// Something went into the core since it was driven last.
+    /// Whether the core was given work since it was last polled.
     stirred: bool,
     endings: Endings,
     distrust: Distrust,

@@ -12,7 +12,7 @@ use phantom_base::{Clock, Nanos};
 use super::{Conn, Connections, Part, client};
 use crate::net::{ConnId, Net};
 
-/// How many clients are read in a turn: then links and the core have theirs.
+/// The most clients that are read in a turn, so that links and the core are not delayed.
 const CLIENTS_A_TURN: usize = 256;
 /// How many handshakes go a step further in a turn.
 const HANDSHAKES_A_TURN: usize = 16;

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_comes_from_this_machine_is_loopback() {
+    fn only_local_addresses_are_loopback() {
         for near in ["127.0.0.1:1", "127.9.0.1:80", "[::1]:5", "[::ffff:127.0.0.1]:7", "local"] {
             assert!(is_loopback(near), "{near}");
         }

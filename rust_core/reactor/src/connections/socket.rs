@@ -20,7 +20,7 @@ pub struct Socket {
     pub listener: Option<ListenerId>,
     /// The remote address.
     pub address: String,
-    /// The wire may be read.
+    /// Whether the socket may be readable.
     pub may_read: bool,
     pub may_write: bool,
     /// The other side has closed; unread input may remain.
@@ -114,7 +114,7 @@ impl Socket {
         }
         self.unread.read += count;
         if self.unread.read == self.unread.plain.len() {
-            // Idle connections hold nothing.
+            // Free the buffer, so that an idle connection holds no memory.
             (self.unread.plain, self.unread.read) = (Vec::new(), 0);
         }
         if count > 0 {
@@ -255,7 +255,7 @@ impl Socket {
                 Err(error) => return Err(error),
             }
         }
-        // Idle connections hold nothing.
+        // Free the buffer, so that an idle connection holds no memory.
         self.forget_sent();
         if self.unsent.is_finishing && self.has_sent_all() {
             self.unsent.is_finishing = false;

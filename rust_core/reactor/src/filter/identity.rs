@@ -91,7 +91,7 @@ fn text(name: &Name, attribute: ObjectIdentifier) -> io::Result<Option<String>> 
     let text = DirectoryString::try_from(&value.value)
         .map_err(|error| bad(format!("a certificate with a strange name: {error}")))?;
     let text = text.value().into_owned();
-    // A reader in C would stop at the first zero and take it for another's.
+    // C code would stop at the first NUL, and read a different name.
     if text.is_empty() || text.contains('\0') {
         return Err(bad("a certificate with a strange name"));
     }

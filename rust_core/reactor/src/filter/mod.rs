@@ -189,7 +189,7 @@ fn why(error: &rustls::Error) -> String {
         error => return error.to_string(),
     };
     match certificate {
-        // A signature does not fit where two authorities have one name.
+        // The signature check fails if two authorities have the same name.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "the certificate is of another authority".to_owned()
         }

@@ -88,7 +88,7 @@ const V13: &[&SupportedProtocolVersion] = &[&version::TLS13];
 const V12: &[&SupportedProtocolVersion] = &[&version::TLS12];
 
 #[test]
-fn two_nodes_hear_what_the_other_says_however_the_wire_is_cut() {
+fn two_nodes_exchange_plaintext_however_the_wire_bytes_are_split() {
     let authority = Authority::new();
     let (one, two) = (node(&authority, "n1"), node(&authority, "n2"));
     let long: Vec<u8> = (0..200_000_u32).map(|n| n as u8).collect();
@@ -107,7 +107,7 @@ fn two_nodes_hear_what_the_other_says_however_the_wire_is_cut() {
 }
 
 #[test]
-fn an_end_is_known_from_a_cut() {
+fn a_clean_close_is_distinguished_from_truncation() {
     let authority = Authority::new();
     let (one, two) = (node(&authority, "n1"), node(&authority, "n2"));
     let (mut left, mut right) = peers(&one, &two);
@@ -135,7 +135,7 @@ fn an_end_is_known_from_a_cut() {
 }
 
 #[test]
-fn a_handshake_that_is_cut_anywhere_is_broken_and_opens_nothing() {
+fn a_truncated_handshake_never_opens_a_connection() {
     let authority = Authority::new();
     let (one, two) = (node(&authority, "n1"), node(&authority, "n2"));
     let (mut left, mut right) = peers(&one, &two);
@@ -178,7 +178,7 @@ fn refusals(dials: &Certificates, answers: &Certificates) -> (String, String) {
 }
 
 #[test]
-fn a_stranger_is_no_peer() {
+fn a_node_of_another_authority_is_refused() {
     let (authority, stranger) = (Authority::new(), Authority::new());
     let (one, other) = (node(&authority, "n1"), node(&stranger, "n2"));
     let (_, heard) = refusals(&one, &other);
@@ -188,7 +188,7 @@ fn a_stranger_is_no_peer() {
 }
 
 #[test]
-fn a_node_of_another_cluster_under_the_same_authority_is_no_peer() {
+fn a_node_of_another_cluster_under_the_same_authority_is_refused() {
     let authority = Authority::new();
     let one = node(&authority, "n1");
     let other = read(&authority.sign(&Wanted { cluster: "shop", ..Wanted::node("n2") })).unwrap();
@@ -213,7 +213,7 @@ fn complaint(pem: &Pem) -> String {
 }
 
 #[test]
-fn files_that_would_not_do_are_named() {
+fn invalid_certificate_files_are_reported() {
     let authority = Authority::new();
     let good = authority.sign(&Wanted::node("n1"));
     assert_eq!(read(&good).unwrap().own().name, "n1");
@@ -249,7 +249,7 @@ fn files_that_would_not_do_are_named() {
 }
 
 #[test]
-fn a_client_asks_first_and_encrypts_then() {
+fn a_client_can_negotiate_tls_with_an_ssl_request() {
     let authority = Authority::new();
     let own = node(&authority, "n1");
     let alice = authority.sign(&Wanted::client("alice"));
@@ -311,7 +311,7 @@ fn a_client_with_a_bad_certificate_is_refused() {
 }
 
 #[test]
-fn what_is_plain_goes_on_as_it_came() {
+fn plaintext_passes_through_unchanged() {
     let own = node(&Authority::new(), "n1");
     let startup = b"\0\0\0\x13\0\x03\0\0user\0alice\0\0";
     let cancel = b"\0\0\0\x10\x04\xd2\x16\x2e\0\0\0\x01\0\0\0\x02";
@@ -329,7 +329,7 @@ fn what_is_plain_goes_on_as_it_came() {
 }
 
 #[test]
-fn a_client_that_was_declined_another_encryption_may_have_this_one() {
+fn a_client_may_request_tls_after_gss_encryption_is_declined() {
     let own = node(&Authority::new(), "n1");
     let mut listener = Side::new(Filter::detector(&own));
     listener.hear(&detector::GSS[..5]);
@@ -343,7 +343,7 @@ fn a_client_that_was_declined_another_encryption_may_have_this_one() {
 }
 
 #[test]
-fn plain_bytes_behind_the_question_are_never_read_as_encrypted() {
+fn plaintext_after_an_ssl_request_is_never_read_as_encrypted() {
     let own = node(&Authority::new(), "n1");
     let mut listener = Side::new(Filter::detector(&own));
     listener.hear(&detector::SSL);

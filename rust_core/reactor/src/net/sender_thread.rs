@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_space_comes_back() {
+    fn bytes_that_the_socket_does_not_accept_are_returned() {
         let (mut sender_thread, conns) = busy(1);
         let (conn, socket, _theirs) = &conns[0];
         let full = loop {

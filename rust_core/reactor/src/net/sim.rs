@@ -69,7 +69,7 @@ struct Way {
     is_blocked: bool,
     /// No more bytes follow the ones that have arrived.
     has_ended: bool,
-    /// Nothing arrives until it is let go.
+    /// Whether the test holds its packets back.
     is_kept: bool,
 }
 

@@ -128,7 +128,7 @@ pub struct Peer {
     pub node: NodeId,
     /// The count of its starts.
     pub incarnation: u32,
-    /// What its release can read (`phantom_replication::features::FEATURES`).
+    /// The feature bits of its release (`phantom_replication::features::FEATURES`).
     pub features: u64,
 }
 

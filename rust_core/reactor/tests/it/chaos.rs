@@ -107,7 +107,7 @@ fn run(seed: u64) -> u64 {
 }
 
 #[test]
-fn every_statement_ends_and_nothing_is_held_for_who_has_gone() {
+fn every_statement_ends_and_closed_connections_hold_no_resources() {
     let seeds = std::env::var("PHANTOM_SEEDS").map_or(20, |count| count.parse().unwrap());
     let first = std::env::var("PHANTOM_FIRST_SEED").map_or(1, |first| first.parse().unwrap());
     let answered: u64 = (first..first + seeds)

@@ -21,7 +21,7 @@ fn counts(cluster: &mut Cluster) -> (usize, usize, usize) {
 }
 
 #[test]
-fn a_client_hears_the_same_however_its_bytes_and_ours_are_cut() {
+fn responses_are_the_same_however_reads_and_writes_are_split() {
     let script =
         [startup(), query("SELECT 1; SELECT 'two'"), query("SELECT 1/0"), query("SELECT 3")];
     let run = |trouble: SimTrouble, seed: u64| {
@@ -51,7 +51,7 @@ fn a_client_hears_the_same_however_its_bytes_and_ours_are_cut() {
 }
 
 #[test]
-fn a_client_that_closes_its_half_is_told_what_it_has_asked_for() {
+fn a_client_that_half_closes_gets_its_responses() {
     let mut cluster = alone();
     let mut client = Client::connect(&cluster, 0);
     cluster.until_ready(&mut client, 1);
@@ -63,7 +63,7 @@ fn a_client_that_closes_its_half_is_told_what_it_has_asked_for() {
 }
 
 #[test]
-fn a_client_that_misspoke_hears_why_and_is_read_on() {
+fn a_protocol_error_is_reported_while_further_input_is_drained() {
     let mut cluster = alone();
     let mut client = Client::connect(&cluster, 0);
     cluster.until_ready(&mut client, 1);
@@ -85,7 +85,7 @@ fn a_client_that_misspoke_hears_why_and_is_read_on() {
 }
 
 #[test]
-fn one_that_misspoke_and_hangs_up_is_gone_at_once() {
+fn a_client_that_closes_after_a_protocol_error_is_released_at_once() {
     let mut cluster = alone();
     let mut client = Client::connect(&cluster, 0);
     cluster.until_ready(&mut client, 1);
@@ -119,7 +119,7 @@ fn a_connection_that_begins_no_session_is_closed_after_a_while() {
 }
 
 #[test]
-fn a_listener_lets_in_as_many_as_it_has_slots_and_the_rest_in_turn() {
+fn a_full_listener_accepts_waiting_clients_as_slots_become_free() {
     let mut cluster = Cluster::serving(Plan { slots: 2, ..Plan::of(1) });
     let mut inside: Vec<_> = (0..2).map(|_| Client::connect(&cluster, 0)).collect();
     for client in &mut inside {
@@ -137,7 +137,7 @@ fn a_listener_lets_in_as_many_as_it_has_slots_and_the_rest_in_turn() {
 }
 
 #[test]
-fn those_who_left_while_they_waited_take_nobodys_place() {
+fn clients_that_leave_the_backlog_take_no_session() {
     let plan = Plan { slots: 4, sessions: 2, ..Plan::of(1) };
     let mut cluster = Cluster::serving(plan);
     let mut inside: Vec<_> = (0..2).map(|_| Client::connect(&cluster, 0)).collect();
@@ -154,7 +154,7 @@ fn those_who_left_while_they_waited_take_nobodys_place() {
 }
 
 #[test]
-fn one_client_too_many_hears_it_after_its_first_message() {
+fn a_client_over_the_limit_is_refused_after_its_first_message() {
     let mut cluster = Cluster::serving(Plan { sessions: 1, ..Plan::of(1) });
     let mut first = Client::connect(&cluster, 0);
     cluster.until_ready(&mut first, 1);
@@ -207,7 +207,7 @@ fn a_client_that_does_not_read_is_not_read_and_others_go_on() {
 }
 
 #[test]
-fn what_a_client_ran_ends_when_its_connection_is_gone() {
+fn a_statement_ends_when_its_connection_closes() {
     let mut cluster = alone();
     cluster.keeps_plans = true;
     let mut client = Client::connect(&cluster, 0);

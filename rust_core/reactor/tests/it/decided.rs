@@ -60,7 +60,7 @@ fn a_plan_is_asked_for_once_for_each_statement() {
 }
 
 #[test]
-fn nobody_is_asked_where_an_insert_goes() {
+fn an_insert_requests_no_plan() {
     let (mut cluster, mut client) = started();
     let rows: Vec<_> = (2..=1_000).map(|id| format!("({id})")).collect();
     client.query(&format!("INSERT INTO birds VALUES {}", rows.join(",")));
@@ -89,7 +89,7 @@ fn a_plan_is_asked_for_again_once_the_catalog_has_changed() {
 /// A node learns of a schema change some time after it was committed through another node. Until
 /// then it has the old columns, and the leader of the rows corrects it.
 #[test]
-fn new_columns_show_at_once_through_a_node_that_has_not_heard_of_them() {
+fn new_columns_show_at_once_through_a_node_with_a_stale_catalog() {
     let mut cluster = three();
     let leader = leader(&mut cluster);
     let behind = (leader + 1) % 3;

@@ -93,7 +93,7 @@ fn cuts(short: u64, again: u64) -> SimTrouble {
 }
 
 #[test]
-fn a_client_hears_the_same_however_its_encrypted_bytes_and_ours_are_cut() {
+fn responses_are_the_same_however_encrypted_reads_and_writes_are_split() {
     let authority = Authority::new();
     let script = [startup(), query("SELECT 1; SELECT repeat('x', 300000)"), query("SELECT 1/0")];
     for seed in 1..8 {
@@ -131,7 +131,7 @@ fn a_client_may_encrypt_at_once() {
 }
 
 #[test]
-fn plain_bytes_behind_the_question_end_the_connection() {
+fn plaintext_after_an_ssl_request_closes_the_connection() {
     let mut cluster = cluster(Plan::of(1), &Authority::new());
     let mut hasty = Client::dial(&cluster, 0, PG);
     hasty.say(&[&MAY_I[..], &startup()].concat());
@@ -149,7 +149,7 @@ fn plain_bytes_behind_the_question_end_the_connection() {
 }
 
 #[test]
-fn one_client_too_many_hears_it_encrypted() {
+fn a_client_over_the_limit_is_refused_over_tls() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan { sessions: 1, ..Plan::of(1) }, &authority);
     let mut first = dial(&mut cluster, side(&authority, None, &[]));
@@ -379,7 +379,7 @@ fn heard(cluster: &mut Cluster, mut client: Client) -> Option<String> {
 }
 
 #[test]
-fn a_client_is_the_role_of_its_certificate_where_it_is_not_trusted() {
+fn an_untrusted_client_logs_in_as_the_role_of_its_certificate() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan::of(1), &authority);
     let security = Security { distrusts_loopback: true, ..node(&authority, 0) };
@@ -411,7 +411,7 @@ fn a_client_is_the_role_of_its_certificate_where_it_is_not_trusted() {
 }
 
 #[test]
-fn nodes_with_certificates_are_linked_and_know_whose_link_it_is() {
+fn nodes_with_certificates_link_and_identify_each_other() {
     let authority = Authority::new();
     for seed in 1..4 {
         let mut cluster = cluster(Plan { seed, ..Plan::of(3) }, &authority);
@@ -439,7 +439,7 @@ fn nodes_with_certificates_are_linked_and_know_whose_link_it_is() {
 }
 
 #[test]
-fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
+fn a_node_without_a_node_certificate_gets_no_link() {
     let authority = Authority::new();
     let strange = [Security::default(), node(&Authority::new(), 1)];
     for security in strange {
@@ -461,7 +461,7 @@ fn a_node_without_certificates_or_with_a_clients_is_linked_to_nobody() {
 }
 
 #[test]
-fn links_of_nodes_with_certificates_that_finish_say_so() {
+fn encrypted_links_close_cleanly() {
     let authority = Authority::new();
     let mut cluster = cluster(Plan::of(3), &authority);
     cluster.until("all are linked", |cluster| links(cluster) == [2, 2, 2]);

@@ -30,7 +30,7 @@ fn a_statement_through_each_node_is_answered() {
 }
 
 #[test]
-fn a_link_that_breaks_is_told_and_comes_back() {
+fn a_broken_link_is_reported_and_reconnected() {
     let mut cluster = Cluster::serving(Plan::of(3));
     (0..3).for_each(|n| drop(cluster.take_events(n)));
     cluster.net.reset(0, 1);
@@ -45,7 +45,7 @@ fn a_link_that_breaks_is_told_and_comes_back() {
 }
 
 #[test]
-fn a_peer_whose_power_went_is_linked_anew_when_it_is_back() {
+fn a_peer_is_linked_again_after_a_power_failure() {
     let mut cluster = Cluster::serving(Plan::of(3));
     cluster.end(1, false, Crash::KeepAll);
     // The peers do not notice, because their packets stay in flight.
@@ -58,7 +58,7 @@ fn a_peer_whose_power_went_is_linked_anew_when_it_is_back() {
 }
 
 #[test]
-fn a_stranger_at_the_peer_listener_is_heard_once_and_not_for_long() {
+fn an_unknown_peer_gets_one_reply_or_a_timeout() {
     let mut cluster = Cluster::serving(Plan::of(1));
     let mut polite = Client::dial(&cluster, 0, PEER);
     polite.say(&framed(b"hello?"));
@@ -89,7 +89,7 @@ fn a_stranger_at_the_peer_listener_is_heard_once_and_not_for_long() {
 }
 
 #[test]
-fn half_a_link_is_no_link_and_the_same_stream_twice_is_refused() {
+fn a_link_needs_both_streams_and_a_duplicate_stream_is_refused() {
     let mut cluster = Cluster::serving(Plan::of(2));
     let told = |cluster: &mut Cluster| {
         cluster.take_events(0).into_iter().find_map(|event| match event {
@@ -144,7 +144,7 @@ fn links_that_finish_lose_nothing() {
 }
 
 #[test]
-fn every_node_tells_where_rows_are() {
+fn every_node_reports_the_same_placement() {
     let mut cluster = Cluster::new(1, 3);
     (0..3).for_each(|n| cluster.start(n));
     // The system's set is in group 1, the first of tables in group 2; all members have both.

@@ -88,7 +88,7 @@ fn check(cluster: &mut Cluster, n: usize) -> u16 {
 }
 
 #[test]
-fn a_paused_primary_wakes_to_say_no_though_nobody_tells_it() {
+fn a_replaced_primary_fails_its_health_check_as_soon_as_it_resumes() {
     for seed in 0..8 {
         let mut cluster = serving(seed);
         let old = primary(&mut cluster, None);
@@ -106,7 +106,7 @@ fn a_paused_primary_wakes_to_say_no_though_nobody_tells_it() {
 }
 
 #[test]
-fn a_primary_that_is_heard_by_nobody_or_hears_nobody_is_none() {
+fn a_primary_that_is_cut_off_in_either_direction_loses_its_role() {
     for seed in 0..8 {
         let mut cluster = serving(seed);
         let old = primary(&mut cluster, None);
@@ -135,7 +135,7 @@ fn a_leader_is_the_primary_only_while_its_lease_lasts() {
 }
 
 #[test]
-fn leadership_goes_to_whom_it_is_left_or_stays() {
+fn leadership_moves_to_the_named_target_or_stays() {
     let mut cluster = serving(1);
     for step in [1, 2, 2, 1, 1, 1] {
         cluster.steps(500);
@@ -154,7 +154,7 @@ fn leadership_goes_to_whom_it_is_left_or_stays() {
 }
 
 #[test]
-fn what_waits_for_the_control_plane_holds_up_its_own_connection_alone() {
+fn a_request_for_the_control_plane_blocks_only_its_own_connection() {
     let mut cluster = serving(1);
     let n = primary(&mut cluster, None);
     let mut slow =
@@ -168,7 +168,7 @@ fn what_waits_for_the_control_plane_holds_up_its_own_connection_alone() {
 }
 
 #[test]
-fn who_takes_every_slot_keeps_no_check_outside() {
+fn a_full_admin_listener_still_serves_health_checks() {
     let mut cluster = serving_with(Plan { slots: 8, ..Plan::of(3) });
     let n = primary(&mut cluster, None);
     let mut owed = asking(&cluster, n, b"GET /cluster HTTP/1.0\r\n\r\n");

@@ -85,7 +85,7 @@ fn answer(cluster: &mut Cluster, client: &mut Client) -> Option<(String, String)
 }
 
 #[test]
-fn all_is_told_of_a_slow_statement_but_its_values() {
+fn a_slow_statement_is_logged_in_full_except_for_its_values() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     client.query("SET application_name = 'shop'");
@@ -112,7 +112,7 @@ fn all_is_told_of_a_slow_statement_but_its_values() {
 }
 
 #[test]
-fn nothing_is_told_of_a_statement_that_is_not_slow() {
+fn a_fast_statement_is_not_logged() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     for _ in 0..3 {
@@ -126,7 +126,7 @@ fn nothing_is_told_of_a_statement_that_is_not_slow() {
 }
 
 #[test]
-fn a_statement_that_ends_with_an_error_is_told_with_its_code() {
+fn a_failed_statement_is_logged_with_its_sqlstate() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     client.query("SET statement_timeout = 600");
@@ -141,7 +141,7 @@ fn a_statement_that_ends_with_an_error_is_told_with_its_code() {
 }
 
 #[test]
-fn a_statement_whose_client_has_gone_is_told_when_it_goes() {
+fn a_statement_is_logged_when_its_client_disconnects() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     client.execute(INSERT, &["a".to_owned()]);
@@ -155,7 +155,7 @@ fn a_statement_whose_client_has_gone_is_told_when_it_goes() {
 }
 
 #[test]
-fn what_a_decision_takes_is_told_as_such() {
+fn the_wait_for_a_decision_is_logged_separately() {
     let mut cluster = started();
     cluster.keeps_plans = true;
     let mut client = connected(&mut cluster, 0);
@@ -177,7 +177,7 @@ fn what_a_decision_takes_is_told_as_such() {
 }
 
 #[test]
-fn what_a_client_takes_that_does_not_read_is_told_as_such() {
+fn the_wait_for_a_slow_client_is_logged_separately() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     let rows = "INSERT INTO rows VALUES (1, repeat('x', 1000000)), (2, repeat('y', 1000000))";
@@ -195,7 +195,7 @@ fn what_a_client_takes_that_does_not_read_is_told_as_such() {
 }
 
 #[test]
-fn so_many_are_told_in_a_second_and_how_many_were_left_out() {
+fn reports_are_rate_limited_and_omitted_ones_are_counted() {
     let mut cluster = started();
     let mut clients: Vec<_> = (0..13).map(|_| connected(&mut cluster, 0)).collect();
     for (at, client) in clients.iter_mut().enumerate() {
@@ -220,7 +220,7 @@ fn so_many_are_told_in_a_second_and_how_many_were_left_out() {
 }
 
 #[test]
-fn a_pause_between_pieces_of_a_portal_is_the_clients() {
+fn a_pause_between_fetches_of_a_portal_counts_as_client_time() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     client.query("INSERT INTO rows VALUES (1, 'a'), (2, 'b'), (3, 'c')");

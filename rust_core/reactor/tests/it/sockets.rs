@@ -154,7 +154,7 @@ fn until_ready(stream: &mut impl Read) -> String {
 }
 
 #[test]
-fn clients_are_answered_by_tcp_and_by_a_path() {
+fn clients_are_served_over_tcp_and_unix_sockets() {
     let served = serve("answers");
     let mut stream = served.connect();
     stream.write_all(&startup()).unwrap();
@@ -186,7 +186,7 @@ fn a_large_answer_comes_whole_to_a_client_that_reads_late() {
 }
 
 #[test]
-fn a_client_that_closes_its_half_and_one_that_misspeaks_hear_the_end() {
+fn clients_get_their_last_response_after_a_half_close_or_a_protocol_error() {
     let served = serve("ends");
     let mut half = served.connect();
     half.write_all(&[startup(), query("SELECT 1")].concat()).unwrap();
@@ -235,7 +235,7 @@ fn a_message_at_the_peer_listener_reaches_the_control_plane_and_its_answer_comes
 }
 
 #[test]
-fn an_idle_client_hears_of_a_drain() {
+fn an_idle_client_is_notified_of_a_drain() {
     let served = serve("drained");
     let mut stream = served.connect();
     stream.write_all(&startup()).unwrap();

@@ -145,7 +145,7 @@ fn write_skew_across_shards_fails_only_at_serializable() {
 }
 
 #[test]
-fn a_deadlock_across_shards_costs_the_younger_transaction() {
+fn a_deadlock_across_shards_aborts_the_younger_transaction() {
     Bank::each(|mut bank| {
         let [mut older, mut younger] =
             [0, 1].map(|own| bank.session(GATEWAY, &format!("BEGIN; {}", bank.add(own, -10))));

@@ -25,7 +25,7 @@ fn idle_workers(cluster: &mut Cluster, client: &mut Client) -> Option<super::cli
 }
 
 #[test]
-fn what_a_worker_found_for_a_cancelled_statement_is_not_the_answer_of_the_next() {
+fn the_result_of_a_cancelled_statement_never_answers_the_next() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     // Run it once beforehand, so that both statements share one plan.
@@ -54,7 +54,7 @@ fn is_closed(cluster: &mut Cluster, listener: &mut Wire) {
 }
 
 #[test]
-fn a_statement_is_cancelled_through_any_node_and_no_control_plane_hears_of_it() {
+fn any_node_cancels_a_statement_without_the_control_plane() {
     let mut cluster = started();
     for through in 0..3 {
         let mut client = connected(&mut cluster, 0);
@@ -78,7 +78,7 @@ fn a_statement_is_cancelled_through_any_node_and_no_control_plane_hears_of_it() 
 }
 
 #[test]
-fn a_cancellation_for_a_node_that_is_none_or_away_is_for_nobody() {
+fn a_cancel_request_for_an_unknown_or_stopped_node_has_no_effect() {
     let mut cluster = started();
     let mut client = connected(&mut cluster, 0);
     cluster.keeps_plans = true;
@@ -93,7 +93,7 @@ fn a_cancellation_for_a_node_that_is_none_or_away_is_for_nobody() {
 }
 
 #[test]
-fn a_write_that_a_disk_has_ends_by_its_timeout_as_unknown() {
+fn a_write_that_times_out_on_a_hung_disk_has_an_unknown_outcome() {
     let mut cluster = Cluster::new(4, 1);
     cluster.start(0);
     prepare(&mut cluster);

@@ -96,7 +96,7 @@ fn drop_one_of_two_tables(mut cluster: Cluster) {
 }
 
 #[test]
-fn deletes_are_taken_by_full_disks_and_make_space_on_them() {
+fn full_disks_accept_deletes_and_regain_space() {
     let mut cluster = started();
     for n in 0..CHANGES / 4 {
         let answer = cluster.ask(0, &format!("INSERT INTO rows VALUES ({n}, '{}')", value(n)));

@@ -82,7 +82,7 @@ fn a_costly_statement_by_key_is_left_to_a_worker_of_its_leader() {
 }
 
 #[test]
-fn a_costly_statement_by_key_that_is_cancelled_has_done_nothing_and_leaves_its_latches() {
+fn a_cancelled_costly_statement_by_key_has_no_effect_and_releases_its_latches() {
     let mut cluster = started();
     let at = leader(&mut cluster);
     for gateway in [at, (at + 1) % 3] {
@@ -111,7 +111,7 @@ fn a_costly_statement_by_key_that_is_cancelled_has_done_nothing_and_leaves_its_l
 }
 
 #[test]
-fn a_costly_statement_without_a_table_lets_others_go_on_and_ends_with_its_time() {
+fn a_costly_statement_without_a_table_blocks_no_session_and_times_out() {
     let mut cluster = Cluster::new(5, 1);
     cluster.start(0);
     let (mut one, mut other) = (connected(&mut cluster, 0), connected(&mut cluster, 0));

@@ -83,7 +83,7 @@ pub fn small_steps(cluster: &mut Cluster, client: &mut Client, steps: u64) -> Op
 const ROWS_WERE_SENT: (&str, &str) = ("40001", "the leader was lost after rows had been sent");
 
 #[test]
-fn a_statement_that_is_bound_anew_for_nothing_leaves_its_time_to_itself() {
+fn a_failed_rebind_does_not_shorten_the_next_statements_time() {
     let mut cluster = started();
     let table = control::table(2, "older", &[("id", TypeId::INT8, -1)]);
     cluster.create(0, &table);
@@ -186,7 +186,7 @@ fn wait_until_nothing_is_held(cluster: &mut Cluster, after: &str) {
 }
 
 #[test]
-fn what_a_statement_holds_comes_back_wherever_it_is_left() {
+fn a_statement_releases_its_memory_wherever_it_is_interrupted() {
     let mut cluster = filled();
     let (mut at_leader, mut at_gateway) = (0, 0);
     for (at, text) in HOLDERS.iter().enumerate() {
@@ -225,7 +225,7 @@ fn what_a_statement_holds_comes_back_wherever_it_is_left() {
 }
 
 #[test]
-fn what_the_memory_of_statements_has_not_is_refused_and_statements_by_key_go_on_beside() {
+fn a_statement_over_the_memory_limit_fails_while_point_reads_continue() {
     let mut cluster = filled();
     let at = leader(&mut cluster);
     let mut client = connected(&mut cluster, at);
@@ -249,7 +249,7 @@ fn what_the_memory_of_statements_has_not_is_refused_and_statements_by_key_go_on_
 }
 
 #[test]
-fn large_messages_that_arrive_side_by_side_find_space_or_end_their_session() {
+fn concurrent_large_messages_get_memory_or_end_their_session() {
     const MESSAGE_BYTES: usize = 7 << 20;
     let mut cluster = started();
     let mut clients: Vec<_> = (0..3).map(|_| connected(&mut cluster, 0)).collect();
@@ -276,7 +276,7 @@ fn large_messages_that_arrive_side_by_side_find_space_or_end_their_session() {
 }
 
 #[test]
-fn rows_that_a_gateway_has_no_space_for_are_refused_and_their_leader_is_told() {
+fn a_gateway_without_memory_for_rows_fails_the_statement_at_its_leader_too() {
     let mut cluster = filled();
     let at = leader(&mut cluster);
     let gateway = (at + 1) % 3;

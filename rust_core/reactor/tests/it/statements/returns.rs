@@ -81,7 +81,7 @@ fn a_read_whose_link_broke_once_still_follows_its_group_to_another_leader() {
 }
 
 #[test]
-fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
+fn a_late_reply_from_an_earlier_term_does_not_end_a_retried_statement() {
     let mut cluster = started_with_parts_apart();
     let value = "v".repeat(VALUE_BYTES);
     for row in 1..=ROWS {
@@ -130,7 +130,7 @@ fn a_late_answer_of_a_former_stay_ends_no_statement_that_came_back() {
 /// Other nodes lead and write while a leader is unreachable. It gets a query before it can have
 /// learned of them.
 #[test]
-fn a_leader_of_the_past_answers_with_nothing_that_others_have_changed() {
+fn a_deposed_leader_serves_no_stale_read() {
     for sleeps in [true, false] {
         let mut cluster = started();
         let first = leader(&mut cluster);
@@ -187,7 +187,7 @@ fn a_read_is_sent_again_once_after_a_broken_link_and_no_more() {
 /// A write that is running on a worker does not notice that its leader loses and regains
 /// leadership, and that others write meanwhile.
 #[test]
-fn a_write_that_a_worker_has_while_its_leader_falls_and_rises_overwrites_nothing() {
+fn a_write_on_a_worker_loses_no_update_if_leadership_is_lost_and_regained() {
     for rises in [true, false] {
         for (text, expected) in [
             (format!("UPDATE counter SET n = n + {CASE_1} WHERE id = 1"), [(1, 3), (7, 5)]),

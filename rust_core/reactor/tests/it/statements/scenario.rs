@@ -202,7 +202,7 @@ pub fn run_with(seed: u64, shards: u32) -> (u64, Counts) {
 }
 
 #[test]
-fn every_statement_ends_and_is_told_the_truth() {
+fn every_statement_ends_with_a_correct_answer() {
     let (seeds, total) =
         seeds::run_all(env!("CARGO_PKG_NAME"), "statements", SEEDS, |seed| run(seed).1);
     println!("{KINDS} {total:?}");

@@ -213,7 +213,7 @@ fn write_fixture(target: &Path, made: &[SimFs; 2]) {
 
 /// `tests/upgrade/make.py` asks for the bytes as well.
 #[test]
-fn the_maker_repeats_its_bytes() {
+fn the_fixture_is_reproducible() {
     let made = [stopped(), killed()];
     for ((node, first), second) in NODES.iter().zip(&made).zip([stopped(), killed()]) {
         assert!(files(first) == files(&second), "a {node} node");

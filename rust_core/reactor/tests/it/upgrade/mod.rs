@@ -77,7 +77,7 @@ fn load(from: &Path) -> SimFs {
 }
 
 #[test]
-fn log_manifest_and_tables_of_every_release_hold_what_they_held_then() {
+fn log_manifest_and_tables_of_every_release_match_their_dumps() {
     for release in releases() {
         for node in NODES {
             let fs: Arc<dyn Vfs> = Arc::new(load(&release.join(node)));
@@ -91,7 +91,7 @@ fn log_manifest_and_tables_of_every_release_hold_what_they_held_then() {
 }
 
 #[test]
-fn nodes_of_every_release_open_and_answer_every_type_and_write_on() {
+fn directories_of_every_release_serve_every_type_and_accept_writes() {
     for release in releases() {
         for (node, rows) in NODES.iter().zip([make::rows_of_stopped(), make::rows_of_killed()]) {
             let mut cluster = Cluster::on_disks(5, vec![(NodeId(1), load(&release.join(node)))]);
@@ -111,7 +111,7 @@ fn nodes_of_every_release_open_and_answer_every_type_and_write_on() {
 }
 
 #[test]
-fn frames_of_every_release_say_what_they_said_then() {
+fn frames_of_every_release_decode_to_their_recorded_messages() {
     for release in releases() {
         let bytes = read(&release.join("frames.bin"));
         assert_eq!(frames::decode(&bytes), frames::meant(), "{}", release.display());

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_or_has_no_answer_may_have_happened_in_any_order() {
+    fn concurrent_and_unanswered_calls_may_take_effect_in_any_order() {
         let made = told(Call::Make(1), 1, 2, DONE);
         let writing = told(Call::Write(2), 3, 9, DONE);
         assert!(is_linearizable(&[made, writing, read(4, 5, 1), read(6, 7, 2)]));
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_true_register_is_never_blamed() {
+    fn histories_of_a_correct_register_are_accepted() {
         for seed in 0..2_000 {
             let mut random = SeededRandom::new(seed);
             let events = true_history(&mut random, 60, 1_000);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn short_histories_are_judged_as_by_trying_every_order() {
+    fn the_search_agrees_with_brute_force_on_short_histories() {
         let mut judged = [0; 2];
         for seed in 0..4_000 {
             let mut random = SeededRandom::new(seed);

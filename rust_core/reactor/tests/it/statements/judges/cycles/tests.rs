@@ -164,7 +164,7 @@ fn wrong_at_some_levels() -> Vec<Planted> {
 }
 
 #[test]
-fn each_planted_anomaly_is_found_where_it_is_one() {
+fn each_planted_anomaly_is_found_at_the_levels_that_forbid_it() {
     let planted = [wrong_at_any_level(), wrong_at_some_levels(), wrong_in_time()].concat();
     for (name, kind, lowest, history) in planted {
         for level in LEVELS {
