@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
+    fn a_syntax_error_names_its_line() {
         for bad in ["op=write", "op=dance -> short(1)", "nth=x -> short(1)", "-> flip(1)"] {
             let error = FaultScript::parse(&format!("\n{bad}")).unwrap_err();
             assert_eq!(error.line, 2, "{error}");

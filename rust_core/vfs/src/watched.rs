@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_call_under_way_is_told_and_none_that_has_come_back() {
+    fn the_age_is_that_of_the_oldest_unfinished_call() {
         let clock = Arc::new(Hand(AtomicU64::new(100)));
         let fs = WatchedFs::new(Arc::new(SimFs::new(1)), Arc::clone(&clock) as _);
         let pending = fs.pending();

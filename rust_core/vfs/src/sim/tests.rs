@@ -75,7 +75,7 @@ fn a_rename_leaves_the_old_or_the_new_content_under_the_name() {
 }
 
 #[test]
-fn after_a_failed_sync_the_pages_read_well_and_are_gone_after_the_crash() {
+fn pages_of_a_failed_sync_stay_readable_until_a_crash() {
     let fs = SimFs::new(1);
     let a = file(&fs, "/a");
     fs.sync_dir(Path::new("/")).unwrap();
@@ -108,7 +108,7 @@ fn a_full_disk_takes_what_fits_and_then_refuses() {
 }
 
 #[test]
-fn a_stopped_machine_answers_nothing_and_the_lock_dies_with_it() {
+fn a_stopped_machine_fails_all_calls_and_a_crash_releases_its_lock() {
     let fs = SimFs::new(1);
     let lock = fs.lock(Path::new("/LOCK")).unwrap();
     assert_eq!(fs.lock(Path::new("/LOCK")).err().unwrap().kind(), io::ErrorKind::WouldBlock);
@@ -121,7 +121,7 @@ fn a_stopped_machine_answers_nothing_and_the_lock_dies_with_it() {
 }
 
 #[test]
-fn a_killed_process_leaves_what_it_wrote_and_only_a_power_cut_takes_it() {
+fn unsynced_writes_survive_a_kill_but_not_a_power_cut() {
     let fs = SimFs::new(1);
     let a = file(&fs, "/a");
     fs.sync_dir(Path::new("/")).unwrap();
@@ -147,7 +147,7 @@ fn equal_calls_have_equal_hashes_and_one_byte_makes_them_differ() {
 }
 
 #[test]
-fn a_fault_finds_an_open_file_by_its_class_under_whatever_name() {
+fn a_fault_matches_an_open_file_by_class_after_a_rename() {
     let fs = SimFs::new(1);
     let a = file(&fs, "/a");
     fs.rename(Path::new("/a"), Path::new("/b")).unwrap();
