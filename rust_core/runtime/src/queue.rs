@@ -169,7 +169,7 @@ impl WorkerWaker {
         self.changed.notify_one();
     }
 
-    /// There will be no more items.
+    /// Signals that no more items will come.
     pub fn close(&self) {
         self.state.lock().closed = true;
         self.changed.notify_all();

@@ -73,7 +73,7 @@ pub fn trim() {
 /// Exits the process immediately, without running exit handlers.
 #[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
 pub fn end_at_once(code: i32) -> ! {
-    // SAFETY: it takes a number and does not come back.
+    // SAFETY: the call takes a number and never returns.
     unsafe { libc::_exit(code) }
 }
 

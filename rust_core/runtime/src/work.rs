@@ -20,7 +20,7 @@ pub type Steps = Box<dyn FnMut() -> bool + Send>;
 /// Where a job runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pool {
-    /// Steps of fragments; a worker a core.
+    /// Steps of queries, on one worker per core.
     Sql,
     /// Statements by key that need the disk or much computation; a worker a core.
     Point,
@@ -41,7 +41,7 @@ pub trait Service: Send + Sync {
     fn wait(&self, timeout: Duration) -> bool;
 }
 
-/// A job as its only step.
+/// Wraps a job as work with a single step.
 pub fn one_step(job: Job) -> Steps {
     let mut job = Some(job);
     Box::new(move || {
