@@ -299,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_the_same_wherever_their_bytes_are_cut() {
+    fn requests_are_the_same_however_their_bytes_are_split() {
         let bytes =
             b"PUT /a?b=c HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}HEAD / HTTP/1.0\r\n\r\n";
         for piece in 1..=bytes.len() {
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn leave_to_send_is_given_once() {
+    fn continue_is_sent_once() {
         let mut session = HttpSession::default();
         session.feed(
             b"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n",

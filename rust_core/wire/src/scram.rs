@@ -26,7 +26,7 @@ pub const SALT_BYTES: usize = 16;
 pub const NONCE_BYTES: usize = 18;
 /// How a proof is bound to a connection (RFC 5929).
 const END_POINT: &str = "tls-server-end-point";
-/// Without a binding, and with one.
+/// The names of the mechanisms without and with channel binding.
 const MECHANISM: &str = "SCRAM-SHA-256";
 const MECHANISM_PLUS: &str = "SCRAM-SHA-256-PLUS";
 
@@ -105,7 +105,7 @@ pub struct Verifier {
     salt: Vec<u8>,
     /// A hash of the key by which a client proves itself.
     stored_key: Key,
-    /// The key by which the node proves that it has this.
+    /// The key with which the server proves that it holds the verifier.
     server_key: Key,
 }
 
@@ -352,7 +352,7 @@ fn text_of(message: &[u8]) -> Result<&str> {
     }
 }
 
-/// The value of an attribute that has to stand here.
+/// The value of a required attribute; an error if it is missing or has another name.
 fn value(attribute: Option<&str>, name: char) -> Result<&str> {
     let attribute = attribute.filter(|it| !it.is_empty()).ok_or_else(|| malformed(ENDS))?;
     let found = attribute.strip_prefix(name).ok_or_else(|| {
@@ -403,7 +403,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_example_of_the_rfc_comes_out() {
+    fn the_exchange_matches_the_example_of_the_rfc() {
         let challenge = exchange().challenge(MECHANISM, FIRST.as_bytes()).unwrap();
         assert_eq!(challenge.message(), CHALLENGE);
         assert_eq!(challenge.finish(LAST.as_bytes()), Ok(Some(PROOF.to_owned())));
@@ -426,7 +426,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn no_two_drawn_are_the_same() {
+    fn draws_and_forks_differ_and_a_seed_repeats_them() {
         let mut source = Source::new([1; 32]);
         let mut fork = source.fork();
         let drawn = [source.draw::<16>(), source.draw(), fork.draw(), fork.draw()];
@@ -435,7 +435,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_password_may_be_typed_in_several_ways() {
+    fn passwords_are_normalized() {
         let salt = [7; SALT_BYTES];
         // RFC 4013, section 3: a soft hyphen is nothing, a Roman numeral is its letters.
         assert_eq!(Verifier::of("I\u{ad}X", salt), Verifier::of("\u{2168}", salt));
@@ -443,7 +443,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_does_not_know_the_password_is_told_only_that() {
+    fn a_wrong_password_fails_without_a_stated_cause() {
         let challenge = exchange().challenge(MECHANISM, FIRST.as_bytes()).unwrap();
         let wrong = answer("pencils", FIRST, challenge.message(), b"n,,");
         assert_eq!(challenge.finish(wrong.as_bytes()), Ok(None));
@@ -484,7 +484,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn whatever_else_is_said_is_an_error() {
+    fn malformed_messages_are_errors() {
         let firsts = [
             "",
             "n",

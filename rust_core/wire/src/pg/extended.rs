@@ -88,7 +88,7 @@ impl PgSession {
                 self.statements.insert(name, Statement { prepared, catalog_version });
                 match described {
                     Some(statement) => self.row_description(&statement, &[]),
-                    // If the catalog has changed once more, it is looked at once more.
+                    // If the catalog has changed again, the replay revalidates the statement again.
                     None => self.replay.push_front(message),
                 }
             }

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_hears_why_after_its_first_message_and_of_encryption_before() {
+    fn a_refusal_declines_encryption_and_then_answers_the_startup_message() {
         let error = Error::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already")
             .with_severity(Severity::Fatal);
         let mut out = Vec::new();

@@ -23,7 +23,7 @@ use super::codec;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
 
-/// Savepoints that a transaction can have, one in the other.
+/// The limit on nested savepoints in a transaction.
 const SAVEPOINTS_MAX: usize = 1 << 16;
 
 /// The state of the transaction block.
@@ -42,7 +42,7 @@ pub(super) struct Transaction {
     pub block: Block,
     /// Whether the driver knows of it.
     is_known: bool,
-    /// The next one begins with its end, as it did itself (AND CHAIN).
+    /// Whether a new transaction with the same modes begins when this one ends (AND CHAIN).
     pub chains: bool,
     /// Whether the transaction was rolled back.
     is_undone: bool,
@@ -50,7 +50,7 @@ pub(super) struct Transaction {
     savepoints: Vec<Savepoint>,
     /// The OIDs of the deferred foreign keys to check before commit.
     pub owed: Set<u32>,
-    /// The settings as it found them; `None` until it changes one.
+    /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
     /// The settings last reported to the client, if they may have changed since.
     told: Option<Vec<(&'static str, String)>>,
@@ -67,7 +67,7 @@ pub(super) struct Standby {
 #[derive(Debug)]
 struct Savepoint {
     name: String,
-    /// The settings as they were then; `None` if none has changed before the next savepoint, or at all.
+    /// The settings at this savepoint; `None` if none changed before the next savepoint.
     settings: Option<Box<Settings>>,
     /// See `Notifications::mark`.
     notified: usize,
@@ -79,7 +79,8 @@ impl Transaction {
         self.savepoints.len()
     }
 
-    /// Forgets savepoints from one on; returns the settings as they were there, if they have changed.
+    /// Drops the savepoints from `from` on; returns the settings at the first, if any has changed
+    /// since.
     fn leave_savepoints(&mut self, from: usize) -> Option<Box<Settings>> {
         self.savepoints.drain(from..).find_map(|savepoint| savepoint.settings)
     }
@@ -345,7 +346,7 @@ impl PgSession {
     }
 
     /// # Errors
-    /// `25P01` outside a block, `3B001` for a savepoint that there is not.
+    /// `25P01` outside a block, `3B001` for an unknown savepoint.
     fn run_transaction(&mut self, verb: &TransactionVerb) -> Result<Carried> {
         use TransactionVerb as Verb;
         match verb {

@@ -51,7 +51,7 @@ fn selecting() -> PgSession {
 }
 
 #[test]
-fn a_client_that_sends_no_more_is_answered_before_its_session_ends() {
+fn a_client_that_half_closes_is_answered_before_its_session_ends() {
     let mut session = selecting();
     session.feed(b"");
     assert_eq!(session.step(0), Progress::Waiting, "for its rows");
@@ -78,7 +78,7 @@ fn a_text_can_be_cancelled_before_any_of_its_statements_runs() {
 }
 
 #[test]
-fn a_message_whose_rest_never_comes_ends_its_session() {
+fn a_truncated_message_ends_its_session() {
     let mut session = PgSession::new(Identity { pid: 1, secret: 2 });
     session.feed(b"\0\0\0\x20\0\x03");
     assert_eq!(session.step(0), Progress::Idle);
@@ -87,7 +87,7 @@ fn a_message_whose_rest_never_comes_ends_its_session() {
 }
 
 #[test]
-fn time_stands_still_until_the_next_transaction_may_begin() {
+fn statement_and_transaction_times_are_fixed_when_they_begin() {
     let mut session = started();
     let mut times = |message: &[u8], now: i64| {
         session.feed(message);
@@ -102,7 +102,7 @@ fn time_stands_still_until_the_next_transaction_may_begin() {
 }
 
 #[test]
-fn a_named_statement_leaves_the_unnamed_one() {
+fn a_named_statement_does_not_replace_the_unnamed_one() {
     let mut session = started();
     for parse in [&b"P\0\0\0\x10\0SELECT 1\0\0\0"[..], b"P\0\0\0\x11n\0SELECT 1\0\0\0"] {
         session.feed(parse);
@@ -132,7 +132,7 @@ fn rows_without_columns_are_described() {
 }
 
 #[test]
-fn what_cannot_be_planned_is_prepared_and_described_but_not_bound() {
+fn an_unplannable_statement_is_prepared_and_described_but_not_bound() {
     let mut session = started();
     session.out.clear();
     session.feed(b"P\0\0\0\x14\0SELECT 1 / 0\0\0\0");
@@ -151,7 +151,7 @@ fn what_cannot_be_planned_is_prepared_and_described_but_not_bound() {
 }
 
 #[test]
-fn output_leaves_in_order_whatever_the_pieces() {
+fn output_keeps_its_order_however_it_is_taken() {
     let mut session = selecting();
     session.resume(Outcome::Done { rows: 0, notices: Vec::new() });
     session.step(0);

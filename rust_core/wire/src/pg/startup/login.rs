@@ -230,7 +230,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn who_knows_the_password_is_let_in_however_its_bytes_come() {
+    fn the_right_password_is_accepted_however_the_input_is_split() {
         let mut all = [1, 2, 3, 5, 7, 11, 100, 1_000].map(|piece| {
             let mut asked = Asked::new(piece, None);
             let heard = asked.try_password("pencil");
@@ -244,7 +244,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn who_does_not_is_told_only_that_and_the_driver_too() {
+    fn a_wrong_password_is_reported_to_the_client_and_the_driver() {
         let why = fatal(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, "it may not log in");
         for refusal in [None, Some(why)] {
             let mut asked = Asked::new(1_000, refusal);
@@ -261,7 +261,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_client_may_choose_first_and_speak_then() {
+    fn a_client_may_choose_a_mechanism_without_an_initial_response() {
         let mut asked = Asked::new(1_000, None);
         asked.say(&response(b"SCRAM-SHA-256\0\xff\xff\xff\xff"));
         assert_eq!(asked.heard(), "R\0\0\0\u{8}\0\0\0\u{b}");
@@ -270,7 +270,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn whatever_else_it_says_ends_its_session() {
+    fn any_other_message_during_authentication_ends_the_session() {
         let wrong = [
             b"Q\0\0\0\x0dSELECT 1\0".to_vec(),
             first("PLAIN", "ada"),

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_whom_its_connection_lets_it_be() {
+    fn the_admission_decides_which_roles_a_client_may_use() {
         assert!(heard(Admission::Anyone, "alice").starts_with('R'));
         assert!(heard(Admission::Role("alice".to_owned()), "alice").starts_with('R'));
         let other = heard(Admission::Role("alice".to_owned()), "bob");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancellation_proves_itself_whoever_sends_it() {
+    fn a_cancel_request_needs_no_admission() {
         let mut session = PgSession::new(Identity { pid: 1, secret: 2 });
         session.admit(nobody());
         session.feed(CANCEL);

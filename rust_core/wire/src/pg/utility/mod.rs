@@ -198,7 +198,8 @@ impl PgSession {
         }
     }
 
-    /// DISCARD ALL gives the role back as well, which RESET ALL leaves.
+    /// Resets all settings. `with_role` resets the role too, as DISCARD ALL does and RESET ALL does
+    /// not.
     fn reset_settings(&mut self, with_role: bool) -> Result<()> {
         self.change_settings(|settings| {
             if with_role {

@@ -22,7 +22,7 @@ const PORTION_BYTES: usize = 64 << 10;
 /// The notifications of a committed transaction.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Notified {
-    /// The database; channels of different ones are apart.
+    /// The database; each has its own channels.
     pub database: Arc<str>,
     /// The sender's pid.
     pub pid: u32,
