@@ -256,7 +256,7 @@ pub enum SortBy {
     Score,
     Id,
     Field,
-    /// That of a field's points from `origin`.
+    /// The distance of a field's points from `origin`.
     Distance,
 }
 

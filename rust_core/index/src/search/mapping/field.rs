@@ -41,7 +41,7 @@ pub struct Field {
     pub ty: FieldType,
     min: Option<i64>,
     max: Option<i64>,
-    /// That of a text, or the normalizer of a keyword.
+    /// The analyzer of a text field, or the normalizer of a keyword.
     #[serde(skip)]
     pub analyzer: Option<Arc<Analyzer>>,
     pub search_analyzer: Option<Value>,
@@ -63,7 +63,7 @@ pub struct Field {
     pub(super) ignore_malformed: bool,
     #[serde(skip)]
     pub level: usize,
-    /// All that decides what it stores.
+    /// The options that determine the field's stored values.
     #[serde(skip)]
     pub definition: String,
 }

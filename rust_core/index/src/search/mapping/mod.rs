@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_that_breaks_its_mapping_is_named() {
+    fn a_document_that_breaks_its_mapping_is_reported() {
         for (source, error) in [
             (r#"{"a": {"n": 128}}"#, "field [a.n] of type [byte]"),
             (r#"{"a": 1}"#, "object mapping for [a]"),

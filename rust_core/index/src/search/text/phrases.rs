@@ -1,4 +1,5 @@
-//! Matches and scores what tantivy does otherwise than Lucene: phrases with slop, and words with several terms.
+//! Matches and scores the queries for which tantivy differs from Lucene: phrases with slop, and
+//! words with several terms.
 
 use phantom_base::Result;
 use tantivy::fieldnorm::FieldNormReader;
