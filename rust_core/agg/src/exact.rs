@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_floats_forget_is_kept() {
+    fn small_terms_survive_cancellation() {
         assert_eq!(sum(&[1e300, 1.0, -1e300]), 1.0);
         assert_eq!(sum(&[1e16, 1.0, 1.0, -1e16]), 2.0);
         assert_eq!(sum(&[0.1; 10]), 1.0);

@@ -231,7 +231,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_a_state_panic(
+    fn malformed_states_never_panic(
         aggregate in every_aggregate(),
         mut bytes in prop::collection::vec(any::<u8>(), 0..40),
         formatted in any::<bool>(),
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn an_extreme_text_takes_the_bytes_of_one(
+    fn min_and_max_of_texts_account_only_for_the_kept_value(
         lengths in prop::collection::vec(0..2_000_usize, 1..60),
         greatest in any::<bool>(),
     ) {
@@ -266,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn rows_that_do_not_count_are_not_accumulated(
+    fn unselected_rows_are_not_accumulated(
         values in prop::collection::vec(any::<i32>(), 1..50),
     ) {
         let datums: Vec<Datum> = values.iter().copied().map(Datum::Int4).collect();
