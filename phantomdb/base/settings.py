@@ -16,8 +16,8 @@ MEMORY_BYTES_MIN = 16 << 20
 #: The default of `--log-retention`, and its minimum: two segments of the log.
 LOG_BYTES_DEFAULT = 1 << 30
 LOG_BYTES_MIN = 8 << 20
-#: By default the engine gets this fraction (one in N) of the machine's memory. It takes twice as
-#: much for moments.
+#: By default the engine gets this fraction (one in N) of the machine's memory. Its use can briefly
+#: reach twice that.
 _MEMORY_PART = 8
 #: Enough for more than one statement to make progress.
 SQL_MEMORY_BYTES_MIN = 16 << 20

@@ -113,7 +113,7 @@ def demo(
                 "the demo needs psycopg and its pool",
                 hint="In a clone of PhantomDB, run: pip install '.[demo]'",
             )
-        # Only now, so that `phantomdb --help` works where psycopg is missing.
+        # Imported late, so that `phantomdb --help` works without psycopg.
         from phantomdb.tools.demo.run import Demo, Plan  # noqa: PLC0415
 
         plan = Plan(int(nodes), load, trouble != "none", keep, directory, rows, add_node)

@@ -42,8 +42,8 @@ _UNITS = {
 #: The maximum length of a path.
 _TEXT_MAX = 4_096
 _PORT_DIGITS = 5
-#: One day.
 _TRACKED_STATEMENTS_MAX = 5_000
+#: One day.
 _SLOW_STATEMENT_MS_MAX = 86_400_000
 
 

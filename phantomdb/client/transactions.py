@@ -228,7 +228,7 @@ class Call(Generic[T]):
         except psycopg.Error as error:
             code = error.sqlstate or ""
             if code == _ALREADY_COMMITTED and self._key is not None:
-                # The server does not tell that commit's token.
+                # The server does not report that commit's token.
                 earlier = self._in_doubt[0] if self._in_doubt else None
                 return Receipt(earlier, TOKEN_LATEST, self._attempts, not self._in_doubt)
             if committing and (connection.broken or code in _UNCERTAIN):

@@ -44,7 +44,7 @@ def _nodes_of(replicas: tuple[int, ...]) -> tuple[int, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """The replicas of a group. A learner receives committed entries, and counts for nothing."""
+    """The replicas of a group. A learner receives committed entries, but does not vote."""
 
     #: The index of the log entry that holds the list; 0 for the founders.
     index: int

@@ -84,7 +84,7 @@ def copy(
 
 
 def _plan(positions: Sequence[Position | None], ids: Sequence[str]) -> Recopy:
-    """Return what the former positions tell a new copy."""
+    """Return the plan of a new copy, from the link's former positions."""
     first, second = (
         it if it and [it.cluster, it.other_cluster] == list(clusters) else None
         for it, clusters in zip(positions, (ids, ids[::-1]), strict=True)

@@ -154,7 +154,7 @@ class Site:
             raise NeedsCopy(message, hint=RECOPY) from error
 
     def _altered(self, window: Window) -> str | None:
-        """Return a table that, or whose columns, are not those that were inspected."""
+        """Return a table that was replaced, or whose columns changed, since the inspection."""
         for found, known in zip(window.tables, self.tables.values(), strict=False):
             columns = sorted((it.name, it.type_oid, it.typmod) for it in found.columns)
             if columns != [(it.name, it.type_oid, it.typmod) for it in known.columns]:

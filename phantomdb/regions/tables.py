@@ -118,7 +118,7 @@ class Table:
         return next(it.type for it in self.columns if it.name == name)
 
     def sort_key(self, key: Encoded) -> list[Decimal | str]:
-        """Return what orders keys: numbers by value, and other types by their texts."""
+        """Return a sort key that orders numbers by value, and other types by their texts."""
         texts = self.decode_key(key).items()
         is_number = _NUMBER.fullmatch
         return [
@@ -203,7 +203,7 @@ def _column(*row: Any) -> Column:
 
 
 def _key_obstacles(key: Sequence[Sequence[str]]) -> Iterator[Obstacle]:
-    """Yield what rules a primary key out, each with a hint."""
+    """Yield the reasons why a primary key cannot be linked, each with a hint."""
     if not key:
         yield "it has no primary key, so its rows cannot be matched", "Add a primary key."
     for column, type_name, _, _, _, is_generated, *_ in key:

@@ -178,7 +178,7 @@ def _by_kind(
         if row.current and row.result and _can_update(table, row.current, row.result):
             updated[row.key] = row.result
         else:
-            # Nothing cascades from a row that is replaced: `constraints` admits no key to it.
+            # A replaced row cannot cascade: `constraints` refuses foreign keys to its table.
             deleted += [row.key] if row.current else []
             inserted += [row.result] if row.result else []
     return updated, deleted, inserted

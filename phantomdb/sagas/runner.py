@@ -39,7 +39,7 @@ JITTER = 0.2
 INTERRUPTED_S = 0.1
 #: The pause of a suspect whose worker is running another one, in seconds.
 SUSPECT_S = 0.5
-#: Conflicts are no failures of a step, but an endless series of them should be visible.
+#: A conflict does not count as a failure of the step, but an endless series should be visible.
 RETRIES_PER_WARNING = 20
 
 _log = logging.getLogger("phantomdb.sagas")

@@ -409,7 +409,7 @@ class Cluster:
             deadline = Deadline(self._clock, STOP_S)
             codes = [node.wait_stopped(deadline.left_s) for node in self.nodes]
         except BaseException:
-            # Interrupted once more: the grace is over, and still no process is left behind.
+            # After a second interrupt, skip the grace period but still end every process.
             for node in self.nodes:
                 node.wait_stopped(0)
             raise

@@ -66,7 +66,7 @@ def progress(output: TerminalOutput, doing: str) -> Iterator[Callable[[int, int]
 
 
 def size(size_bytes: int) -> str:
-    """Return a size as people read it."""
+    """Format a size in bytes for display."""
     if size_bytes < 1 << 20:
         return f"{size_bytes / (1 << 10):,.1f} KiB"
     return f"{size_bytes / (1 << 20):,.1f} MiB"

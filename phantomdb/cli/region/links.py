@@ -92,7 +92,7 @@ def _sites(api: Remote, options: dict[str, Any]) -> list["Site"]:
     """Return the cluster of --address, and that of --other if it is given."""
     if find_spec("psycopg") is None:
         raise Refused("links need psycopg", hint="Run: pip install 'phantomdb[client]'")
-    # Only now, so that `phantomdb region survive` works where psycopg is missing.
+    # Imported late, so that `phantomdb region survive` works without psycopg.
     from phantomdb.regions.site import Site  # noqa: PLC0415
 
     sites = [Site(api.admin, options["database"], options["sql_address"])]

@@ -53,7 +53,7 @@ _OVERLAP_S = 1.0
 
 @dataclass(slots=True, eq=False)
 class _Peer:
-    """What is known of the link to a peer."""
+    """The state of the link to a peer."""
 
     #: The address from the peer's last `Hello`.
     advertised: Address | None = None
@@ -266,7 +266,7 @@ class Links:
             while peer.up is not None:
                 await peer.changed.wait()
                 retry_s = _RETRY_FIRST_S + later_s
-            # One that the peer has dialled may be about to come up.
+            # A link that the peer has dialled may be about to come up.
             await trio.sleep(retry_s * (0.5 + self._random.random()))
             retry_s = min(max(retry_s * 2, _RETRY_FIRST_S), _RETRY_MAX_S)
             if number not in self.connected:

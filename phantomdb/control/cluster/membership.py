@@ -229,7 +229,8 @@ class Membership:
         while own := (nodes := await self.read()).live.get(self._node.id):
             state = NodeState.UP if own.state == NodeState.JOINING else own.state
             wanted = replace(own, state=state, labels=own.labels if labels is None else labels)
-            # Nothing else is worth the first write, after which older releases refuse the data.
+            # Write the list for the first time only if necessary: older releases then refuse the
+            # data.
             if nodes.version or wanted != own:
                 wanted = replace(wanted, address=self.own.peer, features=FEATURES)
             if wanted == own:

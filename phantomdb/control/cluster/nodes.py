@@ -89,7 +89,7 @@ class NodeList:
         return next((it.name for it in self.entries if it.id == node), f"node {node}")
 
     def is_removed(self, node: int) -> bool:
-        """Whether a node was a member once and is none now."""
+        """Whether a node is a former member."""
         return 0 < node < self.next_id and node not in self.live
 
     def with_entry(self, entry: NodeEntry) -> Self:

@@ -1,4 +1,4 @@
-"""What a node uses of its machine, and samples of the totals over a cluster."""
+"""A node's resource usage, and samples of the totals over a cluster."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

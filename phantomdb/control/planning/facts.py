@@ -1,4 +1,4 @@
-"""What the core tells the planner about a statement's tables and functions."""
+"""The facts about a statement's tables and functions that the core gives the planner."""
 
 from dataclasses import dataclass
 

@@ -1,6 +1,6 @@
 """The route of a query: the group whose leader runs it if it needs no distributed plan.
 
-What a session sends to be planned is CBOR [format, catalog version, command, relations]:
+A session's request is CBOR [format, catalog version, command, relations]:
 `relations` are [table oid, descriptor version, colocation set, storage id]. A plan goes back as
 CBOR [format, catalog version, [[shards, output], ..]]. It is good for that version: the session
 keeps it, and asks again once the catalog has changed. If the session also wants the query cut into
@@ -19,7 +19,7 @@ FORMAT = 2
 
 
 class Command(IntEnum):
-    """What a query does."""
+    """The kind of a query."""
 
     SELECT = 0
     INSERT = 1
@@ -39,7 +39,7 @@ class Relation:
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A bound query, as far as a planner looks at it."""
+    """The parts of a bound query that routing needs."""
 
     #: The catalog that it was bound to.
     catalog_version: int
@@ -50,7 +50,7 @@ class Query:
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Query":
-        """Read what a session sends."""
+        """Decode a session's request."""
         format_, catalog_version, command, relations, *facts = cbor2.loads(encoded)
         assert format_ == FORMAT, f"a query of format {format_}"
         used = tuple(Relation(*relation) for relation in relations)
@@ -58,12 +58,12 @@ class Query:
 
 
 class Output(IntEnum):
-    """What becomes of a fragment's rows."""
+    """The destination of a fragment's rows."""
 
     GATHER = 0
 
 
-#: The session's own node, for what reads no table.
+#: The session's own node, which runs queries that read no table.
 GATEWAY = 0
 
 
@@ -84,11 +84,11 @@ class DistributedPlan:
     fragments: tuple[Fragment, ...]
 
     def encode(self, distributed: bytes | None = None) -> bytes:
-        """Write it for the session, with the planner's output if there is one."""
+        """Encode the plan for the session, with the planner's output if there is one."""
         fragments = [[fragment.shards, int(fragment.output)] for fragment in self.fragments]
         rest = [] if distributed is None else [distributed]
         return cbor2.dumps([FORMAT, self.catalog_version, fragments, *rest])
 
 
 class PlanError(NotSupported):
-    """A query that no strategy takes."""
+    """No strategy can plan the query."""

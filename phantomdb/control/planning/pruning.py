@@ -39,7 +39,7 @@ _RANGE_SHARE = 10
 
 @dataclass(slots=True)
 class Scans:
-    """What is known of a statement's scans, by relation."""
+    """The pins and size estimates of a statement's scans, by relation."""
 
     pins: dict[int, Values] = field(default_factory=dict)
     #: About how many rows are read. 0 stands for the few that a key or an index finds.

@@ -1,7 +1,8 @@
-"""Route: all that a query touches is in one group, so the whole query is one fragment there.
+"""Routes a query whose tables are all in one group to that group, as a single fragment.
 
 That holds for local and reference tables. A distributed table names the group of its descriptor.
-The system's relations are in no group: whoever runs a query makes their rows of the catalog.
+The system's relations are in no group: the node that runs a query derives their rows from the
+catalog.
 """
 
 from collections.abc import Mapping

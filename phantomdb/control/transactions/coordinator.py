@@ -18,7 +18,7 @@ from phantomdb.base.groups import ROWS_GROUP
 
 
 class Origin(StrEnum):
-    """What has opened a commit."""
+    """The reason why a commit was opened."""
 
     #: A client of this node; its Prepare requests are on their way.
     CLIENT = "client"
@@ -40,14 +40,14 @@ class Reply(StrEnum):
 
 
 class Action(StrEnum):
-    """What the core is asked to do."""
+    """A command that the core carries out for a commit."""
 
     STATUS = "status"
     COMMIT = "commit"
     ABORT = "abort"
     #: Drop the outcome at all participants.
     FORGET = "forget"
-    #: Tell the client what the replies prove.
+    #: Answer the client with the outcome that the replies prove.
     ANSWER = "answer"
     CLOSE = "close"
 
@@ -58,7 +58,7 @@ Command = tuple[Action, tuple[int, ...]]
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """What is known of one commit."""
+    """The coordinator's state of one commit."""
 
     origin: Origin
     participants: frozenset[int]
@@ -129,7 +129,8 @@ def _with_replies(state: State, replies: Mapping[int, Reply]) -> State:
         waiting=state.waiting.difference(replies),
         voted=voted,
         finished=state.finished | committed | never,
-        # A commit outweighs a veto: "never" is also the answer of who has forgotten the outcome.
+        # A commit outweighs a veto: a participant that has forgotten the outcome also answers
+        # "never".
         is_committed=state.is_committed or bool(committed) or voted == state.participants,
         has_veto=state.has_veto or bool(never),
     )

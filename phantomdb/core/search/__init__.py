@@ -13,7 +13,7 @@ from phantomdb.core.node import Node
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What a document has that its mapping does not allow, or does not name."""
+    """The parts of a document that its mapping rejects or does not name."""
 
     error: str | None
     #: The paths without a field, each with its first value that is not null.

@@ -37,7 +37,7 @@ _PATH = "SET search_path = pg_catalog"
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """A fact that could not be read. It is false."""
+    """A fact that could not be read. Its truth value is false."""
 
     why: str
 

@@ -1,6 +1,6 @@
-"""Where each event goes: to whom it concerns, and to the log.
+"""Dispatches each of the reactor's events to its service, and logs it.
 
-Until the node's core is open, there are only those of listeners.
+Until the node's core is open, only the listeners have events.
 """
 
 import logging
@@ -74,7 +74,7 @@ class ListenerEvents:
         self._stopping = stopping
 
     def take(self, event: Event) -> None:
-        """Take one; nothing here waits."""
+        """Handle one event without waiting."""
         match event:
             case FirstMessage():
                 self._greetings.heard(event)
@@ -96,7 +96,7 @@ class ListenerEvents:
 
 
 class Events:
-    """Takes what the reactor tells of a node that is open."""
+    """Handles the reactor's events once the node is open."""
 
     def __init__(
         self,
@@ -133,7 +133,7 @@ class Events:
         self._clock_log = ClockLog()
 
     def take(self, event: Event) -> None:
-        """Take one; nothing here waits."""
+        """Handle one event without waiting."""
         match event:
             case SessionRequest():
                 self._decisions.wanted(event)

@@ -1,4 +1,4 @@
-"""What a node has once its core is open: each service, made with those that it needs."""
+"""Builds the services of a node whose core is open, each with its dependencies."""
 
 from functools import partial
 from importlib.metadata import version
@@ -175,7 +175,7 @@ class Parts:
             self.serving.on_link_changed(event.peer)
 
     def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
-        """Return what hands each event to one of them."""
+        """Return the dispatcher that passes each event to its service."""
         control = Control(
             self._reports,
             self._disks,
@@ -213,7 +213,7 @@ class Parts:
         )
 
     async def start(self, nursery: trio.Nursery) -> None:
-        """Start them all; returns once statements can be answered, with the cluster's settings."""
+        """Start all services. Returns once statements can run with the cluster's settings."""
         nursery.start_soon(self.serving.run)
         nursery.start_soon(self._elections.run)
         nursery.start_soon(self._snapshots.run)

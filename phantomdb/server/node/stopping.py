@@ -143,7 +143,7 @@ async def _leave_all(node: Node, targets: Targets) -> bool:
 
 
 async def _hand_over(node: Node, targets: Targets) -> None:
-    """Return once this node leadership transfer is complete."""
+    """Return once this node's leadership transfers are complete."""
     while await _leave_all(node, targets):
         await trio.sleep(LOOK_AGAIN_S)
     logger.info("leadership transfer is complete")

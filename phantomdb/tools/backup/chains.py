@@ -132,7 +132,7 @@ class Contents:
         return [Chain.of(full, self.changes) for full in self.full]
 
     def choices(self, target: Target | None) -> list[tuple[Chain, Moment]]:
-        """Return the chains to `target`, shortest first, each with its moment. There is one.
+        """Return the chains to `target`, shortest first, each with its moment. Never empty.
 
         The default target is the latest time. An earlier time is never chosen in its place.
         """

@@ -102,7 +102,7 @@ FLIGHTS = Table(
     ("time_hour", "carrier", "flight"),
     distribution_column="flight",
 )
-#: Local time is no key: on 2013-11-03 the hour from 1 to 2 came twice at each airport.
+#: Local time is not unique: on 2013-11-03 the hour from 1 to 2 came twice at each airport.
 WEATHER = Table(
     "weather",
     "weather.csv",

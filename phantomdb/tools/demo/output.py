@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-#: What a cell of a table may hold; the output gives it its form.
+#: The value of a table's cell, which the output formats.
 Cell = object
 
 

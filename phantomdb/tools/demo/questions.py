@@ -44,7 +44,7 @@ SELECT {month} AS utc_month, count(*) AS flights,
  GROUP BY utc_month
  ORDER BY utc_month"""
 
-# Nor date_trunc.
+# SQLite has no date_trunc either.
 _WORST_DAYS = """
 SELECT {day} AS utc_day, count(*) AS flights,
        sum(CASE WHEN dep_time IS NULL THEN 1 ELSE 0 END) AS cancelled,

@@ -1,4 +1,4 @@
-"""The demo from beginning to end: start, load, show the shards, ask, trouble, grow, verdict."""
+"""Runs the demo: starts and loads a cluster, queries it, injects faults and adds a node."""
 
 import shutil
 import tempfile
@@ -190,7 +190,7 @@ class Demo:
 
     @contextmanager
     def _directory(self) -> Iterator[Path]:
-        """Give a directory for the nodes: the one that was named, or one that goes at the end."""
+        """Yield a directory for the nodes: the given one, or else a temporary one."""
         named = self._plan.directory
         if named is not None:
             named.mkdir(parents=True, exist_ok=True)

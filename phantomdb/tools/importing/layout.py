@@ -35,7 +35,7 @@ def plain_name(text: str) -> str:
 
 
 def _key(name: str) -> str:
-    """Return what is equal in `Order ID`, `orderId` and `order_id`."""
+    """Return a key under which `Order ID`, `orderId` and `order_id` are equal."""
     return plain_name(name).replace("_", "").casefold() or name.strip()
 
 
@@ -202,7 +202,7 @@ def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Opti
         return _header_by_shape(sample)
     best = max(sample, key=lambda row: known_names(row, table))
     known = known_names(best, table)
-    # One name among numbers or dates is rather a value of a row.
+    # A single column name among numbers or dates is more likely a value than a header.
     if known > 1 or (2 * known >= best.filled and not any(map(is_value, best.cells))):
         return best
     first = _first_of_data(sample)

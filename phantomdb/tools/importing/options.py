@@ -1,4 +1,4 @@
-"""What the user says about a file, and the error for a file that cannot be imported."""
+"""The options of an import, and the error for a file that cannot be imported."""
 
 from dataclasses import dataclass
 
@@ -11,7 +11,7 @@ class BadFile(PhantomError, sqlstate="22P04"):
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """The options of `phantomdb import`. `None` leaves a question to the file."""
+    """The options of `phantomdb import`. `None` means that the value is detected."""
 
     encoding: str | None = None
     delimiter: str | None = None
@@ -24,6 +24,6 @@ class Options:
     decimal: str | None = None
     #: Texts that mean NULL in every column.
     nulls: tuple[str, ...] = ()
-    #: How many rows at the end are no data.
+    #: The number of trailing rows to skip.
     skip_last: int | None = None
     fills_short_rows: bool = False

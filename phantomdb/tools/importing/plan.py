@@ -14,7 +14,7 @@ from phantomdb.tools.importing.values import DATE, KINDS, MISSING, MOMENT, NUMBE
 
 _TEXTS = frozenset(("text", "varchar", "bpchar"))
 _INTEGERS = frozenset(("int2", "int4", "int8"))
-#: Codes such as 007 and +4930 are no numbers: a number would not keep them as they are.
+#: Codes such as 007 and +4930 stay text, since a number would lose their first characters.
 _CODE = re.compile(r"0\d.*|\+\d{7,}")
 _BIGINT_DIGITS = 18
 

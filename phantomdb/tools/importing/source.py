@@ -103,7 +103,7 @@ class Source:
             ) from None
 
     def sample(self) -> list[Row]:
-        """Return the first rows, however their quotes stand."""
+        """Return the first rows, tolerating misplaced quotes."""
         rows = islice(self.rows(is_strict=False), SAMPLE_ROWS)
         return [row for row in rows if row.line > 1 or not self._is_separator_line(row)]
 

@@ -1,4 +1,4 @@
-"""Measures for how long other nodes have been away, as far as this node was there to see it."""
+"""Measures how long other nodes have been unreachable while this node was running."""
 
 from collections.abc import Collection
 

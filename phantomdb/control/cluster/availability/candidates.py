@@ -28,7 +28,7 @@ class Candidate:
     node: int
     #: It serves, is not stopping or tagged `nofailover`, and its disk answers and has space.
     is_eligible: bool
-    #: Lag only delays a move to it. If lag took groups away, every burst of writes would.
+    #: Lag only delays a move to this member. Otherwise every burst of writes would move leaders.
     has_caught_up: bool
     #: Whether it is in the preferred region.
     is_preferred: bool = False

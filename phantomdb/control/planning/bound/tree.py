@@ -53,7 +53,7 @@ class Expr:
     tag: int
     type: int
     typmod: int = -1
-    #: The fields that are no expressions, such as a function's OID or a column's numbers.
+    #: The fields other than expressions, such as a function's OID or a column's numbers.
     head: Fields = ()
     operands: tuple["Expr", ...] = ()
     query: "Query | None" = None
@@ -110,7 +110,7 @@ class Scan:
 
 @dataclass(frozen=True, slots=True)
 class Derived:
-    """Rows in FROM that are no table's."""
+    """An item of FROM other than a table, such as a subquery or VALUES."""
 
     relation: int
     types: tuple[int, ...]
@@ -143,7 +143,7 @@ class Phase(IntEnum):
     FINAL = 2
 
 
-#: The index of what is sorted by, DESC, and NULLS FIRST.
+#: The index of the sorted expression, DESC, and NULLS FIRST.
 SortKey: TypeAlias = tuple[int, bool, bool]
 
 
@@ -157,7 +157,7 @@ class Call:
     filter: Expr | None = None
     is_distinct: bool = False
     sort: tuple[SortKey, ...] = ()
-    #: What it sorts by that is no argument.
+    #: The sort expressions that are not also arguments.
     keys: tuple[Expr, ...] = ()
     phase: int = Phase.WHOLE
 

@@ -1,8 +1,8 @@
-"""Answers the events of sessions: what the core cannot decide by itself.
+"""Answers the requests of sessions that the core cannot decide by itself.
 
-A plan is answered at once, a schema change as soon as there are numbers for new tables. Nothing of
-either has happened then: the core writes what was decided with the session's transaction. An error
-of the decision is the answer of the statement.
+A plan is answered at once, a schema change as soon as there are OIDs for its new objects. An answer
+changes nothing by itself: the core writes it in the session's transaction. If a decision fails, the
+statement fails with that error.
 """
 
 import logging
@@ -34,14 +34,14 @@ logger = logging.getLogger("phantomdb.session.decisions")
 
 
 class Undecided(PhantomError, sqlstate="XX000"):
-    """A decision met a mistake of ours; the log of the node has it."""
+    """A decision failed because of a bug. The node's log has the traceback."""
 
 
 def _distribute(facts: bytes) -> bytes:
     try:
         return messages.distribute(facts)
     except Exception:
-        # A mistake in the planner costs speed, not the statement.
+        # A bug in the planner only makes the statement slower.
         logger.exception("a query could not be planned")
         return messages.spanning("the planner failed; see the node's log")
 
@@ -66,7 +66,7 @@ class Decisions:
         self._numbers = ObjectNumbers(node)
 
     def wanted(self, event: SessionRequest) -> None:
-        """Decide, or begin to."""
+        """Answer a request at once, or start a task that will."""
         match event.wanted:
             case PlanWanted(number, query):
                 self._plan(event.session, number, query)
@@ -87,7 +87,7 @@ class Decisions:
             error.position = 0
             self._node.fail_session(session, event, error)
         except Exception:
-            # A mistake in the compiler costs its statement, and no other.
+            # A bug in the compiler fails only this statement.
             logger.exception("a block could not be compiled")
             self._node.fail_session(session, event, Undecided("the block failed to compile"))
 
@@ -118,7 +118,7 @@ class Decisions:
             self._node.fail_session(session, event, error)
             return
         except Exception:
-            # A mistake in here costs its statement, and no other.
+            # A bug here fails only this statement.
             logger.exception("a schema change could not be decided")
             self._node.fail_session(session, event, Undecided("the schema change failed"))
             return

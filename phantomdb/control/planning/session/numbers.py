@@ -1,4 +1,4 @@
-"""Numbers of tables and other objects: no two ever get the same.
+"""Allocates unique OIDs for tables and other objects.
 
 The counter is a row of the system group. A node takes a range of it at a time, and forgets what is
 left when it stops.
@@ -21,14 +21,14 @@ from phantomdb.control.catalog.keys import (
 from phantomdb.core import Node
 from phantomdb.core.rows import RowSpan, RowWrite
 
-#: So many are taken at once.
+#: The number of OIDs that a node reserves at once.
 RANGE = 64
-#: How often the counter is read again since another node was faster.
+#: Attempts at a reservation that conflicts with those of other nodes.
 TRIES = 20
 
 
 class ObjectNumbers:
-    """What a node has taken of the counter."""
+    """The range of OIDs that this node has reserved."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -36,10 +36,10 @@ class ObjectNumbers:
         self._counter = trio.Lock()
 
     async def take(self, count: int) -> Sequence[int]:
-        """Return so many numbers, one after the other, that nobody else gets.
+        """Return consecutive OIDs that are unique in the cluster.
 
-        Raises `Conflict` after `TRIES` meetings with other nodes, `NoLeader`. Cancelled, it may
-        lose some numbers.
+        Raises `Conflict` after `TRIES` conflicts with other nodes, or `NoLeader`. Cancellation may
+        leave some OIDs unused.
         """
         async with self._counter:
             if len(self._left) < count:

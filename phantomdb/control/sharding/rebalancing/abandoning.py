@@ -32,7 +32,7 @@ class CannotAbandon(Refused):
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """What abandoning costs."""
+    """The tables and nodes that are lost by abandoning shards."""
 
     cluster: ClusterState
     #: The tables of each group that is founded again. Groups that no table uses have none.

@@ -28,7 +28,7 @@ from phantomdb.server.redis.store.transaction import Access
 TABLE = Table[Client]("transaction", NO_KEY)
 #: The commands that run at once inside MULTI.
 NOT_QUEUED = frozenset({"multi", "exec", "discard", "watch", "quit", "reset"})
-#: How the names of the commands without keys start that only report, and so may be stopped.
+#: The name prefixes of keyless commands that only report, and so may be interrupted.
 _REPORTS = (
     "client|info",
     "client|list",

@@ -71,7 +71,7 @@ class Misses:
         seen, own = self._seen, self._own
         own.pop((connection, key), None)
         own[connection, key] = now
-        # Two for each new one keeps up, without a long pause after a burst.
+        # Expire up to two old misses for each new one, which keeps up without a long pause.
         for _ in range(2):
             if seen and max(next(iter(seen.values())).values()) + FILL_S < now:
                 seen.popitem(last=False)

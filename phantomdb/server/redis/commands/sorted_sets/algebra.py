@@ -71,7 +71,7 @@ def _parse(db: Keyspace, args: Args, command: str) -> _Operation:
 
 
 def _number(score: float) -> float:
-    """Redis makes 0 of infinity times 0, and of the sum of opposite infinities."""
+    """Map NaN to 0, as Redis does for infinity times 0 and for opposite infinities' sum."""
     return 0.0 if math.isnan(score) else score
 
 
