@@ -35,7 +35,7 @@ hypothesis.settings.register_profile(
     derandomize=True,
     suppress_health_check=[hypothesis.HealthCheck.too_slow],
 )
-# Others in each run, to look longer: `--hypothesis-profile roaming`.
+# New examples in each run, for a wider search: `--hypothesis-profile roaming`.
 hypothesis.settings.register_profile(
     "roaming", hypothesis.settings.get_profile("steady"), derandomize=False
 )

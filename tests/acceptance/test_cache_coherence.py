@@ -1,7 +1,7 @@
 """Acceptance: the Redis protocol through redis-py, and keys that belong to tables, on three nodes.
 
-The names of classes and functions are fixed, for people select them. Times are recorded as
-properties of their tests, and never asserted.
+The names of classes and functions are fixed, because users select tests by name. Times are recorded
+as properties of their tests, and never asserted.
 """
 
 import json

@@ -1,8 +1,8 @@
 """Acceptance: connections, rows, transactions and errors through psycopg, on three nodes.
 
-The names of classes and functions are fixed, for people select them. The tables are distributed.
-A login that is closed for being slow is absent, because it takes a minute.
-Times are recorded as properties of their tests, and never asserted.
+The names of classes and functions are fixed, because users select tests by name. The tables are
+distributed. A login that is closed for being slow is absent, because it takes a minute. Times are
+recorded as properties of their tests, and never asserted.
 """
 
 import gc
@@ -465,7 +465,7 @@ def indexed_vectors(db: Connection):
 
 
 def pid_of(db: Connection) -> int:
-    """Ask a session for its number."""
+    """Return a session's pid."""
     [(pid,)] = db.execute("SELECT pg_backend_pid()")
     return pid
 
@@ -473,7 +473,7 @@ def pid_of(db: Connection) -> int:
 def at_once(
     gateways: list[Database], workers: int, work: Callable[[Connection, int], object]
 ) -> list[object]:
-    """Run workers, each with its thread and its session, on all nodes; returns what they do."""
+    """Run workers on all nodes, each with its own thread and session; return their results."""
     with ExitStack() as stack, ThreadPoolExecutor(workers) as threads:
         sessions = [stack.enter_context(gateways[at % 3].connect()) for at in range(workers)]
         return [*threads.map(work, sessions, range(workers))]

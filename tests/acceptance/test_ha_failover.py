@@ -62,7 +62,7 @@ def haproxy(cluster: Cluster) -> Iterator[Fronts]:
 
 @pytest.fixture
 def nodes(cluster: Cluster) -> list[NodeProcess]:
-    """All of them, well again if a test has killed some; the primary is the first."""
+    """Give all nodes, the primary first, after restarting any that a test has killed."""
     revive(cluster)
     return settled(cluster.nodes)
 

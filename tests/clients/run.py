@@ -1,11 +1,11 @@
-"""Run clients of other languages beside PostgreSQL 15, on each node of a cluster: they print alike.
+"""Compares the output of other languages' drivers on PostgreSQL 15 and on each node of a cluster.
 
     ci/conformance
 
 Each program takes a port and prints what it is told while a table is dropped and made anew with
 another type under its prepared statements. pgjdbc must not be told of an error at all. Then each
-does the same on nodes with certificates that trust nobody without one: it gets a folder with its
-own, looks who the node is, and prints what it has printed before.
+does the same on nodes with certificates that require client certificates: it gets a folder with its
+own, verifies the node's identity, and must print the same.
 
 A second program of each driver does what applications do, in a fresh database with the tables of
 `application.sql`: transactions, batches, portals, types, COPY, errors, questions about the catalog.
@@ -30,7 +30,7 @@ from kit.servers import postgres  # noqa: E402  # As above.
 
 #: Copies the driver's archive to where Java finds it.
 FETCH_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
-#: How each program is built, and run before its port.
+#: The command that builds each program, and the one that runs it, without the port.
 PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
     "node": (["npm", "ci", "--silent", "--no-audit", "--no-fund"], ["node", "becomes.js"]),
     "go": (["go", "build", "-o", "bin/", "./..."], ["bin/clients"]),
@@ -40,7 +40,7 @@ PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
     ),
     "psql": (["true"], ["./becomes.sh"]),
 }
-#: How each application is run before its port; it is built with the program beside it.
+#: The command that runs each application, without the port. It is built with its driver's program.
 APPLICATIONS = {
     "node": ["node", "application.js"],
     "go": ["bin/application"],
@@ -63,7 +63,7 @@ def said(command: list[str], folder: Path, port: int, certificates: Path | None)
 def differing(
     top: Path, wanted: dict[str, list[str]], port: int, certificates: Path | None = None
 ) -> int:
-    """Run all programs on a node; how many lines are not what they were."""
+    """Run all programs on a node, and count the lines that differ."""
     differ = 0
     for name, (_, run) in PROGRAMS.items():
         found = said(run, top / name, port, certificates)
@@ -91,7 +91,7 @@ def said_by_application(top: Path, name: str, port: int) -> list[str]:
 
 
 def differing_applications(top: Path, oracle: int, ports: list[int]) -> int:
-    """Run all applications on each node; how many runs do not print what they do on PostgreSQL."""
+    """Run all applications on each node, and count the runs that differ from PostgreSQL's."""
     differ = 0
     for name in APPLICATIONS:
         wanted = said_by_application(top, name, oracle)

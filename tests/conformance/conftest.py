@@ -1,7 +1,7 @@
 """Each test has an empty database on PostgreSQL 15, on one node, and on a follower of three.
 
-One that says what it wants takes `database`, and PostgreSQL shows that it wants the right thing.
-One that wants whatever PostgreSQL answers takes `both`.
+A test with explicit expectations takes `database`, and its run on PostgreSQL validates them. A test
+that compares answers with PostgreSQL's takes `both`.
 """
 
 from collections.abc import Iterator

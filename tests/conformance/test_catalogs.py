@@ -1,6 +1,6 @@
 """What clients find out about tables: psql's commands, SQLAlchemy, the drivers' types.
 
-Each asks PostgreSQL 15 the same and wants the same back.
+Each test compares its results with PostgreSQL 15's.
 """
 
 from collections.abc import Iterator
@@ -72,7 +72,7 @@ sa.Table(
     sa.CheckConstraint("kind IN ('a', 'b') OR price < id", name="known"),
 )
 
-#: Of psql; roles and databases are named, for other tests have some too.
+#: psql's commands. Roles and databases are named explicitly, because other tests create some too.
 COMMANDS = [
     r"\d",
     r"\dt",
@@ -155,7 +155,7 @@ def test_a_driver_finds_a_type_by_its_name(both: tuple[Database, Database]) -> N
         assert found == wanted
 
 
-#: What an inspector tells of a table.
+#: The properties of a table that an inspector reports.
 INSPECTED = [
     "get_columns",
     "get_pk_constraint",
@@ -192,7 +192,7 @@ def test_sqlalchemy_makes_tables_like_those_that_it_finds(
 
 
 def test_asyncpg_finds_out_about_types(both: tuple[Database, Database]) -> None:
-    """It looks up what it has no codec for, with the compiler of expressions turned off before."""
+    """It looks up the types that it has no codec for, after turning JIT compilation off."""
     sql = "SELECT '{1,NULL}'::int4[], '{{a},{c}}'::text[], '{1.50}'::numeric[], '1'::oidvector"
     wanted, found = (tuple(one.by_asyncpg(lambda db: db.fetchrow(sql))) for one in both)
     assert found == wanted

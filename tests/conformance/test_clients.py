@@ -1,6 +1,6 @@
 """psycopg 3 and asyncpg, as they are: every type both ways, prepared statements, errors in full.
 
-Each test does the same with PostgreSQL 15 and wants the same back.
+Each test compares its results with PostgreSQL 15's.
 """
 
 import threading
@@ -39,7 +39,7 @@ VALUES: dict[str, list[object]] = {
 }
 CASES = [(name, value) for name, values in VALUES.items() for value in [*values, None]]
 
-#: What Python has no value for, as text.
+#: Values that Python cannot represent, as text.
 EXTREMES = [
     "'infinity'::date",
     "'-infinity'::date",
@@ -64,7 +64,7 @@ def pair(both: tuple[Database, Database]) -> Iterator[tuple[Connection, Connecti
 
 
 def same(pair: tuple[Connection, Connection], ask: Callable[[Connection], object]) -> object:
-    """Ask both the same and want the same; returns it."""
+    """Run a query on both servers, assert equal results, and return them."""
     wanted, found = (ask(connection) for connection in pair)
     assert repr(found) == repr(wanted)
     return found
@@ -73,7 +73,7 @@ def same(pair: tuple[Connection, Connection], ask: Callable[[Connection], object
 def same_by_asyncpg(
     both: tuple[Database, Database], ask: Callable[[asyncpg.Connection], Awaitable[object]]
 ) -> object:
-    """Ask both the same by asyncpg and want the same; returns it."""
+    """Like `same`, through asyncpg."""
     wanted, found = (database.by_asyncpg(ask) for database in both)
     assert repr(found) == repr(wanted)
     return found
@@ -171,7 +171,7 @@ def test_asyncpg_learns_types_of_parameters_and_columns(both: tuple[Database, Da
     same_by_asyncpg(both, ask)
 
 
-#: What a table's column becomes while drivers keep statements about it.
+#: The new types of a column whose table drivers have prepared statements for.
 BECOMES = ["int8", "text", "numeric", "int4"]
 
 
@@ -243,7 +243,7 @@ def test_asyncpg_copies_records_of_every_type(both: tuple[Database, Database]) -
     same_by_asyncpg(both, ask)
 
 
-def test_asyncpgs_pool_hands_a_session_on_as_new(database: Database) -> None:
+def test_asyncpgs_pool_resets_a_session_for_reuse(database: Database) -> None:
     async def use(other: asyncpg.Connection) -> None:
         async with asyncpg.create_pool(database.url, min_size=1, max_size=1) as pool:
             async with pool.acquire() as db:
@@ -262,7 +262,7 @@ def test_asyncpgs_pool_hands_a_session_on_as_new(database: Database) -> None:
     database.by_asyncpg(use)
 
 
-#: What goes wrong, by the code that it has.
+#: Failing statements, by SQLSTATE.
 ERRORS = {
     "42P01": ["SELECT * FROM absent", "INSERT INTO absent VALUES (1)", "DROP TABLE absent"],
     "42703": [
@@ -334,7 +334,7 @@ def test_an_error_has_postgresqls_fields(
     same(pair, ask)
 
 
-#: What a driver may decide by: the routine in PostgreSQL's sources.
+#: The routine names in PostgreSQL's errors, which drivers may act on.
 ROUTINES = {
     "_bt_check_unique": "INSERT INTO places VALUES (1)",
     "FetchPreparedStatement": "DEALLOCATE nobody",
@@ -392,7 +392,7 @@ def endless(pair: tuple[Connection, Connection]) -> None:
 @pytest.mark.usefixtures("endless")
 def test_a_statement_ends_by_its_timeout(pair: tuple[Connection, Connection]) -> None:
     def ask(connection: Connection) -> object:
-        # Enough for RESET itself, which is under it too.
+        # Long enough for RESET, to which the timeout also applies.
         connection.execute("SET statement_timeout = 1000")
         try:
             with pytest.raises(psycopg.errors.QueryCanceled) as caught:

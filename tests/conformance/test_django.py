@@ -1,4 +1,4 @@
-"""Django, as it is: its own migrations forth and back, its ORM between them."""
+"""Unmodified Django: its own migrations forwards and backwards, and its ORM in between."""
 
 import subprocess
 import sys

@@ -75,7 +75,7 @@ def typed(database: Database) -> Database:
 
 
 @pytest.mark.parametrize("binary", [False, True])
-def test_psycopg_knows_one_that_it_is_told_of(typed: Database, *, binary: bool) -> None:
+def test_psycopg_adapts_a_registered_enum(typed: Database, *, binary: bool) -> None:
     with typed.connect() as db:
         info = EnumInfo.fetch(db, "driver_mood")
         assert info is not None
@@ -92,7 +92,7 @@ def test_psycopg_knows_one_that_it_is_told_of(typed: Database, *, binary: bool) 
             cursor.execute("SELECT %s::driver_mood", ["nix"])
 
 
-def test_asyncpg_finds_out_by_itself(typed: Database) -> None:
+def test_asyncpg_discovers_an_enum_by_itself(typed: Database) -> None:
     async def use(db: asyncpg.Connection) -> None:
         insert = "INSERT INTO driver_moods VALUES ($1, $2)"
         await db.execute(insert, "ok", ["happy", None, "sad"])

@@ -1,6 +1,6 @@
 """SQLAlchemy and Alembic, as they are: with PostgreSQL 15, with one node, with a follower of three.
 
-All want the same back.
+All three must give the same results.
 """
 
 from collections.abc import Iterator
@@ -40,7 +40,7 @@ def filled(engine: sa.Engine) -> sa.Engine:
     return engine
 
 
-def test_objects_come_back_with_what_they_refer_to(filled: sa.Engine) -> None:
+def test_objects_are_loaded_with_their_relations(filled: sa.Engine) -> None:
     with Session(filled) as session:
         by_name = sa.select(User).order_by(User.name)
         posts = selectinload(User.posts)
@@ -63,7 +63,7 @@ def test_objects_come_back_with_what_they_refer_to(filled: sa.Engine) -> None:
         assert session.scalars(sa.select(User.name).where(has_key)).all() == ["ann"]
 
 
-def test_a_savepoint_takes_back_what_is_behind_it(filled: sa.Engine) -> None:
+def test_a_rollback_to_a_savepoint_undoes_later_changes(filled: sa.Engine) -> None:
     with Session(filled) as session, session.begin():
         again = sa.insert(User).values(name="ann")
         with pytest.raises(sa.exc.IntegrityError), session.begin_nested():
@@ -74,7 +74,7 @@ def test_a_savepoint_takes_back_what_is_behind_it(filled: sa.Engine) -> None:
         assert names == ["ann", "bob", "carl"]
 
 
-def test_changes_go_where_relations_say(filled: sa.Engine) -> None:
+def test_changes_cascade_along_relations(filled: sa.Engine) -> None:
     with Session(filled) as session, session.begin():
         locked = sa.select(User).where(User.name == "ann").with_for_update()
         ann = session.scalars(locked).one()
@@ -95,7 +95,7 @@ def test_changes_go_where_relations_say(filled: sa.Engine) -> None:
         assert session.scalar(sa.select(sa.func.count()).select_from(Post)) == 0
 
 
-def test_alembic_finds_nothing_to_do_and_then_what_there_is(engine: sa.Engine) -> None:
+def test_alembic_detects_only_real_differences(engine: sa.Engine) -> None:
     later = sa.MetaData()
     for table in Base.metadata.sorted_tables:
         table.to_metadata(later)

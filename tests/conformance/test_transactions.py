@@ -19,7 +19,9 @@ def ledger(database: Database) -> Iterator[Connection]:
         yield db
 
 
-def test_psycopg_commits_what_ends_well_and_no_more(database: Database, ledger: Connection) -> None:
+def test_psycopg_commits_only_successful_transactions(
+    database: Database, ledger: Connection
+) -> None:
     with database.begun() as db:
         db.execute(INSERT, (1, 10))
         assert db.info.transaction_status == psycopg.pq.TransactionStatus.INTRANS

@@ -1,4 +1,4 @@
-"""Advisory locks while leaders come and go: who counts on one is alone, or is told of its loss."""
+"""Advisory locks across leader changes: a holder has the lock alone, or learns of its loss."""
 
 import itertools
 import threading
@@ -68,7 +68,7 @@ class Visitors:
         self.ends = threading.Event()
 
     def visit(self, name: int) -> None:
-        """Come and go until told to end; nobody else may write between the two."""
+        """Enter and leave the critical section until stopped; nobody else may write in it."""
         node = self.cluster.nodes[name % len(self.cluster.nodes)]
         while not self.ends.is_set():
             try:
@@ -89,7 +89,7 @@ class Visitors:
                 self.ends.wait(0.02)
 
     def wait_for(self, more: int) -> None:
-        """Wait until so many have come and gone."""
+        """Wait for this many visits."""
         with self.changed:
             wanted = self.visits + more
             assert self.changed.wait_for(lambda: self.visits >= wanted, timeout=60)

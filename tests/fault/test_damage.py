@@ -89,7 +89,7 @@ def flip(path: Path, offset: int, bit: int) -> None:
 
 
 def names(text: str, path: Path) -> bool:
-    """Whether a text says which file is damaged, and where."""
+    """Whether a message names the damaged file and the offset."""
     return re.search(rf"{re.escape(path.name)} is damaged at byte \d+", text) is not None
 
 
@@ -114,7 +114,7 @@ class Patient:
             with session(node) as db:
                 return ask(db, damaged)
         except (NodeFailed, psycopg.OperationalError):
-            # It ended by itself, before it was ready or under the question.
+            # The node exited by itself, during startup or during the query.
             assert node.wait_stopped() == EXIT_DAMAGED, node.log_tail()
             assert names(node.log_tail(), damaged), node.log_tail()
             return "refused"
@@ -123,7 +123,7 @@ class Patient:
 
 
 def ask(db: Connection, damaged: Path) -> str:
-    """Ask for all rows: right, or named damage. Returns which."""
+    """Read all rows, which must be correct or fail as damaged. Returns which happened."""
     outcome = "right"
     for question, right in right_answers().items():
         try:
@@ -148,7 +148,7 @@ def patient(tmp_path: Path) -> Iterator[Patient]:
         with session(node) as db:
             fill(db)
         wait_flushed(node)
-        # Each life begins a segment, and so seals the one before.
+        # Each start begins a segment, and so seals the previous one.
         for _ in range(2):
             assert node.stop() == 0
             node.start()
@@ -192,7 +192,7 @@ def test_a_flipped_bit_is_named_and_never_read(
 
 @pytest.mark.slow
 @pytest.mark.timeout(180)
-def test_a_damaged_table_of_one_node_is_nobody_elses_damage(tmp_path: Path) -> None:
+def test_a_damaged_table_of_one_node_does_not_affect_the_others(tmp_path: Path) -> None:
     with running_cluster(tmp_path, memory_bytes=MEMORY_BYTES) as cluster:
         with session(cluster.nodes[0]) as db:
             fill(db)

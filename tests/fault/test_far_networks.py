@@ -1,4 +1,4 @@
-"""Nodes that are far apart: nobody is elected for nothing, writes take a round trip, reads none.
+"""Distant nodes: no needless elections, one round trip for a write, and none for a read.
 
 Round trips are long beside what a machine does in the same time, so that they can be counted in
 what clients measure: a statement that takes one round trip takes less than two.

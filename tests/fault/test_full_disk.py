@@ -34,9 +34,9 @@ NAMES = ["n1", "n2", "n3"]
 MIB = 1 << 20
 #: Under the reserve, and enough for everything but new entries.
 SHORT = 200 * MIB
-#: Under a quarter of the reserve: nothing new is kept.
+#: Under a quarter of the reserve, where no new entry is stored.
 ALMOST_NOTHING = 20 * MIB
-#: A node whose disk is full lets others lead; where nobody does, it answers so.
+#: The error of a full node when no other node can take over its leadership.
 TOLERATED = TRANSIENT | {"53100"}
 RUNBOOK = "A disk is full"
 DISK_FULL = quoted_in(RUNBOOK, "53100")
@@ -50,14 +50,14 @@ def disks_and_cluster(directory: Path) -> Iterator[tuple[dict[str, SmallDisk], C
 
 
 def is_called(node: NodeProcess, state: str, asked: NodeProcess) -> bool:
-    """Whether a node that is asked says so of a node."""
+    """Whether one node reports another as being in this state."""
     members = view.ask(asked.admin, LOOK_S).members
     called = next(member.state for member in members if member.name == node.name)
     return called == state or (called, state) == ("streaming", "running")
 
 
 def wait_for_state(cluster: Cluster, node: NodeProcess, state: str) -> None:
-    """Wait until all nodes that run say so, the node itself first."""
+    """Wait until all running nodes report this state for a node, starting with the node itself."""
     for asked in [node, *(other for other in cluster.nodes if other is not node)]:
         wait_until(
             asked,
@@ -219,7 +219,7 @@ def test_a_node_lives_on_a_disk_full_to_the_last_block_in_what_its_log_has_reser
             wait_for_state(cluster, full, "degraded")
             ledger.wait_for(200, through=cluster.nodes)
             full.kill()
-            # What it has written since is its own to give back: the disk is filled again.
+            # The node may have freed space since, so fill the disk again.
             disk.fill(leave=0)
             full.start()
             full.wait_ready()

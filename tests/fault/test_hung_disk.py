@@ -1,8 +1,7 @@
 """Disks that hang: every sync of a node waits until the test lets it go on.
 
-Such a node says that it is not ready, and why. What it was asked to write ends by its time as
-unknown, and what it was asked to read comes from a leader whose disk answers. It ends when it is
-told to, whatever its disk does.
+Such a node says that it is not ready, and why. Its writes time out with an unknown outcome, and its
+reads are served by a leader with a working disk. It still stops on request.
 """
 
 import http.client
@@ -123,7 +122,7 @@ def test_statements_through_a_follower_whose_disk_hangs_are_served_by_the_leader
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_a_write_that_a_hung_disk_has_ends_by_its_timeout_as_unknown(tmp_path: Path) -> None:
+def test_a_write_that_times_out_on_a_hung_disk_has_an_unknown_outcome(tmp_path: Path) -> None:
     trouble = Trouble(tmp_path)
     with running_cluster(tmp_path, nodes=1, command=trouble.command) as cluster:
         fill(cluster)

@@ -1,4 +1,4 @@
-"""Money that is sent under idempotency keys while nodes are killed: once, whoever was told what."""
+"""Transfers under idempotency keys happen exactly once while nodes are killed."""
 
 import itertools
 import threading
@@ -80,7 +80,7 @@ def test_a_transfer_under_a_key_happens_once_whoever_is_killed(tmp_path: Path) -
             db.execute("CREATE TABLE accounts (id int PRIMARY KEY, balance int)")
             rows = "SELECT id, $1::int FROM generate_series(0, $2::int - 1) id"
             db.execute(f"INSERT INTO accounts {rows}", (BALANCE, ACCOUNTS))
-            # Who does it twice leaves two rows.
+            # A transfer that happens twice leaves two rows.
             db.execute("CREATE TABLE sent (key text, attempt int, PRIMARY KEY (key, attempt))")
         transfers = Transfers(cluster)
         with ThreadPoolExecutor(CLIENTS) as threads:
@@ -133,7 +133,7 @@ def test_a_commit_whose_gateway_is_killed_is_certain_when_it_is_sent_again(tmp_p
             db.execute("BEGIN")
             db.execute(f"SET LOCAL phantom.idempotency_key = 'turn {turn}'")
             db.execute("INSERT INTO sent VALUES ($1)", (100 * turn,))
-            # It is under way, and nobody will hear how it ends.
+            # The commit is in flight, and its reply will be lost.
             db.pgconn.send_query(b"COMMIT")
             db.pgconn.flush()
             gateway.kill()

@@ -58,7 +58,8 @@ def test_kill_9_and_pauses_of_single_nodes_lose_nothing_acknowledged(tmp_path: P
                 ledger.wait_for(draw.randint(50, 200))
                 if at % 2:
                     victim.pause()
-                    # The others go on, also with what the victim had of their statements.
+                    # The other nodes continue, including the statements that were running on the
+                    # victim.
                     ledger.wait_for(draw.randint(20, 100), through=others)
                     others[0].watch(PAUSE_S)
                     victim.resume()
@@ -74,7 +75,7 @@ def test_kill_9_and_pauses_of_single_nodes_lose_nothing_acknowledged(tmp_path: P
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_a_paused_leader_never_answers_with_the_past(tmp_path: Path) -> None:
+def test_a_paused_leader_serves_no_stale_read(tmp_path: Path) -> None:
     ledger = Ledger()
     with running_cluster(tmp_path) as cluster:
         prepare(cluster)

@@ -23,14 +23,14 @@ ROUNDS = int(os.environ.get("PHANTOM_KILLS", "4"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 #: Rows that a transaction loads: several times what one entry holds.
 ROWS = 100_000
-#: Nodes are killed within so many times what the first load has taken: some commit before.
+#: Kills fall within this multiple of the first load's duration, so some loads commit first.
 KILLED_WITHIN = 1.3
 
 ASK = "SELECT (SELECT max(mark) FROM marks), count(*), min(mark), max(mark) FROM loaded"
 
 
 class Load(threading.Thread):
-    """Puts other rows in the place of all, through one node."""
+    """Replaces all rows, through one node."""
 
     def __init__(self, node: NodeProcess, mark: int) -> None:
         super().__init__()
@@ -68,7 +68,7 @@ def check(nodes: Sequence[NodeProcess], load: Load, before: int, mark: int) -> i
     with session(nodes[0]) as db:
         by_index = "SELECT count(*) FROM loaded WHERE mark = $1"
         assert settled(lambda: db.execute(by_index, (there[0],)).fetchone()) == (ROWS,)
-        # Nothing of a load that was lost is in anybody's way.
+        # A lost load must not block later writes.
         write = "UPDATE loaded SET mark = mark WHERE id % 100 = 0"
         assert settled(lambda: db.execute(write).rowcount) == ROWS // 100
     return int(there[0])
@@ -85,7 +85,7 @@ def victims(cluster: Cluster, draw: random.Random, gateway: NodeProcess) -> list
 
 @pytest.mark.slow
 @pytest.mark.timeout(600 + 90 * ROUNDS)
-def test_a_large_transaction_happens_or_does_not_whoever_is_killed(tmp_path: Path) -> None:
+def test_a_large_transaction_is_atomic_whichever_node_is_killed(tmp_path: Path) -> None:
     draw = random.Random(SEED)
     with running_cluster(tmp_path) as cluster:
         with session(cluster.nodes[0]) as db:

@@ -197,7 +197,7 @@ def run_join(node: NodeProcess) -> None:
 
 
 def at_once(*works: Callable[[], None]) -> None:
-    """Do all of it at the same time; raises what one of them raises."""
+    """Run the functions concurrently, and re-raise any exception."""
     wrong: list[BaseException] = []
 
     def run(work: Callable[[], None]) -> None:

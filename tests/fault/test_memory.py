@@ -46,7 +46,7 @@ STATEMENT_S = 120
 
 
 def value(key: int, version: int = 0) -> str:
-    """Return the text of a row, which nobody can compress to less than a half."""
+    """Return a row's text, which compresses to no less than half its size."""
     return random.Random(key * 1_000 + version).randbytes(ROW_BYTES // 2).hex()
 
 
@@ -197,11 +197,11 @@ def test_rows_of_three_times_the_memory_leave_a_small_process_and_a_short_log(
 
 
 def leave_a_result_unread(node: NodeProcess) -> None:
-    """Ask for everything, read the first of it alone, and go once others have read it all."""
+    """Query all rows, read only the start of the result, and leave once others have read it all."""
     with Frontend.connect(node.pg.port) as frontend:
         frontend.send(query("SELECT k, v FROM rows"))
         assert frontend.receive()[0] == "T"
-        # Whatever the node sends without being read, it has sent when this is over.
+        # By the end of this check, the node has sent all that the unread connection accepts.
         check_rows(node)
 
 

@@ -50,19 +50,19 @@ class Place:
         self._inside = inside
         ip("-n", self.name, "link", "set", "lo", "up")
         ip("-n", self.name, "link", "set", inside, "up")
-        #: What this machine knows of names; `ip netns exec` puts it in place of /etc/hosts.
+        #: This machine's hosts file; `ip netns exec` mounts it over /etc/hosts.
         self.names = Path("/etc/netns") / self.name / "hosts"
         self.names.parent.mkdir(parents=True)
         self.names.write_text("")
         self.move(number)
 
     def move(self, number: int) -> None:
-        """Have another address, and no more the former one."""
+        """Replace its address with a new one."""
         ip("-n", self.name, "addr", "flush", "dev", self._inside)
         self.host, bits = (
             (f"10.77.0.{number}", 24) if self._version == 4 else (f"fd77::{number}", 64)
         )
-        # Nobody else has the address: there is no need to wait until that is found out.
+        # The address is unique, so skip duplicate address detection.
         more = () if self._version == 4 else ("nodad",)
         ip("-n", self.name, "addr", "add", f"{self.host}/{bits}", "dev", self._inside, *more)
 
@@ -118,13 +118,13 @@ class PlacedNode(NodeProcess):
         )
 
     def wait_serving(self, times: int) -> None:
-        """Wait until it serves for the so-many-th time."""
+        """Wait until the node has become ready the given number of times."""
         said = "serving at most"
         wait_until(self, said, lambda: self.log.read_text().count(said) == times)
 
 
 def psql(place: Place, host: str, sql: str, **words: str) -> tuple[int, str]:
-    """Ask something from a place; psql's exit code, and what it said."""
+    """Run a query from a place, and return psql's exit code and output."""
     given = {"host": host, "port": str(PG), "dbname": "postgres", "connect_timeout": "20"} | words
     connection = " ".join(f"{name}={value}" for name, value in given.items())
     ended = subprocess.run(
@@ -151,7 +151,7 @@ def name_all(places: Sequence[Place]) -> None:
 
 
 def restart(nodes: Sequence[PlacedNode], times: int) -> None:
-    """Start nodes, and wait until they serve for the so-many-th time."""
+    """Start nodes, and wait until they have become ready the given number of times."""
     for node in nodes:
         node.start()
     for node in nodes:

@@ -31,9 +31,9 @@ ANSWERED_S = 60.0
 
 #: What a column may become.
 TYPES = ("int", "bigint", "text", "numeric(12, 2)")
-#: What a transaction may end with where leaders change; nothing of it has happened.
+#: The errors of a leader change after which the transaction has had no effect.
 LOST = frozenset({"25006", "40001", "57P01", "57P03"})
-#: Where nobody knows: the connection was cut, the leader lost, or time was up.
+#: The errors with an unknown outcome: a broken connection, a lost leader or a timeout.
 OPEN = frozenset({None, "08006", "40003", "57014"})
 #: Between two attempts, in seconds.
 ATTEMPT_S = 0.05
@@ -168,7 +168,7 @@ class Session:
         return db.execute(f"SELECT * FROM {self._table.name} ORDER BY id".encode()).fetchall()
 
     def _answered(self, node: NodeProcess, ask: Callable[[Connection], T]) -> T:
-        """Ask a node that may not be there until it answers."""
+        """Retry a query until the node, which may be down, answers."""
         end = time.monotonic() + ANSWERED_S
         while True:
             try:

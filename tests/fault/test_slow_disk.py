@@ -64,7 +64,7 @@ def terms(node: NodeProcess) -> list[int]:
 
 @contextmanager
 def clients(nodes: Sequence[NodeProcess]) -> Iterator[list[int]]:
-    """Insert rows through all nodes at once; gives how many each has been told of."""
+    """Insert rows through all nodes at once; gives each node's count of acknowledged rows."""
     ended, written = threading.Event(), [0] * len(nodes)
 
     def insert(at: int) -> None:

@@ -1,4 +1,4 @@
-"""Many large queries at once: a node's process stays within its bounds, and each is told its end.
+"""Many large queries at once: each gets a result or an error, and memory stays bounded.
 
 Clients sort, group and join rows of 800 bytes, all at the same moment, through one node and through
 all; others ask for everything and read nothing. Together they want many times what `--sql-memory`
@@ -72,7 +72,7 @@ def load(db: Connection) -> None:
 
 @dataclass
 class Told:
-    """What clients were told; shared by their threads."""
+    """The clients' results; shared by their threads."""
 
     answered: int = 0
     refused: int = 0
@@ -84,7 +84,7 @@ class Told:
 
     @contextmanager
     def watched(self) -> Iterator[None]:
-        """Keep what goes wrong in a thread for the one that waits."""
+        """Record a thread's exception for the main thread."""
         try:
             yield
         except BaseException as error:  # noqa: BLE001 - told by the thread that waits
@@ -93,7 +93,7 @@ class Told:
 
 
 def ask(node: NodeProcess, text: str, begin: threading.Barrier, told: Told) -> None:
-    """Ask one large question when all others do; count what becomes of it."""
+    """Run one large query together with the other clients, and count its outcome."""
     with told.watched(), session(node, statement_timeout_s=STATEMENT_S) as db:
         begin.wait()
         try:
@@ -128,7 +128,7 @@ def read_one(db: Connection, key: int) -> tuple[object, ...] | None:
 
 @contextmanager
 def silent_clients(nodes: Sequence[NodeProcess]) -> Iterator[None]:
-    """Have clients that ask for everything and read the first of it alone."""
+    """Open clients that query all rows, and read only the start of the result."""
     with ExitStack() as stack:
         for node in [node for node in nodes for _ in range(SILENT)]:
             frontend = stack.enter_context(Frontend.connect(node.pg.port))

@@ -18,7 +18,7 @@ from phantomdb.tools.processes import NodeProcess
 
 pytestmark = pytest.mark.timed
 
-#: What a start takes beside what is waited for: Python, the log, an election.
+#: The time of a start apart from its waits: Python, log replay and an election.
 SLACK_S = 10.0
 #: The clock's reserve is five times the duration of a sync, within these bounds, in seconds. Syncs
 #: vary on a real machine; the clock's unit tests check the exact values.
@@ -37,7 +37,7 @@ def started(nodes: Sequence[NodeProcess]) -> float:
 
 
 def clock_waits_s(node: NodeProcess) -> float:
-    """Return how long the newest start has said that its clock waits at most."""
+    """Return the longest clock wait that the latest start has logged."""
     said = re.findall(r"the clock waits up to ([0-9.]+) s", node.log.read_text())
     return float(said[-1])
 
@@ -50,7 +50,7 @@ def elections(nodes: Sequence[NodeProcess]) -> dict[str, int]:
 
 
 def reads_by_lease(node: NodeProcess) -> None:
-    """Read until a lease opens it; rounds are what there is before."""
+    """Read until a read is served by lease. Earlier ones use read-index rounds."""
     opened = metric(node, "phantomdb_barriers_by_lease_total")
     with session(node) as db:
 
@@ -77,7 +77,7 @@ def test_a_cluster_of_one_waits_for_nothing_after_a_stop(tmp_path: Path) -> None
             assert started([node]) < 1 + SLACK_S
             assert clock_waits_s(node) == 0
             reads_by_lease(node)
-            # Of each of two groups, at once: nobody has to be waited for.
+            # One immediate election in each of the two groups.
             assert elections([node]) == {"silence": 2}
 
 

@@ -1,4 +1,4 @@
-"""Stopping is no crash: what others have under way is answered, and a new leader is there at once.
+"""A graceful stop answers running statements, and hands leadership over at once.
 
 Clients of the other nodes may meet no error at all while the leader of everything is told to stop.
 """
@@ -16,7 +16,7 @@ from kit.gauges import metric
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
-#: Rows of 1 KiB, each with each: far more than sockets hold, so that it runs until it is read.
+#: Rows of 1 KiB. Their cross join far exceeds socket buffers, so it runs until it is read.
 ROWS = 100
 PAIRS = "SELECT a.v, b.v FROM wide a, wide b"
 LOOK_S = 10.0

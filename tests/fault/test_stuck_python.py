@@ -1,7 +1,7 @@
-"""Nodes whose Python does not come: statements by key, votes and leaderships do without it.
+"""While a node's Python thread is stuck, statements by key, votes and leaderships continue.
 
-What needs a decision waits, and is told so after a while; nothing else notices. Each is tried with
-the interpreter's lock free and held: no thread of a node asks for it.
+A statement that needs a decision waits, and then fails. Each case runs with the GIL free and with
+it held, since no thread of the core may need it.
 """
 
 from pathlib import Path
@@ -65,7 +65,7 @@ def test_elections_are_held(tmp_path: Path, holds_lock: bool) -> None:  # noqa: 
         with stuck.these(others):
             leader.kill()
             with session(others[0]) as db:
-                # The read waits for a leader, and there is nobody but them to be one.
+                # The read waits for a leader, and only the stuck nodes can be elected.
                 sql = "SELECT v FROM stuck WHERE k = 1"
                 assert settled(lambda: db.execute(sql).fetchone()) == (0,)
         assert leader_of(cluster, ROWS_GROUP, without=[leader]) in others
@@ -93,7 +93,7 @@ def test_a_statement_is_cancelled_through_another_node(tmp_path: Path, holds_loc
 
 
 @pytest.mark.timeout(120)
-def test_others_lead_and_who_waits_for_a_decision_is_told(
+def test_leadership_moves_and_statements_that_need_a_decision_fail(
     tmp_path: Path,
     holds_lock: bool,  # noqa: FBT001 - pytest gives it by name
 ) -> None:
@@ -106,7 +106,8 @@ def test_others_lead_and_who_waits_for_a_decision_is_told(
                 db.execute(PLANNED, (0,))
             assert raised.value.sqlstate == quoted_in(RUNBOOK, "57P03")
             leader_of(cluster, ROWS_GROUP, without=[leader])
-            # The session lives, what needs no decision is answered, and what does is told at once.
+            # The session survives. Statements that need a decision fail at once, and others
+            # succeed.
             assert settled(lambda: db.execute("SELECT v FROM stuck WHERE k = 1").fetchone()) == (0,)
             with pytest.raises(psycopg.errors.CannotConnectNow, match="control plane"):
                 db.execute(PLANNED, (0,))

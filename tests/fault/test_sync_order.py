@@ -25,7 +25,7 @@ INSERTS = 30
 MAJORITY = 2
 #: How long strace may take to write the last line after its node has ended.
 TRACE_ENDS_S = 45.0
-#: What it is asked for: syncs, seen by a process that is no parent of the node.
+#: Traces only syncs, from a process that is not the node's parent.
 STRACE = "strace -D -f --seccomp-bpf -ttt -T -e trace=fdatasync,fsync -e signal=none"
 #: A line of `strace -f -ttt -T`: thread, stamp, and a sync whole or in two parts.
 WHOLE = re.compile(r"(\d+) +(\d+\.\d+) f(?:data)?sync\(\d+\) += 0 <(\d+\.\d+)>")
@@ -89,7 +89,7 @@ def insert_all(cluster: Cluster) -> list[Insert]:
             try:
                 db.execute("INSERT INTO rows VALUES ($1, 'a row')", (next(rows),))
             except psycopg.Error as error:
-                # Not acknowledged, and its row is perhaps there: the next has another.
+                # The row is not acknowledged but may exist, so the next insert uses another key.
                 if error.sqlstate not in LEADER_CHANGED:
                     raise
             else:
@@ -127,6 +127,6 @@ def test_an_answer_comes_after_a_sync_on_two_of_three_nodes(tmp_path: Path) -> N
     nodes = [read_syncs(whole_trace(path)) for path in paths]
     assert all(nodes), "strace saw no sync of some node"
     assert answered_too_early(inserts, nodes) == []
-    # The check itself: it tells when answers come a moment before the second sync has ended.
+    # Test the check itself: it must detect an answer just before the second sync ends.
     early = [Insert(one.sent, ends(one, nodes)[MAJORITY - 1] - 1e-6) for one in inserts]
     assert answered_too_early(early, nodes) == early

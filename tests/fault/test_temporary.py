@@ -1,4 +1,4 @@
-"""Temporary tables of nodes that are killed: they go, and nobody takes them for others."""
+"""The temporary tables of killed nodes are dropped, and no later session inherits them."""
 
 from pathlib import Path
 
@@ -33,7 +33,7 @@ def test_a_killed_node_leaves_no_temporary_tables(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         leader = leader_of(cluster, ROWS_GROUP)
         gateway, other = (node for node in cluster.nodes if node is not leader)
-        # Its next life gives the same process ids to its sessions, and they begin with nothing.
+        # After a restart, sessions reuse the same pids, and must start without temporary tables.
         kill_with_a_table(gateway)
         gateway.start()
         gateway.wait_ready()
@@ -44,7 +44,7 @@ def test_a_killed_node_leaves_no_temporary_tables(tmp_path: Path) -> None:
             wait_for(other, 1)
             assert db.execute("SELECT count(*) FROM mine").fetchone() == (0,), "it lives"
         wait_for(other, 0)
-        # It does not come back: others see to it, and leave the living alone.
+        # The node stays down. The others drop its tables, and keep those of live sessions.
         with session(other) as living:
             living.execute("CREATE TEMP TABLE mine (id int PRIMARY KEY)")
             kill_with_a_table(gateway)

@@ -33,7 +33,7 @@ def program() -> str:
 
 @contextmanager
 def clients(program: str, cluster: Cluster, work: str) -> Iterator[Callable[[str, str], None]]:
-    """Run the clients; gives what tells them an order and waits for its answer."""
+    """Run the clients; gives a function that sends them a command and waits for the reply."""
     ports = " ".join(str(node.pg.port) for node in cluster.nodes)
     with subprocess.Popen(
         [program, "--ignored", "--nocapture", DRIVEN_BY_PYTHON],
@@ -82,7 +82,7 @@ def is_quiet(cluster: Cluster) -> bool:
 @pytest.mark.slow
 @pytest.mark.timeout(900 + 30 * ROUNDS, func_only=True)  # The fixture may have to build.
 @pytest.mark.parametrize("work", WORK)
-def test_clients_are_told_the_truth(tmp_path: Path, program: str, work: str) -> None:
+def test_clients_get_correct_answers(tmp_path: Path, program: str, work: str) -> None:
     draw = random.Random(f"{SEED} {work}")
     with running_cluster(tmp_path) as cluster, clients(program, cluster, work) as tell:
         tell("work", "worked")

@@ -188,7 +188,7 @@ def test_a_correlated_subquery_scans_a_span_of_its_table_only_a_few_times(db, no
 
 
 @pytest.mark.slow
-def test_so_does_one_whose_values_do_not_fit_in_memory(tmp_path):
+def test_a_correlated_subquery_whose_values_exceed_memory_scans_only_a_few_times(tmp_path):
     with running_cluster(tmp_path, nodes=1, sql_memory_bytes=16 << 20) as cluster:
         [node] = cluster.nodes
         with session(node) as db:

@@ -1,4 +1,4 @@
-"""What sessions show of themselves, and how one ends what another is at."""
+"""The activity views of sessions, and cancelling another session's statement."""
 
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -58,7 +58,7 @@ def test_a_session_shows_what_it_does(node: NodeProcess) -> None:
         assert value(db, joined) == 1
 
 
-def test_a_session_ends_what_others_are_at(node: NodeProcess) -> None:
+def test_a_session_cancels_or_terminates_others(node: NodeProcess) -> None:
     asleep = "SELECT pid FROM pg_stat_activity WHERE query = $1 AND wait_event = 'PgSleep'"
     with session(node) as db, ThreadPoolExecutor(1) as threads:
         for call, error in (
@@ -89,7 +89,7 @@ def test_a_session_of_another_node_is_ended_by_its_pid(shared_cluster: Cluster) 
 
 
 def test_sleepers_hold_up_nobody(node: NodeProcess) -> None:
-    """More of them than there are workers; a time that is set ends one."""
+    """There are more sleepers than workers, and a timeout ends a sleep."""
     with ThreadPoolExecutor(20) as threads, session(node) as db:
         sleepers = [session(node) for _ in range(20)]
         naps = [threads.submit(it.execute, "SELECT pg_sleep(600)") for it in sleepers]

@@ -1,4 +1,4 @@
-"""Who may do what at the admin API, what is written down of it, and what is not."""
+"""Authorisation and auditing in the admin API."""
 
 import base64
 import json
@@ -64,7 +64,7 @@ class Guarded:
     nodes: list[NodeProcess]
     made: Made
     db: psycopg.Connection
-    #: Encrypts, and shows nothing.
+    #: A client with TLS but no credentials.
     stranger: Admin
     tokens: dict[str, str]
 
@@ -129,7 +129,7 @@ def test_each_path_is_refused_to_all_but_its_roles(guarded: Guarded) -> None:
     ]
     for first, paths in PATHS.items():
         for path in paths:
-            # A body that nobody takes: who is let in does nothing.
+            # An invalid body, so that an authorised request has no effect.
             request = (*path.split(), {"no": "sense"})
             assert {api.exchange(*request)[0] for api in nobodies} == {401}, path
             for role in ROLES:
@@ -166,7 +166,7 @@ def test_health_needs_no_login_encrypted_or_not(guarded: Guarded) -> None:
             assert api.exchange("GET", path)[0] == 200
 
 
-def test_each_act_has_its_row(guarded: Guarded) -> None:
+def test_each_action_has_an_audit_row(guarded: Guarded) -> None:
     old, new, _ = settled(guarded.nodes)
     later, api = "2999-01-01T00:00Z", guarded.logins("admin")[0]
     before = len(guarded.audit())

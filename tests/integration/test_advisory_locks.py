@@ -1,4 +1,4 @@
-"""Advisory locks between sessions: what migration tools and jobs keep each other out with."""
+"""Advisory locks between sessions, as migration tools and jobs use them."""
 
 import asyncio
 import socket
@@ -70,7 +70,7 @@ def test_locks_of_a_session_outlast_transactions_and_others_do_not(
     one, other = both
     with one.transaction(force_rollback=True):
         one.execute("SELECT pg_advisory_lock(104), pg_advisory_xact_lock(105)")
-        # It is in nobody's way in its own session.
+        # A session never blocks itself.
         assert value(one, "SELECT pg_try_advisory_xact_lock(104)") is True
         assert value(one, "SELECT pg_try_advisory_lock(105)") is True
         assert value(one, "SELECT pg_advisory_unlock(105)") is True
@@ -89,7 +89,7 @@ def test_locks_of_a_session_outlast_transactions_and_others_do_not(
     assert is_free(other, "104")
 
 
-def test_who_waits_is_next_when_a_session_ends_or_is_cut_off(node: NodeProcess) -> None:
+def test_a_waiter_gets_the_lock_when_its_holder_ends_or_disconnects(node: NodeProcess) -> None:
     for end in ("close", "cut"):
         with session(node) as waiting, ThreadPoolExecutor(1) as threads:
             holder = session(node)
@@ -99,7 +99,7 @@ def test_who_waits_is_next_when_a_session_ends_or_is_cut_off(node: NodeProcess) 
             if end == "close":
                 holder.close()
             else:
-                # Without a word to the server, as a client that is killed.
+                # Disconnect without a Terminate message, as a killed client does.
                 with socket.socket(fileno=holder.fileno()) as cut:
                     cut.shutdown(socket.SHUT_RDWR)
                     cut.detach()
@@ -107,7 +107,7 @@ def test_who_waits_is_next_when_a_session_ends_or_is_cut_off(node: NodeProcess) 
             holder.close()
 
 
-def test_a_wait_ends_with_its_time_or_its_client_and_leaves_nothing(
+def test_a_wait_that_times_out_or_loses_its_client_leaves_nothing(
     both: tuple[Connection, Connection],
 ) -> None:
     one, other = both
@@ -132,7 +132,7 @@ def test_a_wait_ends_with_its_time_or_its_client_and_leaves_nothing(
     assert value(other, "SELECT pg_advisory_unlock(108)") is False
 
 
-def test_sessions_that_wait_for_each_other_are_told(both: tuple[Connection, Connection]) -> None:
+def test_a_deadlock_between_sessions_is_reported(both: tuple[Connection, Connection]) -> None:
     """One has a lock that outlasts its transactions, and wants a row that the other has."""
     one, other = both
     one.execute("CREATE TABLE contended (id int PRIMARY KEY, v int)")
@@ -162,7 +162,7 @@ def test_sessions_that_wait_for_each_other_are_told(both: tuple[Connection, Conn
         one.execute("DROP TABLE contended")
 
 
-def test_a_lock_is_one_for_all_nodes(shared_cluster: Cluster) -> None:
+def test_a_lock_is_exclusive_across_nodes(shared_cluster: Cluster) -> None:
     with session(shared_cluster.nodes[0]) as one, session(shared_cluster.nodes[1]) as other:
         for db, away in ((one, other), (other, one)):
             assert value(db, "SELECT pg_try_advisory_lock(110)") is True
@@ -192,7 +192,7 @@ def test_tools_lock_as_they_do_before_a_migration(node: NodeProcess) -> None:
             assert await prepared.fetchval(3_921_043_911) is False
             assert await db.fetchval("SELECT pg_advisory_unlock($1)", 3_921_043_911) is True
             assert await prepared.fetchval(3_921_043_911) is True
-            # What its pool asks for between two users.
+            # The reset that asyncpg's pool runs between two users.
             await rival.reset()
             assert await db.fetchval("SELECT pg_try_advisory_lock(3921043911)") is True
         finally:

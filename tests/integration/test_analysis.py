@@ -1,4 +1,4 @@
-"""EXPLAIN ANALYZE by nodes that lead and nodes that do not: the statement runs, and tells of it."""
+"""EXPLAIN ANALYZE on leaders and followers: the statement runs, and its counts are reported."""
 
 import re
 from collections.abc import Iterator
@@ -23,11 +23,11 @@ def nodes(shared_cluster: Cluster) -> Iterator[list[NodeProcess]]:
 
 
 def lines(db: psycopg.Connection, text: str, options: str = OPTIONS) -> list[str]:
-    """Return what is told of a statement."""
+    """Return the lines of a statement's plan."""
     return [line for (line,) in db.execute(f"EXPLAIN ({options}) {text}".encode()).fetchall()]
 
 
-def test_what_the_leader_counts_comes_home(nodes: list[NodeProcess]) -> None:
+def test_the_leaders_counts_reach_the_gateway(nodes: list[NodeProcess]) -> None:
     for node in nodes:
         with session(node) as db:
             assert lines(db, "SELECT id FROM analysed WHERE a = 3") == [

@@ -1,4 +1,4 @@
-"""CREATE and DROP that are cancelled: they answer what has become of them, however late it was."""
+"""A cancelled CREATE or DROP reports its true outcome, however late the cancellation comes."""
 
 from kit.frontend import Frontend
 from kit.steady import LEADER_CHANGED, REFUSALS_MAX, lift_timeout, settled, undisturbed
@@ -13,14 +13,14 @@ def exists(db: Frontend) -> bool:
 
 
 def timed(db: Frontend, sql: str, milliseconds: int) -> str:
-    """Run a statement that has so much time; returns its SQLSTATE."""
+    """Run a statement under a timeout, and return its SQLSTATE."""
     db.query(f"SET statement_timeout = {milliseconds}")
     code = db.query(sql).sqlstate
     lift_timeout(db)
     return code
 
 
-def test_a_schema_change_that_is_told_as_cancelled_has_not_happened(
+def test_a_schema_change_that_is_reported_as_cancelled_has_no_effect(
     shared_cluster: Cluster,
 ) -> None:
     with Frontend.connect(shared_cluster.nodes[0].pg.port) as db:
@@ -35,7 +35,7 @@ def test_a_schema_change_that_is_told_as_cancelled_has_not_happened(
                 assert refused <= REFUSALS_MAX
                 continue
             assert code in {"", "57014"}, f"{sql}: {code}"
-            # What a withdrawn change had still to write would be seen a little later.
+            # A late write of a cancelled change would become visible after this.
             db.query("CREATE TABLE IF NOT EXISTS beside (k int4)")
             db.query("DROP TABLE beside")
             assert exists(db) == (before if code else not before), f"{sql}: {code}"

@@ -1,4 +1,4 @@
-"""What clients and nodes meet where there are certificates: drivers as they are, plain bytes."""
+"""TLS for clients and nodes, tested with unmodified drivers and with raw bytes."""
 
 import os
 import signal
@@ -56,10 +56,10 @@ def strict(tmp_path_factory: pytest.TempPathFactory, made: Made) -> Iterator[Nod
 
 
 def psql(node: NodeProcess, host: str = "localhost", **words: str) -> tuple[int, str]:
-    """Ask through psql; its exit code, and what it said."""
+    """Run a query through psql, and return its exit code and output."""
     given = {"host": host, "port": str(node.pg.port), "dbname": "postgres"} | words
     connection = " ".join(f"{name}={value}" for name, value in given.items())
-    # Files in the home of who runs the test are none of ours.
+    # Keep libpq from reading files in the user's home directory.
     environment = {"PATH": os.environ["PATH"], "HOME": "/nonexistent"}
     ended = subprocess.run(
         ["psql", "-XAtd", connection, "-c", ENCRYPTED, "-c", r"\conninfo"],
@@ -79,7 +79,7 @@ def session(node: NodeProcess, **words: str) -> psycopg.Connection[TupleRow]:
 
 
 def refusal(node: NodeProcess, **words: str) -> str:
-    """Return what psycopg is told."""
+    """Return the error with which psycopg is refused."""
     with pytest.raises(psycopg.OperationalError) as caught:
         session(node, **words)
     return str(caught.value)
@@ -114,7 +114,7 @@ def test_a_client_is_the_role_of_its_certificate(strict: NodeProcess, made: Made
     assert "must be encrypted" in refusal(strict, user="alice", sslmode="disable")
 
 
-def test_a_nodes_certificate_is_no_clients(strict: NodeProcess, made: Made) -> None:
+def test_a_node_certificate_is_refused_for_a_client(strict: NodeProcess, made: Made) -> None:
     folder = made.node("n9")
     words = made.client("alice") | {"user": "n9"}
     words |= {"sslcert": str(folder / "node.crt"), "sslkey": str(folder / "node.key")}
@@ -126,7 +126,7 @@ def test_strangers_and_old_certificates_are_refused(
 ) -> None:
     foreign = made_certificates(tmp_path).client("alice")
     ours = made.client("alice")
-    # Its certificate is none of ours; and ours is none that it trusts.
+    # The node does not trust the client's certificate, nor the client the node's.
     assert "alert" in refusal(strict, **(foreign | {"sslrootcert": ours["sslrootcert"]}))
     words = ours | {"sslrootcert": foreign["sslrootcert"]}
     assert "certificate verify failed" in refusal(strict, **words)
@@ -173,7 +173,7 @@ def test_a_client_may_encrypt_at_once(strict: NodeProcess, made: Made) -> None:
             data = secure.recv(4096)
             assert data, heard
             heard += data
-    # One that names no protocol may be no client of ours.
+    # A connection that names no protocol may not be a PostgreSQL client.
     with (
         socket.create_connection(at, timeout=40) as plain,
         _context(words).wrap_socket(plain, server_hostname="localhost") as nameless,
@@ -188,13 +188,13 @@ def _is_closed(secure: ssl.SSLSocket) -> bool:
         return True
 
 
-def test_plain_bytes_behind_the_question_are_refused(strict: NodeProcess) -> None:
+def test_plaintext_after_an_ssl_request_is_refused(strict: NodeProcess) -> None:
     with Frontend.open(strict.pg.port) as frontend:
         frontend.send(SSL + startup(user="alice", database="postgres"))
         assert [error["C"] for error in frontend.answer().errors] == ["08P01"]
 
 
-def test_openssl_sees_no_resumption_and_a_goodbye(strict: NodeProcess, made: Made) -> None:
+def test_openssl_sees_no_resumption_and_a_clean_close(strict: NodeProcess, made: Made) -> None:
     words = made.client("alice")
     ended = subprocess.run(
         [
@@ -257,7 +257,7 @@ def test_three_nodes_with_certificates_are_a_cluster(made: Made, tmp_path: Path)
         nodes[0].start()
         nodes[0].wait_ready()
         wait_ready(nodes[0])
-        # What is said between nodes is not to be read on the way.
+        # Traffic between nodes must be encrypted.
         with socket.create_connection(("127.0.0.1", nodes[1].peer.port), timeout=40) as plain:
             plain.sendall(struct.pack("!i", 3) + b"abc")
             assert b"\x15\x03" in plain.recv(100), "an alert of TLS"
@@ -304,7 +304,7 @@ def test_a_node_of_another_authority_joins_nobody(tmp_path: Path) -> None:
         n1, _, stranger = nodes
         another = "the certificate is of another authority"
         for node, other in [(n1, stranger), (stranger, n1)]:
-            # Both ends say it of the connections of both, once a minute.
+            # Each end logs the failures of both directions, once a minute.
             for said in [f"a link to {other.peer} failed: {another}", "a link from "]:
                 wait_until(node, said, partial(has_said, node, said))
                 assert node.log.read_text().count(said) < 3

@@ -34,7 +34,7 @@ def copy_out(db: Connection, statement: str) -> bytes:
 
 
 def copy_in(db: Connection, statement: str, data: bytes, *, piece: int = 1 << 16) -> int:
-    """Give data to a COPY FROM, in pieces; return how many rows it tells."""
+    """Send data to a COPY FROM in pieces, and return the reported row count."""
     cursor = db.cursor()
     with cursor.copy(statement.encode()) as copy:
         for at in range(0, len(data), piece):

@@ -1,6 +1,7 @@
-"""Statements that compute without end: others go on beside them, and their time ends them.
+"""Statements that compute for very long block no others, and obey their timeout.
 
-The patterns here take hours by themselves, so that what ends was ended in the middle of a function.
+The patterns here take hours by themselves, so a statement that ends was interrupted inside a
+function.
 """
 
 import os
@@ -44,7 +45,7 @@ def run_beside(db: Frontend, beside: Frontend, statement: str) -> Answer:
 
 
 @pytest.mark.parametrize("statement", STATEMENTS.values(), ids=STATEMENTS.keys())
-def test_a_statement_that_computes_for_hours_ends_with_its_time_and_holds_nobody_up(
+def test_a_statement_that_computes_for_hours_times_out_and_blocks_nobody(
     shared_cluster: Cluster, statement: str
 ) -> None:
     leader = leader_of(shared_cluster, ROWS_GROUP)
@@ -63,13 +64,13 @@ def test_a_statement_that_computes_for_hours_ends_with_its_time_and_holds_nobody
 
 
 def test_pairs_of_rows_of_no_table_end_with_their_statement(node: NodeProcess) -> None:
-    # Of each row with each other: some 10^10 pairs, and no function that could be ended in between.
+    # A cross join of about 10^10 pairs, with no function call that would check for cancellation.
     values = ", ".join(f"({number})" for number in range(8))
     endless = "SELECT count(*) FROM " + ", ".join(f"(VALUES {values}) v{at}" for at in range(11))
     with Frontend.connect(node.pg.port) as db:
         done(db, "CREATE TABLE IF NOT EXISTS pairs (k int4 PRIMARY KEY)")
         db.query("SET statement_timeout = 100")
-        # One more than there are workers, each of which has one for as long as that runs.
+        # One more statement than there are workers, so that runaway ones would occupy them all.
         for _ in range((os.cpu_count() or 1) + 1):
             assert db.query(endless).sqlstate == "57014"
         db.query("RESET statement_timeout")

@@ -12,7 +12,7 @@ from phantomdb.tools.processes import NodeProcess
 def test_rows_that_wait_for_their_cursor_are_within_the_memory_of_statements(
     shared_node: NodeProcess,
 ) -> None:
-    """What does not fit fails its cursor, and not the statement that it would make way for."""
+    """Rows that do not fit fail their cursor, not the statement for which they are buffered."""
     at: dict[str, Any] = {"host": "127.0.0.1", "port": shared_node.pg.port, "user": "postgres"}
     with psycopg.connect(**at, dbname="postgres") as connection:
         connection.execute(
@@ -27,7 +27,7 @@ def test_rows_that_wait_for_their_cursor_are_within_the_memory_of_statements(
     "text",
     ["", "SHOW TimeZone", "COMMIT", "CREATE TABLE a (b int)", "DECLARE d CURSOR FOR SELECT 1"],
 )
-def test_what_is_bound_and_is_no_query_is_no_cursor(shared_node: NodeProcess, text: str) -> None:
+def test_a_portal_without_a_query_is_not_a_cursor(shared_node: NodeProcess, text: str) -> None:
     with Frontend.connect(shared_node.pg.port) as db:
         db.query("BEGIN")
         db.send(parse(text, "s"), bind(portal="p", name="s"), SYNC)

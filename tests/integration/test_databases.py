@@ -177,18 +177,18 @@ def is_kept_out(node: NodeProcess) -> bool:
     return False
 
 
-def test_who_may_not_connect_is_refused_by_every_node(cluster: Cluster) -> None:
+def test_a_role_without_connect_is_refused_by_every_node(cluster: Cluster) -> None:
     first, second, third = cluster.nodes
     with connect(first, "postgres") as db:
         db.execute("CREATE ROLE guest LOGIN")
         db.execute("CREATE DATABASE closed")
         db.execute("REVOKE CONNECT ON DATABASE closed FROM PUBLIC")
         for node in (first, second, third):
-            # What is taken away is known to other nodes a moment later.
+            # A revocation reaches other nodes a moment later.
             wait_until(node, "it is refused", lambda node=node: is_kept_out(node))
             connect(node, "postgres", "guest").close()
         for node in (second, third):
-            # Whoever is let in is so at once, everywhere.
+            # A grant takes effect on all nodes at once.
             db.execute("GRANT CONNECT ON DATABASE closed TO guest")
             connect(node, "closed", "guest").close()
             db.execute("REVOKE CONNECT ON DATABASE closed FROM guest")

@@ -21,7 +21,7 @@ BESIDE = "CREATE TABLE IF NOT EXISTS beside (id int4 PRIMARY KEY)"
 TABLE = "CREATE TABLE IF NOT EXISTS deep (k int4 PRIMARY KEY, n int4, w text, b bool)"
 LEVELS = (3_000, 9_900)
 
-#: What comes before an operand once a level, the operand, and what comes after it.
+#: Each form's prefix for one level, its operand, and its suffix for one level.
 FORMS = {
     "+": ("", "n", " + 1"),
     "+ to the right": ("1 + (", "n", ")"),
@@ -56,7 +56,7 @@ FORMS = {
     "BETWEEN SYMMETRIC": ("b BETWEEN SYMMETRIC false AND (", "b", ")"),
 }
 
-#: As many of them as PostgreSQL with its default stack takes as well.
+#: Chains that are short enough for PostgreSQL with its default stack.
 CHAINS = {
     "+": 4_900,
     "signs": 3_000,

@@ -111,7 +111,7 @@ def dump(port: int, *options: str) -> str:
 
 @pytest.fixture(scope="module")
 def other(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    """Give a node for what others have dumped."""
+    """Give a node to restore dumps into."""
     with running_cluster(tmp_path_factory.mktemp("other"), nodes=1) as cluster:
         yield cluster.nodes[0]
 

@@ -70,7 +70,7 @@ def test_another_node_looks_for_labels_that_it_does_not_know(shared_cluster: Clu
 
 
 @pytest.mark.parametrize("ends", ["COMMIT", "ROLLBACK"])
-def test_no_column_is_left_of_a_type_that_goes(shared_cluster: Cluster, ends: str) -> None:
+def test_no_column_outlives_its_dropped_type(shared_cluster: Cluster, ends: str) -> None:
     """A column is made and its type dropped at once, through different nodes."""
     first, second, _ = shared_cluster.nodes
     name = f"going_{ends.lower()}"
@@ -105,7 +105,7 @@ def test_labels_are_added_by_several_at_once(shared_cluster: Cluster) -> None:
                 number = 0
                 while number < 5:
                     change = f"ALTER TYPE crowded ADD VALUE '{place} {number}' BEFORE 'last'"
-                    # Whoever was overtaken too often is told to try again.
+                    # A session that loses the race too often gets a serialization failure.
                     with suppress(errors.SerializationFailure):
                         own.execute(change)
                         number += 1

@@ -1,4 +1,4 @@
-"""Reads of replicas: how old they may be, what they must have, and that they need no leader."""
+"""Follower reads: their staleness bounds and tokens, and that they need no leader."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,7 +33,9 @@ def count(db: Connection, *, by_key: int | None = None) -> int:
     return int(row[0])
 
 
-def test_a_replica_that_may_not_be_old_is_the_newest(pair: tuple[NodeProcess, NodeProcess]) -> None:
+def test_a_read_with_zero_staleness_sees_the_newest_commit(
+    pair: tuple[NodeProcess, NodeProcess],
+) -> None:
     leader, follower = pair
     with session(leader) as writer, session(follower) as reader:
         writer.execute("TRUNCATE seen")
@@ -77,7 +79,7 @@ def test_a_session_finds_its_own_commits(pair: tuple[NodeProcess, NodeProcess]) 
 
 
 @pytest.mark.parametrize("wrong", ["'old'", "1"])
-def test_what_is_no_way_to_read_is_refused(
+def test_invalid_read_settings_are_refused(
     pair: tuple[NodeProcess, NodeProcess], wrong: str
 ) -> None:
     with session(pair[0]) as db, pytest.raises(errors.InvalidParameterValue):
@@ -85,7 +87,7 @@ def test_what_is_no_way_to_read_is_refused(
 
 
 def test_a_replica_is_read_while_nobody_leads(tmp_path: Path) -> None:
-    """Two of three nodes are gone: what the third one has it tells whoever is content with that."""
+    """With two of three nodes down, the third still serves clients that accept stale reads."""
     with running_cluster(tmp_path, nodes=3) as cluster:
         leader = leader_of(cluster, ROWS_GROUP)
         others = [leader, next(node for node in cluster.nodes if node is not leader)]

@@ -14,7 +14,7 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 
 PARENTS = 8
 STATEMENTS = 300
-#: What a statement may end with beside others; nothing of it has happened then.
+#: The errors that concurrency may cause. After them, the statement has had no effect.
 EXPECTED = (
     psycopg.errors.ForeignKeyViolation,
     psycopg.errors.UniqueViolation,
@@ -131,7 +131,7 @@ def test_a_parent_goes_before_its_deferred_child_commits(shared_cluster: Cluster
                 db.execute(alone.encode())
         db.execute("BEGIN")
         db.execute("INSERT INTO young VALUES (1, 1), (2, NULL)")
-        # Nobody has looked for the parent, so nobody keeps it.
+        # The deferred check has not run yet, so the parent is not locked.
         assert other.execute("DELETE FROM elders").rowcount == 1
         with pytest.raises(psycopg.errors.ForeignKeyViolation, match="insert or update on table"):
             db.execute("COMMIT")
@@ -140,7 +140,7 @@ def test_a_parent_goes_before_its_deferred_child_commits(shared_cluster: Cluster
         db.execute("DROP TABLE young, elders")
 
 
-def test_a_child_waits_for_a_parent_whose_going_is_deferred(shared_cluster: Cluster) -> None:
+def test_a_child_waits_for_a_parent_whose_deletion_is_deferred(shared_cluster: Cluster) -> None:
     one, two, three = shared_cluster.nodes
     with session(one) as db, session(two) as other, session(three) as third:
         make_deferred(db)
@@ -164,7 +164,7 @@ def test_a_child_waits_for_a_parent_whose_going_is_deferred(shared_cluster: Clus
         db.execute("DROP TABLE young, elders")
 
 
-def test_very_many_deferred_rows_are_looked_at(shared_cluster: Cluster) -> None:
+def test_very_many_deferred_rows_are_checked(shared_cluster: Cluster) -> None:
     many = "INSERT INTO young SELECT n, n, repeat('x', 100) FROM generate_series(2, 30000) n"
     with session(shared_cluster.nodes[1]) as db:
         make_deferred(db)
@@ -179,7 +179,7 @@ def test_very_many_deferred_rows_are_looked_at(shared_cluster: Cluster) -> None:
             "UPDATE elders SET id = 0 WHERE id = 1",
         ):
             db.execute("BEGIN")
-            # More than a node keeps of a transaction.
+            # More than a gateway buffers for a transaction.
             db.execute("UPDATE young SET n = repeat('y', 100) WHERE id > 1")
             db.execute(text.encode())
             with pytest.raises(psycopg.errors.ForeignKeyViolation):
@@ -204,7 +204,7 @@ def test_a_deferred_check_holds_though_its_leader_is_lost(tmp_path: Path) -> Non
             assert beside.execute("INSERT INTO young VALUES (1, 1)").rowcount == 1
             with pytest.raises(psycopg.errors.ForeignKeyViolation, match="is still referenced"):
                 db.execute("COMMIT")
-            # Once it was looked at there is one.
+            # Running the check takes the lock.
             second.execute("SET CONSTRAINTS ALL IMMEDIATE")
             beside.execute("SET lock_timeout = 100")
             with pytest.raises(psycopg.errors.LockNotAvailable):

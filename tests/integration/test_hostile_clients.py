@@ -38,7 +38,7 @@ def reset(sock: socket.socket) -> None:
     sock.close()
 
 
-# Connections that end before, or without, a word.
+# Connections that close without sending anything.
 
 
 @pytest.mark.parametrize("listener", ["pg", "peer", "admin"])

@@ -103,14 +103,14 @@ def test_a_statement_is_cancelled_through_any_node_and_by_its_key_only(
 def test_a_script_of_thousands_ends_between_two_statements_when_it_is_cancelled(
     shared_cluster: Cluster,
 ) -> None:
-    # Its answer is not read before, and is more than what lies between server and client.
+    # The answer is not read yet, and exceeds the socket buffers.
     script = query("SELECT repeat('x', 1000);" * 80_000)
     node = shared_cluster.nodes[0]
     with Frontend.connect(node.pg.port) as db, Frontend.connect(node.pg.port) as beside:
         for each in (db, beside):
             each.send(script)
             assert each.receive()[0] == "T", "its first statement runs"
-        # Of a text that nobody has sent before.
+        # A new text, which is not in the plan cache.
         with Frontend.connect(node.pg.port) as other:
             assert other.query("SELECT 7 AS seven_beside_scripts").values() == [("7",)]
         for each in (beside, db):
@@ -157,7 +157,7 @@ def test_cancellations_in_every_phase_end_a_statement_or_nothing(shared_cluster:
 
 
 @pytest.mark.usefixtures("table")
-def test_a_client_that_pipelines_and_does_not_read_waits_for_itself(
+def test_a_client_that_pipelines_without_reading_blocks_only_itself(
     shared_cluster: Cluster,
 ) -> None:
     node = shared_cluster.nodes[1]

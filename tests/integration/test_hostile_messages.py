@@ -1,6 +1,6 @@
 """Messages that are whole and wrong, too large, in odd orders, or too late: answered as PostgreSQL.
 
-Only what leaves in doubt where the next message begins ends a session; all else is an error, and
+Only a loss of framing ends a session. Anything else is an error, and
 the next statement is answered.
 """
 
@@ -101,7 +101,7 @@ ODD: dict[str, list[bytes]] = {
 
 
 @pytest.mark.parametrize("name", [*WRONG, *ODD])
-def test_what_is_wrong_or_odd_is_answered_as_by_postgresql(
+def test_invalid_and_unusual_messages_are_answered_as_by_postgresql(
     ports: tuple[int, int], name: str
 ) -> None:
     script = (WRONG | ODD)[name]

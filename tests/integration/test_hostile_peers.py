@@ -36,7 +36,7 @@ from phantomdb.core.messages import DiskReport, Hello, Message, Refusal
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import Cluster, NodeProcess, free_ports
 
-#: The start that a forged peer says it is, far behind those of real ones.
+#: The incarnation that a forged peer claims, far above those of real nodes.
 FORGED_START = 1_000
 #: How long a twin may take to start, to hear of the other one and to end.
 END_S = 60.0
@@ -119,7 +119,7 @@ def test_a_stranger_is_told_why_it_is_refused(shared_cluster: Cluster) -> None:
     for name in strangers(founding.hello(2, FORGED_START, hlc=0, link=b"none", stream=0)):
         found, code = told(name)
         assert found == code, name
-    # None of them has cost the link to the node that they spoke for.
+    # The link to the node that they impersonated is still up.
     assert linked([first], second)
     assert serves([first, second])
 
@@ -158,7 +158,7 @@ def replace_members(node: NodeProcess) -> Message:
     return replace(form, members=[[1, b"me", "n1", "here", "here", "here"]])
 
 
-# Liars: they shake hands as a member that is away.
+# Forged peers, which shake hands as a member that is down.
 
 
 @pytest.fixture(scope="module")
@@ -187,7 +187,7 @@ def _taken_in(node: NodeProcess, founding: Founding, link: bytes, stream: int, h
 
 
 class Forged:
-    """A link to a node, as the third one in a late life."""
+    """A link to a node, posing as a later incarnation of the third node."""
 
     def __init__(
         self, node: NodeProcess, *, streams: tuple[int, ...] = (0, 1), hlc: int | None = None
@@ -247,7 +247,7 @@ def test_sections_of_garbage_in_a_good_frame_do_no_harm(bereft: Cluster) -> None
 
 
 def test_a_good_frame_of_a_forged_peer_is_accepted(bereft: Cluster) -> None:
-    """Or the tests above would show nothing."""
+    """A control: without it, the tests above would prove nothing."""
     node, away = bereft.nodes[0], bereft.nodes[2]
     told = messages.encode(DiskReport(is_short=False, free=4321, total=9999, reserve=1))
     with Forged(node) as forged:
@@ -354,7 +354,7 @@ def test_a_copy_of_a_directory_is_not_served_beside_it(tmp_path: Path) -> None:
         wait_until(third, "it is linked", lambda: linked(others, third))
         twin.start()
         try:
-            # Both are in the same start of their lives; the first that the others met stays.
+            # Both have the same incarnation; the one that the others met first stays.
             assert twin.wait_stopped(END_S) == 3
             assert "another process with this identity" in twin.log_tail()
             assert serves(list(cluster.nodes))
@@ -364,7 +364,7 @@ def test_a_copy_of_a_directory_is_not_served_beside_it(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(180)
-def test_a_node_ends_when_a_copy_of_its_directory_has_begun_a_later_life(tmp_path: Path) -> None:
+def test_a_node_exits_when_a_copy_of_its_directory_has_a_later_incarnation(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         *others, third = cluster.nodes
         third.stop()

@@ -63,7 +63,7 @@ def lone_node(directory: Path, script: str, *, is_told: bool = True) -> Iterator
 
 
 def held(stack: ExitStack, listener: Address, count: int) -> None:
-    """Hold so many connections at a listener that say nothing."""
+    """Hold this many silent connections to a listener."""
     for _ in range(count):
         sock = socket.create_connection((listener.host, listener.port), timeout=45)
         stack.enter_context(sock)
@@ -122,7 +122,7 @@ def test_too_few_descriptors_are_refused(tmp_path: Path) -> None:
 
 def test_silent_connections_do_not_block_the_admin_api(tmp_path: Path) -> None:
     with lone_node(tmp_path, 'ulimit -n 2048; exec "$@"') as node, ExitStack() as stack:
-        # More than its slots. Those that say nothing are closed, and whoever asks has a turn.
+        # More than its limit. Silent connections are closed, so that a real request gets through.
         held(stack, node.admin, 500)
         assert view.is_ready(node.admin, 45)
 

@@ -1,4 +1,4 @@
-"""What a node makes of the house that it lives in: signals, file rights, other people's folders."""
+"""A node and its host: signals, file permissions, and directories of other users."""
 
 import os
 import signal
@@ -18,7 +18,7 @@ REFUSE_S = 45
 LISTENERS = ("pg", "peer", "admin")
 #: The data directory is made by the node itself, under a umask that takes nothing away.
 UNDER_NO_UMASK = ("sh", "-c", 'umask 0; exec "$@"', "sh", *COMMAND)
-#: The owner's own rights are taken away: what is made so cannot be opened again.
+#: This umask removes the owner's own rights, so new files could not be opened again.
 UNDER_A_HARSH_UMASK = ("sh", "-c", 'umask 0777; exec "$@"', "sh", *COMMAND)
 
 
@@ -49,7 +49,7 @@ def modes(directory: Path) -> dict[str, int]:
 @pytest.mark.parametrize(
     "name", ["SIGHUP", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGPIPE", "SIGVTALRM", "SIGPROF", "SIGIO"]
 )
-def test_a_signal_that_nobody_means_as_its_end_ends_no_node(node: NodeProcess, name: str) -> None:
+def test_a_stray_signal_does_not_stop_a_node(node: NodeProcess, name: str) -> None:
     with Frontend.connect(node.pg.port) as db:
         os.kill(node.pid, signal.Signals[name])
         assert db.query("SELECT 1").values() == [("1",)]
@@ -141,14 +141,14 @@ def test_a_folder_with_other_peoples_files_is_refused(tmp_path: Path, name: str)
     assert (data / name).read_text() == "mine"
 
 
-def test_a_fresh_file_system_is_nobodys_yet(tmp_path: Path) -> None:
+def test_a_fresh_file_system_is_accepted_as_empty(tmp_path: Path) -> None:
     (tmp_path / "n1" / "lost+found").mkdir(parents=True)
     with running_cluster(tmp_path, nodes=1) as cluster:
         assert (cluster.nodes[0].directory / "lost+found").is_dir()
 
 
 @pytest.mark.parametrize("name", ["a\n", "", "a b", "é", "n1\x1b[31m", "x" * 64, "a/b"])
-def test_a_name_that_could_not_be_shown_is_usage(tmp_path: Path, name: str) -> None:
+def test_an_invalid_name_is_a_usage_error(tmp_path: Path, name: str) -> None:
     code, said = refused(tmp_path / "data", "--name", name)
     assert code == 2
     assert "is not a valid name" in said

@@ -1,4 +1,4 @@
-"""Transactions under an idempotency key: who repeats one learns that it has committed."""
+"""Transactions under an idempotency key: a repeat learns that the first has committed."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -66,7 +66,7 @@ def copy_row(db: Connection, number: int) -> None:
 
 
 def refused(run: Any, *arguments: Any) -> psycopg.Error:
-    """Return the error by which something is told that it has committed before."""
+    """Return the error that reports an earlier commit under the key."""
     with pytest.raises(psycopg.Error) as told:
         run(*arguments)
     assert told.value.sqlstate == ALREADY_COMMITTED
@@ -95,7 +95,7 @@ def test_a_statement_by_itself_commits_with_its_key(purses: Cluster) -> None:
             assert db.execute(DRAW, (2,)).fetchone() == (90,)
             error = refused(db.execute, DRAW, (2,))
             assert error.diag.severity == "ERROR"
-            # Nobody can tell the second transaction under one key from the first.
+            # A second transaction under the same key counts as a repeat of the first.
             db.execute("BEGIN")
             refused(db.execute, "SELECT coins FROM purses")
             db.execute("ROLLBACK")
@@ -106,7 +106,9 @@ def test_a_statement_by_itself_commits_with_its_key(purses: Cluster) -> None:
             assert not plain.query("DELETE FROM purses WHERE id = 2").errors
 
 
-def test_what_was_not_committed_or_wrote_nothing_leaves_its_key(purses: Cluster) -> None:
+def test_a_key_stays_unused_after_a_rollback_or_a_transaction_without_writes(
+    purses: Cluster,
+) -> None:
     node = purses.nodes[1]
     fill(node, 3)
     with session(node) as db:
@@ -166,7 +168,7 @@ def test_schema_changes_and_copies_have_keys_too(purses: Cluster) -> None:
         assert found == (2,)
 
 
-def test_a_key_comes_before_what_is_written(purses: Cluster) -> None:
+def test_a_key_must_be_set_before_the_first_write(purses: Cluster) -> None:
     with session(purses.nodes[0]) as db:
         with pytest.raises(psycopg.errors.InvalidParameterValue, match="idempotency_key"):
             take_key(db, "x" * 65)

@@ -1,4 +1,4 @@
-"""The three listeners: how sessions begin, and what comes that no client, peer or browser sends.
+"""Session startup, and malformed input at the SQL, peer and admin listeners.
 
 Each connection is refused, answered or ended by itself, and the node serves on.
 """
@@ -69,7 +69,7 @@ def test_bytes_behind_an_encryption_request_end_the_session(node: NodeProcess) -
         ({"user": "postgres", "database": "postgres", "options": "-c nonsense=1"}, "42704"),
     ],
 )
-def test_a_beginning_that_cannot_be_is_fatal(
+def test_an_invalid_startup_message_is_fatal(
     oracle: int, node: NodeProcess, parameters: dict[str, str], sqlstate: str
 ) -> None:
     for port in (oracle, node.pg.port):
@@ -79,7 +79,7 @@ def test_a_beginning_that_cannot_be_is_fatal(
             assert (error["S"], error["C"]) == ("FATAL", sqlstate)
 
 
-def test_settings_of_the_beginning_are_in_effect(node: NodeProcess) -> None:
+def test_startup_parameters_take_effect(node: NodeProcess) -> None:
     given = {"TimeZone": "Europe/Berlin", "options": "-c statement_timeout=5s --work-mem=8MB"}
     with Frontend.connect(node.pg.port, **given) as frontend:
         assert frontend.greeting.parameters["TimeZone"] == "Europe/Berlin"
@@ -125,7 +125,7 @@ GARBAGE = [
     _HELLO[:-1],
     _HELLO[:5],
 ]
-#: What follows a good beginning.
+#: Garbage to send after a valid startup.
 LATER = [
     b"\0\0\0\0\0",
     b"Q\0\0\0\x03",
@@ -234,7 +234,7 @@ def test_a_message_that_says_it_is_huge_takes_no_memory_at_the_peer_listener(
         "8a050101" + "6178" + "4801020304050607080902" + "01" + "4101" + "00" + "00",
     ],
 )
-def test_messages_that_nobody_sends_end_a_link_of_peers(node: NodeProcess, value: str) -> None:
+def test_invalid_peer_messages_close_their_connection(node: NodeProcess, value: str) -> None:
     body = bytes.fromhex(value if len(value) % 2 == 0 else value + "0")
     with socket.create_connection(("127.0.0.1", node.peer.port), timeout=ANSWER_S) as sock:
         sock.sendall(struct.pack("!I", len(body)) + body)

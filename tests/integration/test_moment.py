@@ -1,4 +1,4 @@
-"""Literals and casts that speak of the present: `now`, `today`, in whatever spelling.
+"""Literals and casts that depend on the current time, such as `now` and `today`.
 
 A literal has the moment in which its own statement was prepared, a cast the one in which it runs:
 never that of another session, which had prepared the same text before.
@@ -81,7 +81,7 @@ def test_a_day_is_that_of_the_sessions_zone(sessions: tuple[Frontend, Frontend],
             assert answer.values() == [(str(days),)], literal
 
 
-#: What means something else in another zone or style.
+#: Expressions whose meaning depends on the time zone or the date style.
 FORMS = [
     "SELECT extract(epoch from '2020-07-01 12:00'::timestamptz)",
     "SELECT extract(epoch from ('2020-07-01 12:00'::text)::timestamptz)",
@@ -91,7 +91,7 @@ FORMS = [
 ]
 
 
-def test_a_kept_statement_has_the_forms_of_its_session(oracle: int, node: NodeProcess) -> None:
+def test_a_cached_statement_uses_the_formats_of_its_session(oracle: int, node: NodeProcess) -> None:
     settings = [
         ("UTC", "ISO, MDY", 1),
         ("Asia/Tokyo", "ISO, DMY", 0),

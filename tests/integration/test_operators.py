@@ -84,7 +84,7 @@ def test_a_switchover_is_asked_for_anywhere_and_explained(cluster: Cluster) -> N
     assert command(old, "decision", "explain", "9999").returncode == 1
 
 
-def test_what_cannot_be_done_is_refused_and_leaves_no_row(cluster: Cluster) -> None:
+def test_an_impossible_action_is_refused_and_leaves_no_row(cluster: Cluster) -> None:
     primary, other, _ = settled(cluster.nodes)
     before, leader = get(primary, "/v1/audit"), {"leader": primary.name}
     times = ("never", "2000-01-01T00:00Z", "2999-01-01T00:00", "9999-12-31T23:59-23:00")
@@ -253,7 +253,7 @@ def test_transactions_are_counted_by_database_beyond_their_sessions(node: NodePr
         db.execute("DROP DATABASE counted")
 
 
-def test_health_is_told_while_python_is_stuck(tmp_path: Path) -> None:
+def test_health_checks_are_answered_while_python_is_stuck(tmp_path: Path) -> None:
     stuck = Stuck(tmp_path, holds_lock=True)
     with running_cluster(tmp_path, nodes=1, command=stuck.command) as one, stuck.these(one.nodes):
         assert get(one.nodes[0], "/primary")["role"] == "primary"

@@ -28,7 +28,7 @@ ARRAYS = (
     *(1028, 1115, 1182, 1183, 1185, 1187, 1231, 2207, 2210, 2211, 2951, 3221, 3807),
     *(651, 1040, 1041, 1561, 1563, 3643, 3645, 3735),
 )
-#: What functions return that return nothing: it takes whatever comes.
+#: The type `void`, which accepts any input.
 VOID = 2278
 RECORD_ARRAY = 2287
 OURS = (0, *NUMBERS, *TEXTS, *TIMES, *JSON, *NAMES, *VECTORS, *ARRAYS, VOID)
@@ -81,7 +81,7 @@ def test_a_type_that_is_absent_is_named(node: NodeProcess) -> None:
 def test_declared_types_take_what_postgresql_takes(
     oracle: int, node: NodeProcess, form: int
 ) -> None:
-    # What is a name at all is asked in tests/sql/registered.sql.
+    # The validity of names is tested in tests/sql/registered.sql.
     compared = [oid for oid in OURS if oid not in (*NAMES, *VECTORS, *PACKED)]
     scripts = [script(oid, value, form) for oid in compared for value in VALUES]
     assert answers(node.pg.port, scripts) == answers(oracle, scripts)

@@ -12,7 +12,7 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 
 WRITERS = 6
 ROUNDS = 30
-#: What a statement may end with beside others; nothing of it has happened then.
+#: The errors that concurrency may cause. After them, the statement has had no effect.
 EXPECTED = (
     psycopg.errors.UniqueViolation,
     psycopg.errors.SerializationFailure,
@@ -28,7 +28,7 @@ def address(number: int) -> str:
 
 
 def test_of_equal_values_that_come_at_once_one_stays(shared_cluster: Cluster) -> None:
-    """Each writer says the same address in letters of other cases."""
+    """Each writer inserts the same address in a different case."""
     nodes = shared_cluster.nodes
     together = Barrier(WRITERS, timeout=60)
 

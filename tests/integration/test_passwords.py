@@ -1,4 +1,4 @@
-"""Clients that prove their role by its password: drivers as they are, and those who only guess."""
+"""Password authentication, with unmodified drivers and with wrong passwords."""
 
 import asyncio
 import os
@@ -53,13 +53,13 @@ def session(
 
 
 def refusal(node: NodeProcess, **words: str) -> str:
-    """Return what psycopg is told."""
+    """Return the error with which psycopg is refused."""
     with pytest.raises(psycopg.OperationalError) as caught:
         session(node, **words)
     return str(caught.value)
 
 
-def test_who_knows_the_password_is_let_in(node: NodeProcess, made: Made) -> None:
+def test_the_right_password_is_accepted(node: NodeProcess, made: Made) -> None:
     authority = made.client("ada")["sslrootcert"]
     verified = {"sslmode": "verify-full", "sslrootcert": authority, "channel_binding": "require"}
     for words in [{}, {"channel_binding": "disable"}, {"channel_binding": "require"}, verified]:
@@ -67,7 +67,7 @@ def test_who_knows_the_password_is_let_in(node: NodeProcess, made: Made) -> None
             assert db.execute("SELECT current_user").fetchone() == ("ada",)
 
 
-def test_whoever_does_not_is_told_the_same_whatever_is_wrong(node: NodeProcess, made: Made) -> None:
+def test_all_failed_logins_get_the_same_error(node: NodeProcess, made: Made) -> None:
     with owner(node, made) as db:
         db.execute("CREATE ROLE silent LOGIN")
         db.execute("CREATE ROLE former LOGIN PASSWORD 'pencil' VALID UNTIL '2020-01-01'")
@@ -81,7 +81,7 @@ def test_whoever_does_not_is_told_the_same_whatever_is_wrong(node: NodeProcess, 
     ]:
         said = refusal(node, user=user, password=password)
         assert f'password authentication failed for user "{user}"' in said
-    # Who could be the role is told that it may not.
+    # Only an authenticated client learns that the role may not log in.
     assert 'role "team" is not permitted to log in' in refusal(node, user="team")
     assert "must be encrypted" in refusal(node, sslmode="disable")
 
@@ -105,7 +105,7 @@ def test_a_role_that_does_not_exist_has_a_salt_that_stays(node: NodeProcess) -> 
 
 
 def _challenge(secure: ssl.SSLSocket) -> bytes:
-    """Begin the exchange, and return the salt that is told."""
+    """Begin the SCRAM exchange, and return the server's salt."""
     assert secure.recv(4096).startswith(b"R")
     first = b"n,,n=,r=abc"
     body = b"SCRAM-SHA-256\0" + len(first).to_bytes(4, "big") + first
@@ -120,7 +120,7 @@ def test_a_password_changes_at_once(node: NodeProcess, made: Made) -> None:
             own.execute("ALTER ROLE eve PASSWORD 'two'")
         assert "authentication failed" in refusal(node, user="eve", password="one")
         session(node, user="eve", password="two").close()
-        # What PostgreSQL has kept of a password is good here too.
+        # A verifier in PostgreSQL's format is accepted too.
         [kept] = db.execute("SELECT rolpassword FROM pg_authid WHERE rolname = 'eve'").fetchone()
         db.execute(f"CREATE ROLE eva LOGIN PASSWORD '{kept}'")
         session(node, user="eva", password="two").close()
@@ -130,7 +130,7 @@ def test_a_password_changes_at_once(node: NodeProcess, made: Made) -> None:
         assert "authentication failed" in refusal(node, user="eve", password="two")
 
 
-def test_a_role_has_so_many_sessions_and_its_own_settings(node: NodeProcess, made: Made) -> None:
+def test_a_role_has_a_connection_limit_and_its_own_settings(node: NodeProcess, made: Made) -> None:
     with owner(node, made) as db:
         db.execute("CREATE ROLE few LOGIN PASSWORD 'pencil' CONNECTION LIMIT 1")
         db.execute("ALTER ROLE few SET timezone = 'Asia/Tokyo'")
@@ -183,7 +183,7 @@ def test_psql_lists_roles(node: NodeProcess, made: Made) -> None:
 
 
 def test_no_password_is_in_what_a_node_writes(tmp_path: Path, made: Made) -> None:
-    """Every statement is slow there, and is told."""
+    """On this node every statement counts as slow, and is logged."""
     own = Made(made.authority, tmp_path)
     slow = ("--slow-statement-ms", "1", "--distrust-loopback")
     with certified_cluster(tmp_path, own, *slow) as [node]:

@@ -364,7 +364,7 @@ def test_flush_sends_what_is_there(db: Frontend) -> None:
     assert db.answer().kinds == "Z"
 
 
-def test_an_error_needs_no_sync_to_be_told(db: Frontend) -> None:
+def test_an_error_is_sent_without_waiting_for_sync(db: Frontend) -> None:
     db.send(parse("SELECT nope"), describe("S"), FLUSH)
     assert db.until("E").error["C"] == "42703"
     db.send(SYNC)
@@ -421,7 +421,7 @@ def test_an_idle_session_ends_by_its_timeout(oracle: int, node: NodeProcess) -> 
     assert run(node.pg.port) == run(oracle)
 
 
-def test_statements_are_looked_up_by_the_path_of_the_moment(oracle: int, node: NodeProcess) -> None:
+def test_statements_follow_the_current_search_path(oracle: int, node: NodeProcess) -> None:
     script = [
         query("CREATE TABLE on_path (k int PRIMARY KEY)"),
         parse("SELECT k FROM on_path", "s"),
@@ -461,7 +461,7 @@ def test_statements_of_a_session_are_bounded(db: Frontend) -> None:
     assert db.query("DEALLOCATE ALL").tags == ["DEALLOCATE ALL"]
 
 
-# Statements beyond measure: answered or refused, never the end of the node.
+# Oversized statements are answered or refused, and never stop the node.
 
 TOO_COMPLEX = ("54001", "54000", "0A000", "53200")
 DEEP: dict[str, tuple[Callable[[], str], tuple[str, ...]]] = {
@@ -499,7 +499,7 @@ DEEP: dict[str, tuple[Callable[[], str], tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize("name", DEEP)
-def test_a_statement_beyond_measure_is_answered_or_refused(db: Frontend, name: str) -> None:
+def test_an_oversized_statement_is_answered_or_refused(db: Frontend, name: str) -> None:
     make, codes = DEEP[name]
     sql = make()
     assert db.query(sql).sqlstate in codes

@@ -60,7 +60,7 @@ def test_what_is_revoked_is_gone_from_every_node_at_once(
             guest.close()
 
 
-def test_a_transaction_that_goes_on_has_what_its_role_has_now(
+def test_an_open_transaction_follows_its_roles_current_rights(
     shared_cluster: Cluster, owner: psycopg.Connection[TupleRow]
 ) -> None:
     owner.execute(f"GRANT SELECT ON {TABLE} TO rights_guest")
@@ -81,7 +81,7 @@ def test_copy_is_refused_before_it_begins(
             with pytest.raises(InsufficientPrivilege), guest.cursor().copy(copy) as data:
                 data.read()
         owner.execute(f"GRANT INSERT ON {TABLE} TO rights_guest")
-        # COPY goes by what its node knows. A statement waits for what was granted elsewhere.
+        # COPY checks its node's catalog, whereas a statement waits for grants made elsewhere.
         guest.execute(f"INSERT INTO {TABLE} VALUES (3, 'd')")
         with guest.cursor().copy(f"COPY {TABLE} FROM STDIN") as data:
             data.write_row((4, "e"))
@@ -91,7 +91,7 @@ def test_copy_is_refused_before_it_begins(
 def test_foreign_keys_act_for_the_owner(
     shared_cluster: Cluster, owner: psycopg.Connection[TupleRow]
 ) -> None:
-    """Who may delete a parent need not be allowed to touch its children, nor to read a parent."""
+    """Deleting a parent needs no rights on its children, and a child needs none on its parent."""
     child = f"{TABLE}_child"
     owner.execute(f"CREATE TABLE {child} (k int REFERENCES {TABLE} ON DELETE CASCADE)")
     owner.execute(f"INSERT INTO {child} VALUES (1)")
@@ -106,7 +106,7 @@ def test_foreign_keys_act_for_the_owner(
     assert owner.execute(f"SELECT * FROM {child}").fetchall() == [(2,)]
 
 
-def test_a_superuser_that_is_none_any_more_has_its_rights_alone(
+def test_a_former_superuser_keeps_only_its_granted_rights(
     shared_cluster: Cluster, owner: psycopg.Connection[TupleRow]
 ) -> None:
     node = shared_cluster.nodes[0]
@@ -135,7 +135,7 @@ def test_a_role_logs_in_from_its_networks_alone(
             if may:
                 session(node, "rights_guest").close()
             else:
-                # What is taken away is known to other nodes a moment later.
+                # A revocation reaches other nodes a moment later.
                 wait_until(node, "it is refused", lambda node=node: is_refused(node))
     with session(shared_cluster.nodes[0], "rights_guest") as guest:
         for change in "SET phantom.login_from = '0.0.0.0/0'", "RESET phantom.login_from":

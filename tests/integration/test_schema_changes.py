@@ -1,4 +1,4 @@
-"""Schema changes beside others: who waits for whom, what all nodes see, what a kill leaves."""
+"""Concurrent schema changes: their lock waits, their visibility on all nodes, and kills."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -39,7 +39,7 @@ def test_a_transaction_makes_tables_and_fills_them_through_every_node(
                 other.execute(f"SELECT * FROM beside_{n}")
 
 
-def test_a_drop_waits_for_who_writes_and_they_for_the_drop(shared_cluster: Cluster) -> None:
+def test_a_drop_and_writers_wait_for_each_other(shared_cluster: Cluster) -> None:
     node = shared_cluster.nodes[0]
     with (
         session(node) as db,
@@ -67,7 +67,7 @@ def test_a_drop_waits_for_who_writes_and_they_for_the_drop(shared_cluster: Clust
                 other.execute("INSERT INTO waited VALUES (3)")
 
 
-def test_one_of_two_makes_a_table_and_the_other_is_told(shared_cluster: Cluster) -> None:
+def test_only_one_of_two_concurrent_creates_succeeds(shared_cluster: Cluster) -> None:
     first, second = shared_cluster.nodes[:2]
     with session(first) as db, session(second) as other, ThreadPoolExecutor(1) as threads:
         with db.transaction():

@@ -12,14 +12,14 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 
 
 def left_in(db: psycopg.Connection[Any], schema: str) -> list[str]:
-    """Return what there is in a schema, be it there itself or not."""
+    """Return the objects of a schema, even if the schema itself is gone."""
     wanted = "SELECT relname FROM pg_class WHERE relname LIKE $1 ORDER BY 1"
     found = db.execute(wanted, [f"{schema}_in%"])
     return [name for (name,) in found]
 
 
 @pytest.mark.parametrize("ends", ["COMMIT", "ROLLBACK"])
-def test_no_table_is_left_in_a_schema_that_goes(shared_cluster: Cluster, ends: str) -> None:
+def test_no_table_outlives_its_dropped_schema(shared_cluster: Cluster, ends: str) -> None:
     """A table is made and its schema dropped at once, through different nodes."""
     first, second, _ = shared_cluster.nodes
     schema = f"gone_{ends.lower()}"
@@ -43,7 +43,7 @@ def test_no_table_is_left_in_a_schema_that_goes(shared_cluster: Cluster, ends: s
             one.execute(f"CREATE TABLE {schema}.{schema}_in (id int)")
 
 
-def test_who_comes_after_a_drop_finds_no_schema(shared_cluster: Cluster) -> None:
+def test_a_statement_after_a_drop_finds_no_schema(shared_cluster: Cluster) -> None:
     first, second, _ = shared_cluster.nodes
     with session(first) as one, session(second) as other, ThreadPoolExecutor(1) as pool:
         one.execute("CREATE SCHEMA left_behind")
@@ -92,7 +92,7 @@ def test_public_may_go_and_come_back(node: NodeProcess) -> None:
         db.execute("ROLLBACK")
 
 
-def test_a_view_is_another_for_all_nodes_at_once(shared_cluster: Cluster) -> None:
+def test_a_replaced_view_changes_on_all_nodes_at_once(shared_cluster: Cluster) -> None:
     with session(shared_cluster.nodes[0]) as one, session(shared_cluster.nodes[1]) as other:
         for turn in range(8):
             one.execute(f"CREATE OR REPLACE VIEW turned AS SELECT {turn} AS turn")

@@ -12,7 +12,7 @@ from kit.gauges import metric
 
 from phantomdb.tools.processes import COMMAND, NodeProcess
 
-#: So many rows by so many and again: seconds of work, of which it is given one.
+#: A cross join that takes seconds; the test gives it one.
 JOIN = "SELECT count(*) FROM slow a, slow b, slow c WHERE a.k + b.k + c.k = $1"
 TIMED_OUT = "57014"
 
@@ -36,7 +36,7 @@ def slow_lines(path: Path) -> list[dict[str, Any]]:
 
 
 def told_of(path: Path) -> list[dict[str, Any]]:
-    """Return those of the join."""
+    """Return the log lines about the join."""
     return [line for line in slow_lines(path) if line["statement"] == JOIN]
 
 
@@ -67,7 +67,7 @@ def test_a_slow_statement_is_in_the_log_once(node: NodeProcess) -> None:
     assert "654321" not in json.dumps(line)
 
 
-def test_none_is_told_where_it_is_turned_off(tmp_path: Path) -> None:
+def test_nothing_is_logged_if_the_log_is_turned_off(tmp_path: Path) -> None:
     command = (*COMMAND, "--slow-statement-ms", "0")
     with running_cluster(tmp_path, nodes=1, command=command) as cluster:
         [node] = cluster.nodes

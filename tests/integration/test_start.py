@@ -81,7 +81,7 @@ def test_a_port_in_use_is_named(node: NodeProcess, tmp_path: Path, listener: str
     ],
     ids=" ".join,
 )
-def test_what_cannot_be_meant_is_usage(tmp_path: Path, options: list[str]) -> None:
+def test_invalid_options_are_usage_errors(tmp_path: Path, options: list[str]) -> None:
     ports = listeners() if "--listen-pg" not in options else listeners()[2:]
     code, said = refused("--data", str(tmp_path / "data"), *ports, *options, cwd=tmp_path)
     assert code == 2
@@ -131,7 +131,7 @@ def test_a_node_that_waits_for_others_is_alive_and_says_for_whom(tmp_path: Path)
     first.start()
     try:
         wait_until(first, "its admin API listens", lambda: can_connect(first))
-        # It asks them at once, and hears of one before the other.
+        # It probes both at once, but one result may come first.
         awaited = [f"{node.peer} (does not answer)" for node in others]
         wait_until(
             first,
@@ -194,12 +194,12 @@ def test_clients_get_57p03_until_a_node_has_a_quorum(node: NodeProcess, tmp_path
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_a_member_that_missed_the_formation_learns_of_it_in_a_later_life(tmp_path: Path) -> None:
+def test_a_member_that_missed_the_formation_learns_of_it_after_a_restart(tmp_path: Path) -> None:
     with running_cluster(tmp_path) as cluster:
         for node in cluster.nodes:
             node.stop()
         late = cluster.nodes[2]
-        # What is left is what it had before: its name. Nothing was acknowledged meanwhile.
+        # Keep only its name, as before the formation. Nothing was acknowledged meanwhile.
         for path in late.directory.iterdir():
             if path.name != "candidate":
                 shutil.rmtree(path) if path.is_dir() else path.unlink()

@@ -1,4 +1,4 @@
-"""What ANALYZE finds out: known to all nodes, kept as long as its table, and in nobody's way."""
+"""Statistics from ANALYZE reach all nodes, last as long as their table, and block no statement."""
 
 from pathlib import Path
 
@@ -17,7 +17,9 @@ def known(db: psycopg.Connection[tuple[object, ...]], table: str) -> Known:
     return rows + db.execute(of_columns, [table]).fetchall()
 
 
-def test_what_one_node_is_told_all_know_until_the_table_goes(shared_cluster: Cluster) -> None:
+def test_statistics_reach_all_nodes_and_are_dropped_with_their_table(
+    shared_cluster: Cluster,
+) -> None:
     for n, node in enumerate(shared_cluster.nodes):
         with session(node) as db:
             db.execute(f"CREATE TABLE known_{n} (id int PRIMARY KEY, a int)")
@@ -65,7 +67,7 @@ def test_writers_and_prepared_statements_go_on(node: NodeProcess) -> None:
         db.execute("DROP TABLE written")
 
 
-def test_what_a_transaction_finds_out_goes_with_it(node: NodeProcess) -> None:
+def test_statistics_are_rolled_back_with_their_transaction(node: NodeProcess) -> None:
     with session(node) as db, session(node) as other:
         db.execute("CREATE TABLE undone (id int PRIMARY KEY)")
         with db.transaction(force_rollback=True):

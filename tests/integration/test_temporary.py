@@ -67,7 +67,7 @@ def test_nobody_touches_the_tables_of_another_session(shared_cluster: Cluster) -
         other.execute("SET ROLE temporary_nobody")
         with pytest.raises(errors.InsufficientPrivilege, match=f"for schema {schema}"):
             other.execute(f"SELECT * FROM {schema}.temporary_alien")
-        # Whoever may make nothing that lasts may make this.
+        # A role that may create no permanent table may still create a temporary one.
         other.execute("CREATE TEMP TABLE temporary_alien (id serial PRIMARY KEY, n int)")
         other.execute("INSERT INTO temporary_alien (n) VALUES (1)")
         assert other.execute("SELECT * FROM temporary_alien").fetchall() == [(1, 1)]
@@ -77,7 +77,7 @@ def test_nobody_touches_the_tables_of_another_session(shared_cluster: Cluster) -
 
 
 def hang_up(db: Frontend, _node: NodeProcess) -> None:
-    """Go as a client does that is killed: without a word."""
+    """Disconnect without a Terminate message, as a killed client does."""
     db.socket.close()
 
 
@@ -111,7 +111,7 @@ def test_temporary_tables_go_with_their_session(
 
 
 def test_a_session_ends_whose_tables_others_have_dropped(shared_cluster: Cluster) -> None:
-    """As they do when its node was given up: it must not take lasting tables for its own."""
+    """That happens when its node is given up. It must not use permanent tables in their place."""
     first, second, _ = shared_cluster.nodes
     statements = [
         "SELECT * FROM temporary_given_up",

@@ -1,4 +1,4 @@
-"""Clients of this machine's user by a socket of the file system, and who may open it."""
+"""Unix sockets, and their access permissions."""
 
 import os
 import socket
@@ -116,7 +116,7 @@ def test_a_socket_that_somebody_serves_is_refused_and_left_alone(
         assert (code, said) == (8, f"phantomdb: {path} is in use\n")
         with socket.socket(socket.AF_UNIX) as asking:
             asking.connect(str(path))
-    # A folder that was there is its owner's: others may use it too.
+    # An existing folder keeps its permissions, since others may use it too.
     assert stat.S_IMODE(folder.stat().st_mode) == 0o755
 
 
@@ -132,7 +132,7 @@ def test_a_socket_is_as_trusted_as_this_machine(
             with connected(node, folder) as db:
                 assert db.execute("SELECT 1").fetchone() == (1,)
             return
-        # Nobody can show a certificate there, but nobody can listen either.
+        # A Unix socket has no client certificates, but it cannot be eavesdropped on either.
         with pytest.raises(psycopg.OperationalError, match="no password supplied"):
             connected(node, folder)
         words = made.client("alice")

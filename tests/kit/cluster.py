@@ -1,4 +1,4 @@
-"""Real nodes for tests: processes of the installed `phantomdb`, troubled by signals.
+"""Real nodes for tests: processes of the installed `phantomdb`, with faults injected by signals.
 
     with running_cluster(tmp_path) as cluster:
         leader = leader_of(cluster, ROWS_GROUP)
@@ -6,9 +6,9 @@
             db.execute("CREATE TABLE t (k int4 PRIMARY KEY)")
         leader.kill(); leader.start(); leader.wait_ready()
 
-Nodes have fresh directories and free ports, are waited for by what they say, and are ended by pid
-on the way out. A test that fails shows the end of each node's log; a node that does not stop by
-itself when it is asked to fails the test.
+Nodes have fresh directories and free ports, count as started once they print their ready line, and
+are ended by pid on the way out. A test that fails shows the end of each node's log; a node that
+does not stop by itself when it is asked to fails the test.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -33,9 +33,9 @@ from phantomdb.tools.processes import (
 
 #: The group of the catalog, and the one that holds the rows of local tables.
 SYSTEM_GROUP, ROWS_GROUP = 1, 2
-#: How long a cluster may take to become what a test waits for.
+#: The default time limit of a wait for a condition.
 WAIT_S = 45.0
-#: Between two looks, in seconds.
+#: The polling interval, in seconds.
 LOOK_AGAIN_S = 0.02
 #: How long an admin API may take to answer.
 LOOK_S = 10.0
@@ -94,7 +94,7 @@ def wait_until(
 ) -> None:
     """Wait until something holds, for as long as `node` lives; fails naming `what`.
 
-    A listener that is silent has not said so yet.
+    While a listener does not respond, the condition counts as false.
     """
     deadline = Deadline(_WORLD.clock, seconds)
     while not _has_said(holds):

@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Database:
-    """A database as one server gives it, and each client's way there."""
+    """A database on one server, with a way to connect for each client library."""
 
     port: int
     name: str
@@ -39,15 +39,15 @@ class Database:
         return psycopg.connect(self.url, autocommit=True)
 
     def begun(self) -> Connection:
-        """Return a session of psycopg as it is: a transaction begins with the first statement."""
+        """Return a psycopg session without autocommit."""
         return psycopg.connect(self.url)
 
     def engine(self) -> sa.Engine:
-        """Return an engine of SQLAlchemy, which wants to be disposed of."""
+        """Return an SQLAlchemy engine, which the caller must dispose of."""
         return sa.create_engine(sa.make_url(self.url).set(drivername="postgresql+psycopg"))
 
     def by_asyncpg(self, ask: Callable[[asyncpg.Connection], Awaitable[T]]) -> T:
-        """Return what `ask` makes of a session of asyncpg."""
+        """Call `ask` with an asyncpg session, and return its result."""
 
         async def run() -> T:
             connection = await asyncpg.connect(self.url)

@@ -5,8 +5,9 @@
             disks["n2"].fill(leave=100 << 20)
             disks["n2"].empty()
 
-Mounting takes root, and in a container leave and loop devices; without them a test is skipped. On
-the way out every image is unmounted, whatever happened inside; nodes must have ended by then.
+Mounting takes root, and in a container also the privilege to mount, and loop devices; without them
+a test is skipped. On the way out every image is unmounted, whatever happened inside; nodes must
+have ended by then.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""A site of Django's own applications, in a process of its own: its settings are for ever.
+"""A site of Django's own applications. It has its own process, since settings cannot be reset.
 
     python django_site.py PORT
 

@@ -68,7 +68,7 @@ VALUES = {
     "timestamptz": ["2020-02-29 00:00:00+00", "2024-01-01 12:30:00.5+00", "epoch", None],
     "numeric": ["0.0", "1.50", "-2.5", "99.99", "0.001", "3", None],
 }
-#: What gives each type; places are filled with expressions of the type that they name.
+#: Templates of expressions by result type. Each placeholder names the type that fills it.
 FORMS = {
     "int4": [
         "{int4} + {int4}",
@@ -280,7 +280,7 @@ class Generator:
         self.with_parameters = True
 
     def chance(self, of: float) -> bool:
-        """Draw whether something is so."""
+        """Return true with the given probability."""
         return self.random.random() < of
 
     def statement(self) -> Drawn:

@@ -19,7 +19,7 @@ from phantomdb.base.world import World
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import Event, Reply, decode_event
 
-#: What a node of a cluster of three is, as the core writes it.
+#: The id of the three-node cluster.
 CLUSTER = 0x0123456789ABCDEF
 #: Where its rows are: the catalog's in group 1, those of the sets 1 and 2 in groups 2 and 3.
 PLACEMENT = cbor2.dumps([[of, [[of + 1, [1, 2, 3]]]] for of in range(3)])
@@ -32,13 +32,13 @@ def identity(node: int = 1, *, nodes: int = 3, incarnation: int = 1) -> bytes:
 
 
 class FakeCore:
-    """What `phantomdb.core` takes for the extension's reactor."""
+    """Stands in for the extension's reactor in `phantomdb.core`."""
 
     def __init__(self, world: FakeWorld) -> None:
         self._world = world
         self._events: list[tuple[Any, ...]] = []
         self.said: list[tuple[Any, ...]] = []
-        #: What has ended it: (SQLSTATE, message).
+        #: Its fatal error: (SQLSTATE, message).
         self.failure: tuple[str, str] | None = None
         self.groups: list[dict[str, Any]] = []
         self.numbers: dict[str, int] = {}
@@ -73,19 +73,19 @@ class FakeCore:
         self.failure = (sqlstate, message)
         self._world.wake()
 
-    # What the extension answers.
+    # The extension's interface.
 
     def wakefd(self) -> int:
         """Return no descriptor: the world does not look at it."""
         return -1
 
     def take_events(self) -> list[tuple[Any, ...]]:
-        """Return what was told."""
+        """Return the queued events."""
         taken, self._events = self._events, []
         return taken
 
     def check(self) -> None:
-        """Raise what has ended it."""
+        """Raise the fatal error, if there is one."""
         if self.failure is not None:
             raise _core.CoreError(*self.failure)
 

@@ -14,7 +14,7 @@ from phantomdb.base.world import Address
 
 
 class FakeNetwork:
-    """Resolves every name to itself, and some to what they are told to be."""
+    """Resolves each name to its configured addresses, or else to itself."""
 
     def __init__(self) -> None:
         self.names: dict[str, list[str]] = {}
@@ -49,7 +49,7 @@ class FakeNetwork:
 
 
 class FakeWorld:
-    """All of it."""
+    """An in-memory `World`."""
 
     def __init__(self, seed: int = 0) -> None:
         self.random = random.Random(seed)
@@ -61,6 +61,6 @@ class FakeWorld:
         self._readable.set()
 
     async def wait_readable(self, _fd: int) -> None:
-        """Wait until it is."""
+        """Wait until `wake` is called."""
         await self._readable.wait()
         self._readable = trio.Event()

@@ -5,8 +5,8 @@
 
 Each place is a network namespace with one device. A switch in this process carries its frames to
 the others, each late by a drawn time and some never, in order. To and from this process, which has
-the address `.100` in the same network, nothing is late or lost: who measures stands beside each
-node. It takes root. (The kernel's own `netem` is not in every kernel.)
+the address `.100` in the same network, nothing is delayed or lost, as if the client were next to
+each node. It takes root. (The kernel's own `netem` is not in every kernel.)
 """
 
 import fcntl
@@ -31,7 +31,7 @@ _ANYBODY = b"\xff" * 6
 
 @dataclass(frozen=True, slots=True)
 class Between:
-    """What is between two places, one way: `delay_s` give or take `spread_s`, and the part lost."""
+    """One direction between two places: a delay of `delay_s` ± `spread_s`, and a loss rate."""
 
     delay_s: float
     spread_s: float = 0.0
@@ -52,7 +52,7 @@ class FarPlace:
 
     @contextmanager
     def cut_from(self, others: Sequence["FarPlace"]) -> Iterator[None]:
-        """Let nothing of it reach these meanwhile, and tell nobody."""
+        """Silently drop its packets to these places while the block runs."""
         for other in others:
             _ip("-n", self.name, "route", "add", "blackhole", other.host)
         yield
@@ -83,7 +83,7 @@ class Switch:
         self._ends, self._end = os.pipe()
 
     def run(self) -> None:
-        """Carry, until `stop`."""
+        """Forward frames until `stop`."""
         while True:
             wait_s = max(0.0, self._late[0][0] - time.monotonic()) if self._late else None
             readable, _, _ = select.select([*self._devices, self._ends], [], [], wait_s)

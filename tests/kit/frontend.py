@@ -116,14 +116,14 @@ Fields = dict[str, str]
 
 @dataclass(slots=True)
 class Answer:
-    """What a server says until ReadyForQuery."""
+    """A server's messages up to ReadyForQuery."""
 
     columns: list[Column] = field(default_factory=list)
     rows: list[Row] = field(default_factory=list)
     tags: list[str] = field(default_factory=list)
     errors: list[Fields] = field(default_factory=list)
     notices: list[Fields] = field(default_factory=list)
-    #: The letters of its messages, one each, but of DataRow (the first of a run) and parameters.
+    #: The type letters of its messages, without parameters. A run of DataRow counts once.
     kinds: str = ""
     parameters: dict[str, str] = field(default_factory=dict)
     parameter_types: list[int] = field(default_factory=list)

@@ -1,45 +1,44 @@
-"""Transactions of several sessions, a statement at a time, on PostgreSQL and on PhantomDB.
+"""Runs transactions of several sessions, a statement at a time, on PostgreSQL and on PhantomDB.
 
-Each line of a script is carried out on PostgreSQL first: until it is answered, or waits for
-another session, which both servers are asked (`pg_blocking_pids`). Then PhantomDB has the same
-line. What waits is read once PostgreSQL has answered it. So the order of a script is the order of
-all answers, and no speed is in it.
+Each line of a script runs on PostgreSQL first, until it is answered or `pg_blocking_pids` shows
+that it waits for another session. Then it runs on PhantomDB in the same way. A waiting statement's
+answer is read once PostgreSQL has answered it. So the order of answers does not depend on timing.
 
-Where a statement has waited, PostgreSQL goes on with the rows that it had found, as they are now,
-and PhantomDB begins the statement again. Both are right, and mostly the same. To know whether
-they are, PostgreSQL runs such a statement a second time: each statement has a savepoint there. If
-that gives another answer or other rows, PhantomDB may give either, and the script ends.
+After a wait, PostgreSQL continues with the newest versions of the rows that it had found, while
+PhantomDB restarts the statement. Both are correct, and usually agree. To find out whether they
+must, the statement is run a second time on PostgreSQL, from a savepoint. If that gives another
+answer or other rows, PhantomDB may give either, and the script ends.
 
-What is legal, and no difference:
+These differences are allowed:
 
-- Who reads waits in PostgreSQL for a change of the schema, and sees the table as it was in
-  PhantomDB: such a line is left out. So is a change that must have a table for itself and waits
-  for readers. Who locks rows, or may look at parents, waits for any change of their table in
-  PhantomDB; and who names a key waits for one that is inserting it.
-- Rows are locked in the order in which they are found, which is each server's own. While a
-  session waits it may hold others there: nobody asks then for what is free (`NOWAIT`, `SKIP
-  LOCKED`), and the script ends if PhantomDB has a session wait that PostgreSQL lets go on.
-- Who waits for what was locked under a savepoint that is released, as each line's is here, waits
-  for the whole transaction in PostgreSQL. In PhantomDB it goes on once that is rolled back to an
-  earlier one, and the script ends.
-- Who has waited for a row keeps its lock on both, also if the row is not meant any more. The second
-  run in PostgreSQL has given that back, so that others may wait for it in PhantomDB alone.
-- PostgreSQL waits in spite of `NOWAIT` for tables, and for newer versions of a row that it locks
-  for `KEY SHARE`: such a line is left out.
-- A row that is wrong may be refused before its locks are there, or after, as may a change of a
-  table. So DO NOTHING may pass its row over at once for one that is committed.
-- Where a transaction keeps one snapshot, both end what it cannot go on with, and PhantomDB some
-  more: a statement that has waited for a row which has changed, and `KEY SHARE` of such a row.
-  PostgreSQL refuses new rows whose parent, or a unique value of it, is newer than the snapshot.
-- A row that has changed since a snapshot, and that another has locked, is taken for `NOWAIT` and
-  `SKIP LOCKED` in PhantomDB. PostgreSQL sees the change first, and ends the transaction.
-- Who uses a key anew that another has freed since its snapshot sees two rows with that key in
-  PostgreSQL, and its own in PhantomDB. Its answers may differ once PostgreSQL shows it both.
-- DO NOTHING locks all unique values of its row in PhantomDB, and asks of a snapshot only that it
-  has the one that is in the way. PostgreSQL stops at the first, and asks for that whole row.
-- Of several rows that break a foreign key, or that have changed, either is named.
-- Who is next of two that wait for the same is open: the second line that would wait is left out.
-- Of two that wait for each other either is ended, and the script with it.
+- A reader waits for a schema change in PostgreSQL, but sees the old table in PhantomDB. Such a line
+  is skipped, as is a change that needs an exclusive lock and waits for readers. In PhantomDB, a
+  statement that locks rows or checks parent rows waits for any change of their table, and one that
+  names a key waits for a concurrent insert of that key.
+- Each server locks rows in the order in which it finds them, so a waiting session may hold
+  different rows on each. Meanwhile no line uses `NOWAIT` or `SKIP LOCKED`, and the script ends if a
+  session waits only in PhantomDB.
+- Each line's savepoint is released. In PostgreSQL, a wait for a lock that was taken under it lasts
+  until the holder's transaction ends. In PhantomDB it ends when the holder rolls back to an earlier
+  savepoint, and then the script ends.
+- On both servers, a statement keeps the lock of a row that it waited for, even if the row no longer
+  matches. The second run on PostgreSQL releases it, so others may wait for it only in PhantomDB.
+- Despite `NOWAIT`, PostgreSQL waits for tables, and for newer versions of a row that it locks for
+  `KEY SHARE`. Such a line is skipped.
+- An invalid row or schema change may be refused before or after it gets its locks. Likewise,
+  DO NOTHING may skip its row without waiting, if it conflicts with a committed one.
+- If a transaction keeps one snapshot, PhantomDB fails it in more cases: when it has waited for a
+  row that has changed, and for `KEY SHARE` of such a row. PostgreSQL refuses new rows whose parent,
+  or a unique value of the parent, is newer than the snapshot.
+- If a row has changed since the snapshot and another session has locked it, PhantomDB treats it as
+  locked for `NOWAIT` and `SKIP LOCKED`. PostgreSQL sees the change first and fails the transaction.
+- A transaction that reuses a key that was freed after its snapshot sees two rows with that key in
+  PostgreSQL, and only its own in PhantomDB. Its answers may differ once PostgreSQL shows it both.
+- In PhantomDB, DO NOTHING locks all unique values of its row, and needs only the conflicting value
+  in its snapshot. PostgreSQL stops at the first conflict, and needs that whole row in its snapshot.
+- If several rows violate a foreign key or have changed, the error may name any of them.
+- The order of two waiters for one lock is unspecified, so the second one's line is skipped.
+- A deadlock may fail either session, and ends the script.
 """
 
 import select
@@ -67,17 +66,17 @@ from kit.sqlfile import compare, shown
 NAMES = "abc"
 #: Between two looks at a session that may wait, in seconds.
 LOOK_AGAIN_S = 0.001
-#: Words with which lines begin that PostgreSQL needs no savepoint for, nor can run in one.
+#: The first words of lines that need no savepoint in PostgreSQL, and cannot run inside one.
 OF_BLOCKS = ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE")
-#: Changes that need a table for themselves: PhantomDB has its readers go on.
+#: Schema changes that need an exclusive lock in PostgreSQL. In PhantomDB, readers continue.
 EXCLUSIVE = ("ALTER", "TRUNCATE", "DROP")
-#: What asks which rows are free.
+#: Statements whose result depends on which rows are locked.
 ASKS_WHAT_IS_FREE = ("NOWAIT", "SKIP LOCKED")
 #: Statements that lock their keys before they look whether there are rows.
 LOCKS_FIRST = ("WHERE k = ", "WHERE id = ", "ON CONFLICT")
 #: Shows the rows that a statement has left, or fails where a change of the schema is in its way.
 LOOK = "SAVEPOINT look; SET LOCAL lock_timeout = 1; {}; ROLLBACK TO look; RELEASE look"
-#: Has a line that failed end what it would have ended without a savepoint of its own.
+#: Fails the transaction, as a failed line would have done without its own savepoint.
 FAIL = "ROLLBACK TO again; RELEASE again; SELECT 1 / 0"
 ORPHANS = "SELECT * FROM child WHERE k NOT IN (SELECT k FROM parent) AND k IS NOT NULL"
 TWINS = """SELECT FROM parent GROUP BY k HAVING count(k) > 1
@@ -101,13 +100,13 @@ class Line(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """What is made before, the lines, and which tables are compared after them."""
+    """The setup, the lines, and the tables to compare afterwards."""
 
     setup: Sequence[str]
     lines: Sequence[Line]
     #: The tables that are compared in the end.
     tables: Sequence[str]
-    #: All that may be there then.
+    #: All tables that may exist at the end.
     drops: Sequence[str]
     protocol: str = "simple"
     #: What PhantomDB alone runs after the setup.
@@ -128,7 +127,7 @@ class Differs(Exception):
     """PhantomDB has answered otherwise."""
 
 
-#: A statement that is under way: gives once each time that it waits, and returns its answer.
+#: A running statement: a generator that yields at each wait, and returns the answer.
 Running = Generator[None, None, Answer]
 
 
@@ -143,7 +142,7 @@ def advance(running: Running) -> Answer | None:
 
 
 class Sessions:
-    """Sessions of a server, and one that sees who waits."""
+    """The sessions of one server, plus one that monitors their lock waits."""
 
     def __init__(self, port: int, protocol: str, stack: ExitStack) -> None:
         self.observer = stack.enter_context(Frontend.connect(port))
@@ -193,17 +192,17 @@ class Sessions:
 
 
 class Oracle(Sessions):
-    """Sessions of PostgreSQL, which can take back what waits."""
+    """Sessions of PostgreSQL, in which a waiting line can be withdrawn."""
 
     def __init__(self, port: int, script: Script, stack: ExitStack) -> None:
         super().__init__(port, script.protocol, stack)
         self.status = dict.fromkeys(NAMES, "I")
-        #: What a transaction has done that has no snapshot yet: to begin it again.
+        #: The lines of a transaction that has no snapshot yet, so that it can be restarted.
         self._begun = dict.fromkeys(NAMES, "")
         self._look = LOOK.format("; ".join(f"SELECT * FROM {table}" for table in script.tables))
-        #: The first answers of those whose second is another.
+        #: The first answers of statements whose second run answered differently.
         self.instead: dict[str, Answer] = {}
-        # Who waits does not see that its client has gone, and would deadlock with DROP TABLE.
+        # A waiting session does not notice its client leave, and would deadlock with DROP TABLE.
         cancels = ", ".join(f"pg_cancel_backend({pid})" for pid in self.pids.values())
         stack.callback(self.observer.query, f"SELECT {cancels}")
 
@@ -258,13 +257,13 @@ class Oracle(Sessions):
         return self.status[name] == "T" and "SELECT 0" not in self.by_name[name].query(TWINS).tags
 
     def changes_schema(self) -> bool:
-        """Whether a session has a table as those have it who change it."""
+        """Whether a session holds a table lock of the kind that schema changes take."""
         modes = "mode IN ('ShareLock', 'AccessExclusiveLock')"
         sql = f"SELECT FROM pg_locks WHERE locktype = 'relation' AND {modes}"
         return self.observer.query(sql).tags != ["SELECT 0"]
 
     def take_back(self, name: str) -> None:
-        """Have it that a line which waits was never sent."""
+        """Withdraw a waiting line, as if it had never been sent."""
         self.observer.query(f"SELECT pg_cancel_backend({self.pids[name]})")
         session = self.by_name[name]
         cancelled = session.answer()

@@ -34,13 +34,13 @@ WRITERS_A_NODE = 2
 PATIENCE_S = 60.0
 #: Between two tries of a client whose node is in trouble, in seconds.
 TRY_AGAIN_S = 0.02
-#: What trouble may answer: no leader, a lost one, an ending node. Without a code the link is gone.
+#: The errors that faults may cause. An error without a code is a lost connection.
 TRANSIENT = LEADER_CHANGED | {None, "57P01", "57P02"}
 
 
 @dataclass
 class Ledger:
-    """What writers have tried and what they were told."""
+    """The writers' attempts and acknowledgements."""
 
     tried: int = 0
     acknowledged: set[int] = field(default_factory=set)
@@ -170,7 +170,7 @@ def prepare(cluster: Cluster) -> None:
 
 
 def check(cluster: Cluster, ledger: Ledger) -> None:
-    """Hold what every node answers against the books; no client may run."""
+    """Compare every node's answers with the ledger; no client may run."""
     for node in cluster.nodes:
         with session(node) as db:
             rows = settled(lambda db=db: db.execute("SELECT id FROM rows").fetchall())

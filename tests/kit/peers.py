@@ -46,7 +46,7 @@ class Peer:
         return self.hear()
 
     def rest(self) -> bytes:
-        """Return what comes until the node closes."""
+        """Return all remaining bytes, until the node closes the connection."""
         received = b""
         try:
             while data := self.socket.recv(1 << 16):
@@ -70,7 +70,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Founding:
-    """What the listener of any member tells of its cluster."""
+    """The cluster's formation record, which any member's peer listener returns."""
 
     form: Form
 
@@ -95,7 +95,7 @@ class Founding:
 
 
 def frame(header: bytes, sections: bytes) -> bytes:
-    """Return a frame whose checksum holds; `header` is all before its length."""
+    """Return a frame with a valid checksum; `header` is the part before the length."""
     told = header + struct.pack("<I", len(sections))
     return told + struct.pack("<I", crc32c(told + sections)) + sections
 

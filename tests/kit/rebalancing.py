@@ -56,7 +56,7 @@ def wait_moved(node: NodeProcess, on: Sequence[NodeProcess] = ()) -> Any:
 
 
 def wait_moving(node: NodeProcess, *, unless_idle: bool = False) -> list[Any]:
-    """Wait until copies are being made, and return their moves. None, if the job may have ended."""
+    """Wait for running moves and return them. With `unless_idle`, an idle cluster gives none."""
 
     def running(status: Any) -> list[Any]:
         moves = status["job"]["moves"] if status["job"] else []

@@ -8,7 +8,7 @@ RUNBOOKS = Path(__file__).parents[2] / "docs/operate/runbooks.md"
 
 
 def quoted_in(title: str, beginning: str) -> str:
-    """Return the first code span of a runbook that begins so. A final backtick ends the span."""
+    """Return a runbook's first code span with this prefix. A final backtick ends the span."""
     section = RUNBOOKS.read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
     spans = re.findall(r"`([^`]+)`", " ".join(section.split()))
     found = [it for it in spans if f"{it}`".startswith(beginning)]

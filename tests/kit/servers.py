@@ -1,4 +1,4 @@
-"""Programs that PhantomDB is measured by: PostgreSQL 15, a fresh one for a run of tests.
+"""Runs a fresh PostgreSQL 15, as an oracle in tests and as a peer in benchmarks.
 
 A server has a directory and a port of its own, is ready when it answers, and is ended by its pid.
 """
@@ -24,7 +24,7 @@ POSTGRES_BIN = Path("/usr/lib/postgresql/15/bin")
 START_S = 45.0
 #: Between two attempts to connect, in seconds.
 ATTEMPT_S = 0.02
-#: An oracle needs speed, not safety; and it says what we say of names and places.
+#: An oracle needs speed, not durability. Its other settings match PhantomDB's defaults.
 SETTINGS = {
     "fsync": "off",
     "full_page_writes": "off",
@@ -45,12 +45,12 @@ def has_postgres() -> bool:
     return (POSTGRES_BIN / "postgres").exists() and os.geteuid() == 0
 
 
-#: What a peer in a benchmark has instead: the same promise as ours, each commit durable.
+#: Overrides for benchmarks: every commit is durable, as in PhantomDB.
 DURABLE = {"fsync": "on", "full_page_writes": "on", "synchronous_commit": "on"}
 
 
 class Server(NamedTuple):
-    """A server that runs: where it listens, and its first process."""
+    """A running server: its port and its main process."""
 
     port: int
     pid: int

@@ -1,12 +1,11 @@
-"""Statements in files, and what two servers say to them.
+"""Reads files of SQL statements, and compares two servers' answers to them.
 
 A file is blocks between blank lines, each one statement (or one text of several); lines that begin
-with `#` belong to nobody. `differences.toml` beside the files says where PhantomDB means to answer
-otherwise, and how.
+with `#` are comments. `differences.toml` beside the files lists the answers that differ on purpose.
 
 Equal means: messages, columns with names, types and modifiers, rows (in order where the statement
 has ORDER BY, else as a multiset), command tags, errors and notices field by field but for
-PostgreSQL's source lines and for hints, which are ours to give. Where both fail, messages and
+PostgreSQL's source lines and for hints, which PhantomDB words freely. Where both fail, messages and
 columns are not compared: a row that cannot be computed may be met before others are sent, or after.
 """
 
@@ -23,7 +22,7 @@ from kit.frontend import BINARY, TEXT, Answer, Column, Fields, Frontend
 #: Fields of errors that need not be equal: file, line and routine, hints, context, and a routine's
 #: failed statement with the position in it.
 UNCOMPARED = "FLRHWqp"
-#: Types of users begin with this number, which each server gives out by itself.
+#: User-defined types have OIDs from here on, which differ between servers.
 USERS_TYPES = 16_384
 #: The types of floats, and how their binary is read.
 FLOATS = {700: "!f", 701: "!d"}
@@ -54,7 +53,7 @@ def statements(path: Path) -> Iterator[Statement]:
 
 @cache
 def differences(path: Path) -> dict[str, dict[str, str]]:
-    """Read the differences that are meant, by their statement."""
+    """Return the intended differences, by statement."""
     entries = tomllib.loads(path.read_text())["difference"]
     found: dict[str, dict[str, str]] = {}
     for entry in entries:
@@ -66,7 +65,7 @@ def differences(path: Path) -> dict[str, dict[str, str]]:
 
 
 def told(fields: Fields) -> Fields:
-    """Return what must be equal of an error or notice."""
+    """Return the compared fields of an error or notice."""
     told = {letter: value for letter, value in fields.items() if letter not in UNCOMPARED}
     if told.get("s", "").startswith("pg_temp_"):
         told["s"] = "pg_temp"  # Which one it is, is each server's own.
@@ -74,7 +73,7 @@ def told(fields: Fields) -> Fields:
 
 
 def shown(answer: Answer, *, ordered: bool) -> dict[str, object]:
-    """Return what must be equal of an answer."""
+    """Return the compared parts of an answer."""
     rows = [tuple(map(_comparable, row, answer.columns)) for row in answer.rows]
     if not ordered:
         rows.sort(key=repr)
@@ -92,7 +91,7 @@ def shown(answer: Answer, *, ordered: bool) -> dict[str, object]:
 
 
 def _comparable(value: bytes | None, column: Column) -> bytes | None:
-    """Return one NaN for any, whose sign is the processor's choice; numbers of users' types go."""
+    """Normalise a value: the sign of a NaN and the OIDs of user-defined types may differ."""
     if value is not None and column.type_oid >= USERS_TYPES and column.size < 0:
         # Behind its dimensions and flags an array has the type of its elements.
         return value if column.format != BINARY else value[:8] + value[12:]

@@ -1,4 +1,4 @@
-"""A process that behaves as a node does towards whoever starts it, or misbehaves in a given way.
+"""A fake node process, which starts like a real one or misbehaves in a chosen way.
 
     stand_in.py {good | silent | dying | stubborn | babbling | misplaced} --data D --name N ...
 

@@ -1,4 +1,4 @@
-"""What a core may say of its groups, for tests of who reads it."""
+"""Builds group statuses as the core reports them, for unit tests."""
 
 from phantomdb.core import GroupStatus, MemberStatus
 from phantomdb.core.status import Members

@@ -1,4 +1,4 @@
-"""The shipped node with a Python that gets stuck: at SIGUSR2, until it is let go.
+"""The shipped node, except that SIGUSR2 blocks its Python until a test releases it.
 
     stuck = Stuck(tmp_path)
     with running_cluster(tmp_path, command=stuck.command) as cluster, stuck.these(cluster.nodes):
@@ -27,7 +27,7 @@ LOOK_AGAIN_S = 0.01
 
 
 class Stuck:
-    """Makes nodes of which Python can be stopped."""
+    """Provides the command for nodes whose Python can be blocked."""
 
     def __init__(self, directory: Path, *, holds_lock: bool = False) -> None:
         self._directory = directory / "stuck"
@@ -37,7 +37,7 @@ class Stuck:
 
     @contextmanager
     def these(self, nodes: Sequence[NodeProcess]) -> Iterator[None]:
-        """Have the Python of these nodes stuck meanwhile; who has ended needs no letting go."""
+        """Block the Python of these nodes during the `with` block. They may be killed in it."""
         for node in nodes:
             os.mkfifo(self._pipe(node))
             os.kill(node.pid, signal.SIGUSR2)
@@ -76,7 +76,7 @@ def _get_stuck(directory: Path, name: str, *, holds_lock: bool) -> None:
     mark = directory / f"{name}.stuck"
     mark.touch()
     if holds_lock:
-        # Functions of a PyDLL are called with the lock.
+        # A call through PyDLL keeps the interpreter lock.
         ctypes.PyDLL(None).read(pipe, ctypes.create_string_buffer(1), 1)
     else:
         os.read(pipe, 1)

@@ -1,7 +1,7 @@
 """A client that writes numbered rows at a steady pace, and connects again whatever happens.
 
 With idempotency keys it sends each number until that is acknowledged; without, it sends each once,
-and remembers those of which it knows nothing. The table has no key: a row can come twice.
+and remembers those with an unknown outcome. The table has no key: a row can come twice.
 """
 
 import threading
@@ -23,7 +23,7 @@ PATIENCE_S = 120.0
 
 
 class Writer:
-    """What became of its numbers."""
+    """Writes numbered rows, and records the outcome of each."""
 
     def __init__(self, address: Address, *, has_keys: bool, every_s: float) -> None:
         self.table = f"written_{uuid4().hex}"
@@ -66,7 +66,7 @@ class Writer:
         return True
 
     def wait_for(self, more: int) -> None:
-        """Wait for so many more acknowledgements."""
+        """Wait for the given number of further acknowledgements."""
         with self._changed:
             wanted = len(self.acknowledged) + more
             assert self._changed.wait_for(lambda: len(self.acknowledged) >= wanted, PATIENCE_S)
@@ -89,7 +89,7 @@ class Writer:
 
 @contextmanager
 def writing(address: Address, *, has_keys: bool = True, every_s: float = 0.01) -> Iterator[Writer]:
-    """Have one write from before the block until after it."""
+    """Run a writer from before the block starts until after it ends."""
     writer = Writer(address, has_keys=has_keys, every_s=every_s)
     with ThreadPoolExecutor(1) as thread:
         run = thread.submit(writer.run)

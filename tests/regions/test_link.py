@@ -262,7 +262,7 @@ def test_a_second_process_takes_over_and_unlink_removes_all_state(pair, tmp_path
         ("PUT", "/v1/regions/links", {"name": "a", "database": "\0", "state": "running"}, 400),
     ],
 )
-def test_the_routes_refuse_what_cannot_be(pair, method, path, body, code):
+def test_the_routes_refuse_invalid_requests(pair, method, path, body, code):
     assert Admin(pair[0].admin).exchange(method, path, body)[0] == code
     assert get(pair[0], "/v1/regions")["survive"] == "node"
 

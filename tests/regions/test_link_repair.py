@@ -226,7 +226,7 @@ def test_random_writes_in_both_clusters_converge(shop, seed):
     shop.settle()
     assert any([shop.equal(it) for it in TABLES])  # noqa: C419 - every table is compared
     assert shop.repaired()
-    # It comes to rest: repairs do not answer each other.
+    # The counts stop changing: a repair does not cause another repair.
     counts = f"SELECT conflict_count FROM phantom_region.links WHERE name = '{shop.name}'"
     shop.settle()
     before = [rows(it, counts) for it in shop.pair]

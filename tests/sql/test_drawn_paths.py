@@ -51,13 +51,13 @@ def test_answers_do_not_depend_on_the_path(oracle, shared_node):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_nor_do_those_of_many_more_which_use_every_path(oracle, shared_node):
+def test_many_more_queries_use_every_path_with_equal_answers(oracle, shared_node):
     used = set().union(*(compare(oracle, shared_node.pg.port, seed) for seed in SEEDS))
     assert used == set(STEPS)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_nor_do_those_of_distributed_tables(oracle, sharding_cluster):
+def test_answers_of_distributed_tables_do_not_depend_on_the_path(oracle, sharding_cluster):
     for seed in SEEDS[::3]:
         compare(oracle, sharding_cluster.nodes[0].pg.port, seed, is_distributed=True)

@@ -37,7 +37,7 @@ def test_planned_queries_have_the_answers_of_spanning_ones(sharding_cluster):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_so_do_many_more_which_use_every_strategy(sharding_cluster):
+def test_many_more_queries_use_every_strategy_with_equal_answers(sharding_cluster):
     joins = {"colocated join", "reference join", "broadcast join"}
     cuts = {"partial aggregate", "whole groups", "whole partitions", "top-k", "distinct"}
     assert compare(sharding_cluster, SEEDS) >= joins | cuts | {"single shard", "gather rows"}

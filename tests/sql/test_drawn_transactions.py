@@ -1,8 +1,8 @@
-"""Transactions of two or three sessions, drawn: the same on PostgreSQL 15 and PhantomDB.
+"""Random transactions of two or three sessions behave the same on PostgreSQL 15 and PhantomDB.
 
-How they are run, and what is no difference, stands in `kit/interleaving.py`; what is drawn, in
-`kit/drawn_transactions.py`. A failure names its seed, and shows the shortest script found that
-still differs, in the way of `test_interleaved.py`. To look at more of them:
+`kit/drawn_transactions.py` generates them, and `kit/interleaving.py` runs and compares them. A
+failure names its seed, and shows the shortest script found that still differs, in the way of
+`test_interleaved.py`. To look at more of them:
 
     PHANTOM_SEEDS=5000 PHANTOM_FIRST_SEED=1000 pytest tests/sql/test_drawn_transactions.py
 """
@@ -18,11 +18,11 @@ from kit.marks import slow_except
 
 from phantomdb.tools.processes import NodeProcess
 
-#: Seeds of a test: a few seconds for all, unless more are asked for.
+#: The number of seeds. The default takes a few seconds.
 SEEDS = int(os.environ.get("PHANTOM_SEEDS", "40"))
-#: The first one, to draw others.
+#: The first seed. Change it to draw other scripts.
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
-#: Seeds that are one test.
+#: The number of seeds in one test.
 TOGETHER = 20
 #: The first seed of each test.
 BATCHES = slow_except(range(FIRST_SEED, FIRST_SEED + SEEDS, TOGETHER), {FIRST_SEED})
@@ -33,7 +33,7 @@ DISTRIBUTIONS = (
 
 
 def shortened(ports: tuple[int, int], script: Script) -> tuple[Script, list[str], str]:
-    """Leave lines out while the script differs; gives it, what was done and what differs."""
+    """Remove lines while the answers still differ. Return the script, its run and differences."""
     ended, told = run(ports, script)
     size = len(script.lines)
     while size:

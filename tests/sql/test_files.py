@@ -1,4 +1,4 @@
-"""Each statement of the files beside, on PostgreSQL 15 and on PhantomDB: the same answer."""
+"""Each statement in this folder's SQL files has the same answer on PostgreSQL 15 and PhantomDB."""
 
 import re
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
 def run_file(
     name: str, protocol: str, wanted: Frontend, found: Frontend, *, is_distributed: bool = False
 ) -> None:
-    """Run a file on both; fails with all that differs."""
+    """Run a file on both servers, and fail with all differences."""
     path = HERE / name
     meant = differences(DIFFERENCES)
     distributor = Distributor(found, exceptions(UNDISTRIBUTED).get(name, {}))
@@ -172,11 +172,11 @@ def test_many_spans_of_remote_shards_take_few_round_trips(empty_node: NodeProces
         assert 0 < metric(empty_node, "phantomdb_remote_shard_reads_total") - before <= 4 * 4
 
 
-def test_every_undistributed_table_is_of_a_file() -> None:
+def test_every_listed_undistributed_table_occurs_in_a_file() -> None:
     for name, tables in exceptions(UNDISTRIBUTED).items():
         assert tables.keys() <= set(_TABLE.findall((HERE / name).read_text())), name
 
 
-def test_every_difference_is_of_a_statement() -> None:
+def test_every_listed_difference_matches_a_statement() -> None:
     known = {s.sql for name in FILES for s in statements(HERE / name)}
     assert not differences(DIFFERENCES).keys() - known

@@ -1,6 +1,6 @@
 """Random expressions and queries under a seed: PostgreSQL 15 and PhantomDB say the same.
 
-Types are kept, so that most statements mean something; values lie at edges, so that some fail. A
+Expressions are well typed, so most statements are valid. Edge values make some of them fail. A
 failure of the test names its seed and its statement.
 """
 
@@ -38,7 +38,7 @@ LITERALS = {
     "bool": ["true", "false", "NULL::bool"],
     "date": ["date '2020-02-29'", "date 'epoch'", "date 'infinity'", "NULL::date"],
 }
-#: What gives each type; places are filled with expressions of the type that they name.
+#: Templates of expressions, by result type. Each placeholder names the type that fills it.
 FORMS = {
     "int4": [
         "({int4} + {int4})",
@@ -186,7 +186,7 @@ class Generator:
         return self.fill(self.random.choice(FORMS[wanted]), depth + 1, columns=columns)
 
     def fill(self, form: str, depth: int = 0, *, columns: bool = True) -> str:
-        """Fill the places of a form."""
+        """Fill the placeholders of a template."""
         while "{" in form:
             before, _, rest = form.partition("{")
             place, _, after = rest.partition("}")
@@ -233,7 +233,7 @@ class Generator:
         return f"SELECT x.k, y.k, y.s FROM g x {kind} g y ON {on}"
 
     def ranges(self) -> str:
-        """Return a SELECT of what lies between values, or of the first rows in an order."""
+        """Return a SELECT of a range of values, or of the first rows in an order."""
         kind = self.any_type()
         column = self.random.choice(COLUMNS[kind])
         compared = [
@@ -246,7 +246,7 @@ class Generator:
         return f"SELECT k, {column} FROM g{where} ORDER BY {column}{direction}, k{limit}"
 
     def statement(self) -> str:
-        """Return any of them."""
+        """Return a statement of a random kind."""
         makers: list[Callable[[], str]] = [
             self.constants,
             self.rows,
@@ -263,7 +263,7 @@ TABLE = (
 )
 
 
-#: What indexes are over.
+#: The keys of the indexes.
 INDEXED = ["i", "l", "n", "f", "s, i", "v", "b, n", "d"]
 
 
@@ -305,7 +305,7 @@ def test_generated_statements_have_postgresqls_answers(
                 theirs, ours = wanted.query(sql), found.query(sql)
                 assert ours.sqlstate != "XX000", f"{sql}: {ours.errors}"
                 if is_of_data(theirs) or is_of_data(ours):
-                    # Which rows are evaluated, and in which order, is nobody's promise.
+                    # Neither server guarantees which rows it evaluates, or in which order.
                     failed += 1
                     if " FROM g" not in sql and theirs.sqlstate != ours.sqlstate:
                         wrong.append("\n".join([sql, *compare(theirs, ours, sql)]))

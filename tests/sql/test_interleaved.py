@@ -503,7 +503,7 @@ class Sessions:
         stack.callback(self._by_name["a"].query, "DROP TABLE IF EXISTS child, pair")
 
     def run(self, line: str) -> Answer:
-        """Carry a line of a script out; what is only sent has no answer yet."""
+        """Run one line of a script. A statement that is only sent has no answer yet."""
         how, _, sql = line.partition(" ")
         session = self._by_name[how[0]]
         if how.endswith(">"):
@@ -551,7 +551,7 @@ def test_only_serializable_keeps_write_skew_out(port, schema, level, ends):
         assert [sessions.run(f"{session} COMMIT").sqlstate for session in "ab"] == ends
 
 
-def test_of_two_that_wait_for_each_other_one_is_ended(port, schema):
+def test_a_deadlock_fails_one_of_its_two_transactions(port, schema):
     with ExitStack() as stack:
         sessions = Sessions(port, stack, schema)
         for session, key in ("a", 1), ("b", 2):
@@ -565,7 +565,7 @@ def test_of_two_that_wait_for_each_other_one_is_ended(port, schema):
 
 
 def test_a_key_that_is_used_anew_hides_the_row_of_the_snapshot(port, schema):
-    """PostgreSQL shows both rows, and has 40001 for who changes them."""
+    """PostgreSQL shows both rows, and fails with 40001 if they are changed."""
     with ExitStack() as stack:
         sessions = Sessions(port, stack, schema)
         sessions.run("a BEGIN ISOLATION LEVEL REPEATABLE READ")

@@ -107,5 +107,7 @@ def test_keys_are_bounded_by_the_rows_needed(wanted, local, shared_node, author)
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("author", AUTHORS)
-def test_so_are_those_of_distributed_tables(wanted, distributed, sharding_cluster, author):
+def test_keys_of_distributed_tables_are_bounded_by_the_rows_needed(
+    wanted, distributed, sharding_cluster, author
+):
     check(wanted, distributed, sharding_cluster.nodes, author, shards=SHARDS)

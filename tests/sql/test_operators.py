@@ -13,7 +13,7 @@ from kit.marks import slow_except
 
 from phantomdb.tools.processes import NodeProcess
 
-#: Columns without rows: what is looked for is the operator, not its result.
+#: The table is empty: the test checks that an operator exists, not its result.
 COLUMNS = {
     "b": "bool",
     "i2": "int2",
@@ -36,7 +36,7 @@ COLUMNS = {
     "o": "oid",
     "na": "name",
 }
-#: And what has no type of its own.
+#: The columns, and an untyped NULL.
 OPERANDS = [*COLUMNS, "NULL"]
 ABSENT = "0A000"
 
@@ -69,7 +69,7 @@ def differences(both: tuple[Frontend, Frontend], expressions: list[str]) -> list
 
 
 @pytest.mark.parametrize("left", slow_except(OPERANDS, {"i4"}))
-def test_each_operator_is_had_or_refused_as_postgresql_does(
+def test_each_operator_is_accepted_or_refused_as_in_postgresql(
     both: tuple[Frontend, Frontend], left: str
 ) -> None:
     for operator in [*CLAIMED["operators"], "@#@"]:
@@ -77,7 +77,7 @@ def test_each_operator_is_had_or_refused_as_postgresql_does(
         assert not differences(both, [f"{operator} {left}", *infix])
 
 
-def test_each_cast_is_had_or_refused_as_postgresql_does(both: tuple[Frontend, Frontend]) -> None:
+def test_each_cast_is_accepted_or_refused_as_in_postgresql(both: tuple[Frontend, Frontend]) -> None:
     # Each type is supported, refused by its name, or has no such cast in PostgreSQL either.
     casts = [f"{operand}::{ty}" for ty in CLAIMED["types"] for operand in COLUMNS]
     answers = {cast: both[1].query(f"SELECT {cast} FROM operands") for cast in casts}

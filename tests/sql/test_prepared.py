@@ -1,17 +1,22 @@
-"""Statements with parameters: PostgreSQL 15 and PhantomDB say the same.
+"""Statements with parameters have the same answers on PostgreSQL 15 and PhantomDB.
 
-Each is prepared and described, and what was drawn is bound to values and run. Compared are types
-of parameters, columns, rows, tags and errors, but for their places in the text.
+Each is prepared and described, and each drawn one is also bound to values and run. The test
+compares parameter types, columns, rows, tags and errors, but not the positions of errors.
 
-PostgreSQL makes generic plans here: in the others it computes with the values of parameters before
-it looks at a row, in the first five executions of a statement and then no more. What PhantomDB says
-is absent is not compared, but counted. Nor is which of several values or rows that cannot be
-computed with makes a statement fail, whether one does that LIMIT, a join or an extreme may leave
-out, and the last digit of a sum of floats, which PostgreSQL rounds after each row; nor whether it
-overflows on its way; nor why a statement is refused, in the two cases of `is_refused_otherwise`.
+PostgreSQL is made to use generic plans. Its custom plans, which it uses for a statement's first
+five executions, evaluate expressions over parameters before they read a row.
 
-No table is ever empty: PostgreSQL computes a condition that reads no column once, before it looks
-for rows, PhantomDB for each row that there is.
+These are not compared:
+
+- Statements that PhantomDB refuses as unsupported. They are counted.
+- Which of several failing values or rows gives the error.
+- Whether a row gives an error if LIMIT, a join, `min` or `max` may skip it.
+- The last digit of a sum of floats, which PostgreSQL rounds after each row, and whether a partial
+  sum overflows.
+- The reason for a refusal, in the two cases of `is_refused_otherwise`.
+
+No table is ever empty, because PostgreSQL evaluates a condition without columns once, before it
+reads rows, while PhantomDB evaluates it for each row.
 """
 
 import os
@@ -35,19 +40,19 @@ from kit.frontend import (
 
 from phantomdb.tools.processes import NodeProcess
 
-#: Statements of one seed, after which the tables are made anew.
+#: The number of statements for each seed. The tables are recreated for the next.
 STATEMENTS = 250
-#: Statements in all: a few seconds, unless more are asked for.
+#: The total number of statements. The default takes a few seconds.
 TOTAL = int(os.environ.get("PHANTOM_STATEMENTS", "2000"))
-#: The first seed, to draw others.
+#: The first seed. Change it to draw other statements.
 FIRST_SEED = int(os.environ.get("PHANTOM_FIRST_SEED", "0"))
-#: Of a hundred statements, how many may use what is absent (intervals, regular expressions).
+#: The percentage of statements that may use an unsupported feature.
 ABSENT_MAX = 5
-#: Digits of a sum of floats that are certain.
+#: The number of digits that are compared in a sum of floats.
 DIGITS = 14
-#: Where PostgreSQL may be done before it has computed all; it takes the first of an order for min.
+#: Constructs that let PostgreSQL skip rows. For example, it may read just one row for `min`.
 LEAVES_OUT = (" JOIN ", " LIMIT ", "min(", "max(", "bool_and(", "every(")
-#: Conditions of parts, which are computed in any order: one may decide before another fails.
+#: Compound conditions. Their parts run in any order, so one may decide before another fails.
 CONNECTS = (" AND ", " OR ", " IN (")
 NEGATED = "WHERE (NOT ("
 FLOAT8, NUMERIC = 701, 1700
@@ -56,7 +61,7 @@ ABSENT = "0A000"
 INTERNAL = "XX000"
 OUT_OF_RANGE = "22003"
 TOO_LARGE = "54000"
-#: A key of GROUP BY with a parameter that has no type: refused for that, or as no such key.
+#: A GROUP BY key with an untyped parameter. The error may be about the type or about the key.
 UNTYPED_KEY = {("42P18", "42803"), ("42P08", "42803")}
 #: A date of December that is read as an interval: refused by both, as differences.toml says.
 NO_INTERVAL, DECEMBER = ("22015", "22007"), re.compile(r'"\d+-12-\d+')
@@ -65,7 +70,7 @@ Shown = dict[str, object]
 
 
 def error_of(answer: Answer) -> tuple[str, ...]:
-    """Return what must be equal of an error."""
+    """Return the compared fields of an error."""
     return tuple(answer.errors[0].get(letter, "") for letter in "CMD") if answer.errors else ()
 
 
@@ -88,12 +93,12 @@ def prepared(db: Frontend, statement: drawn.Drawn) -> tuple[Answer, Shown]:
 
 
 def value(text: bytes | None, column: Column) -> object:
-    """Return a value of a group: which of 1.0 and 1.00 stands for both is nobody's promise."""
+    """Normalise a grouped value: either of 1.0 and 1.00 may represent a group with both."""
     if text is None or text in {b"NaN", b"Infinity", b"-Infinity"}:
         return text
     if column.type_oid == NUMERIC:
         return Decimal(text.decode()).normalize()
-    # Nor which of 0 and -0: a sum with 0 has no such sign.
+    # The same goes for 0 and -0. Adding 0 removes that sign.
     return f"{float(text) + 0.0:.{DIGITS}g}" if column.type_oid == FLOAT8 else text
 
 
@@ -113,7 +118,7 @@ def executed(
 
 
 def is_met(theirs: Answer, ours: Answer, statement: drawn.Drawn) -> bool:
-    """Whether answers differ in what nobody promises: which rows and values are computed with."""
+    """Whether the answers differ only because the servers evaluated different rows or values."""
     if is_of_data(theirs) and is_of_data(ours):
         return True
     if statement.is_grouped and theirs.sqlstate == OUT_OF_RANGE:
@@ -155,7 +160,7 @@ class Both:
                 assert not db.query(f"DROP TABLE IF EXISTS {table}").errors
 
     def fill(self) -> None:
-        """Make the tables as they begin."""
+        """Create the tables with their initial rows."""
         self.drop()
         for db in (self.wanted, self.found):
             for table in drawn.TABLES:
@@ -210,7 +215,7 @@ PARAMETERS = [
     "INSERT INTO x (d, k) VALUES ($1, 1), (now(), $1)",
     "INSERT INTO x (k) VALUES ($1) RETURNING $1, k = $1",
     "DELETE FROM x WHERE d = $1 RETURNING $1, z > $1",
-    # A select list waits for the clauses behind it.
+    # The select list gets its types after the later clauses.
     "SELECT $1 FROM x WHERE k = $1",
     "SELECT $1, $2 FROM x ORDER BY $1 LIMIT $2",
     "SELECT $1 FROM x ORDER BY 1 LIMIT $1",
@@ -219,7 +224,7 @@ PARAMETERS = [
     "SELECT $1, count(*) FROM x GROUP BY 1 HAVING $1 > 'a'",
     "SELECT k FROM x LIMIT $1 OFFSET $1 + 1",
     "SELECT $2",
-    # Operands from left to right, each use by what is known then.
+    # Operands are typed from left to right, each with the types inferred so far.
     "SELECT $1 + $1::int, $2::int + $2",
     "SELECT $1 BETWEEN k AND l, $2 BETWEEN SYMMETRIC k AND l, k BETWEEN $3 AND $4 FROM x",
     "SELECT $1 BETWEEN d - $1 AND 1 FROM x",
@@ -239,13 +244,13 @@ PARAMETERS = [
     "SELECT CASE $1 WHEN k THEN 1 END FROM x",
     "SELECT CASE $1 WHEN 'a' THEN $2 ELSE 1 END",
     "SELECT CASE WHEN $1 THEN $2 ELSE d END FROM x",
-    # Where any type does, a parameter gets none.
+    # An argument that accepts any type gives its parameter no type.
     "SELECT concat($1, 'a')",
     "SELECT concat($1, $1::int)",
     "SELECT concat($1, $2) WHERE $2",
     "SELECT count($1) FROM x",
     "SELECT count(DISTINCT $1) FROM x",
-    # Overloads that PhantomDB lacks stand for election.
+    # Overloads that PhantomDB lacks still take part in overload resolution.
     "SELECT d + $1 FROM x",
     "SELECT d - $1 FROM x",
     "SELECT $1 + $2",
@@ -292,7 +297,7 @@ def test_an_update_finds_the_rows_that_its_where_means(both: Both) -> None:
 @pytest.mark.parametrize(
     "sql", ["SELECT 1 / 0, $1::int", "SELECT k FROM x WHERE k = $1 AND 1 / 0 = 1"]
 )
-def test_what_cannot_be_planned_is_described_and_not_bound(both: Both, sql: str) -> None:
+def test_a_failing_constant_is_reported_by_bind_and_not_by_describe(both: Both, sql: str) -> None:
     both.fill()
     statement = drawn.Drawn(sql, ())
     for db in (both.wanted, both.found):

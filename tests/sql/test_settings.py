@@ -23,7 +23,7 @@ WORDS = """SELECT name, array_to_string(enumvals, ' ') FROM pg_settings
     WHERE vartype IN ('enum', 'bool') AND context IN ('user', 'superuser') ORDER BY name"""
 #: Settings that `pg_settings` leaves out.
 UNLISTED = ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"]
-#: What PostgreSQL takes for yes and no, whatever the documented words of a setting are.
+#: Boolean spellings, which PostgreSQL accepts even if a setting does not document them.
 SWITCHES = ["on", "off", "true", "false", "yes", "no", "1", "0"]
 #: Levels of messages that it does not document.
 LEVELS = ["debug", "info"]
@@ -112,7 +112,7 @@ def test_the_installed_postgresql_has_no_setting_that_we_do_not_claim(oracle: in
     assert not gained, "support or refuse these, and add them to settings.txt"
 
 
-#: What clients send, one text after the other.
+#: The statements that each client sends, in order.
 SENT = {
     # Version 15, and `default_with_oids` of those before 12.
     "pg_dump": """
@@ -167,7 +167,9 @@ SENT = {
 
 
 @pytest.mark.parametrize("client", SENT)
-def test_what_clients_send_is_taken(both: tuple[Frontend, Frontend], client: str) -> None:
+def test_the_settings_that_clients_send_are_accepted(
+    both: tuple[Frontend, Frontend], client: str
+) -> None:
     for line in SENT[client].strip().splitlines():
         sql = line.strip()
         theirs, ours = (side.query(sql) for side in both)

@@ -33,7 +33,7 @@ def test_the_standard_mix_keeps_the_database_consistent(node, style):
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("style", driver.STYLES)
-def test_so_it_does_when_distributed_by_warehouse(sharding_cluster, style):
+def test_the_standard_mix_keeps_a_distributed_database_consistent(sharding_cluster, style):
     with fresh_database(sharding_cluster.nodes[0].pg.port) as made, made.connect() as db:
         data.create(db)
         data.distribute(db)

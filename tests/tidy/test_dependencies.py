@@ -23,7 +23,7 @@ LINES = tomllib.loads((ROOT / "docs" / "internals" / "dependencies.toml").read_t
 PYTHON = {line["name"]: line for line in LINES["python"]}
 RUST = {line["name"]: line for line in LINES["rust"]}
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
-#: What may be in a node. An expression is allowed if some choice of it is.
+#: The licences allowed in a node. An expression is allowed if one of its alternatives is.
 ALLOWED = {
     "0BSD",
     "Apache-2.0",
@@ -37,7 +37,7 @@ ALLOWED = {
     "Unicode-3.0",
     "Zlib",
 }
-#: What a package says that knows no SPDX expressions, as one.
+#: The SPDX expressions for licences that packages declare as free text.
 SAID = {
     "BSD 2-Clause License": "BSD-2-Clause",
     "MIT style": "MIT",
@@ -47,7 +47,7 @@ SAID = {
 FIELDS = {"name", "use", "does", "why", "turned_down", "licence"}
 OPTIONAL = {"licence_exception", "named_in", "why_several", "released"}
 USES = {"run", "client", "kubernetes", "s3", "test", "bench", "lint", "build", "data"}
-#: Names of modules that are not those of their packages.
+#: Module names that differ from their package's name.
 MODULES = {
     "_pytest": "pytest",
     "xdist": "pytest-xdist",
@@ -110,7 +110,7 @@ def crates() -> dict[str, Any]:
 
 
 def direct_crates() -> dict[str, set[str]]:
-    """Return the crates of others that ours name in their manifests, and who names them."""
+    """Return the third-party crates in our manifests, each with the crates that depend on it."""
     direct: dict[str, set[str]] = {}
     for manifest in sorted((ROOT / "rust_core").glob("*/Cargo.toml")):
         read = tomllib.loads(manifest.read_text())
@@ -122,7 +122,7 @@ def direct_crates() -> dict[str, set[str]]:
 
 
 def imports(folder: str) -> dict[str, set[str]]:
-    """Return the modules of others that a folder of Python imports, and the files that do."""
+    """Return the third-party modules that a folder imports, each with the importing files."""
     own = {"phantomdb", "acceptance", "kit", "upgrade"}
     found: dict[str, set[str]] = {}
     for path in sorted((ROOT / folder).rglob("*.py")):
@@ -168,7 +168,7 @@ def _is_in(file: str, place: str) -> bool:
 
 
 @pytest.mark.parametrize("line", [*PYTHON.values(), *RUST.values()], ids=lambda line: line["name"])
-def test_a_line_says_what_why_and_what_not(line: dict[str, Any]) -> None:
+def test_each_entry_has_its_required_fields(line: dict[str, Any]) -> None:
     assert set(line) >= FIELDS
     assert set(line) <= FIELDS | OPTIONAL
     assert line["use"] in USES
@@ -194,7 +194,7 @@ def test_python_packages_are_those_that_the_project_asks_for() -> None:
     assert demo == asked["demo"]
 
 
-def test_pins_are_of_what_has_a_line_and_of_what_that_brings() -> None:
+def test_only_listed_packages_and_their_dependencies_are_pinned() -> None:
     assert set(PYTHON) <= pins()
     brought, open_names = set(), set(PYTHON)
     while open_names:

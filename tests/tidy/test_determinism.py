@@ -1,4 +1,4 @@
-"""Nodes take time, chance, files and threads from their world: a simulation must be able to."""
+"""Nodes get time, randomness, files and threads from their world, so tests can simulate them."""
 
 import ast
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).parents[2] / "phantomdb"
-#: Modules that read a clock, draw, start threads or open files, whole or one name of them.
+#: Modules, or single names in them, that read clocks, are random, start threads or open files.
 BANNED = {
     "asyncio",
     "concurrent",
@@ -79,7 +79,7 @@ def is_banned(name: str) -> bool:
 def test_a_module_reaches_outside_only_through_its_world(path: Path) -> None:
     tree = ast.parse(path.read_text())
     imported = {name for name in names(tree) if is_banned(name)}
-    # A name of ours may begin as a module does: only what is imported counts.
+    # A local name may equal a module's name, so only imported names count.
     modules = {name.split(".")[0] for node in ast.walk(tree) for name in _imports(node)}
     assert not {name for name in imported if name.split(".")[0] in modules}
     calls = {

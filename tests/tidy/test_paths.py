@@ -32,7 +32,7 @@ def shown(path: Path) -> str:
 
 
 def text_of(document: Path) -> str:
-    """Return a document in one line, as paths and names may stand on two."""
+    """Return a document as one line, since a path and its names may be split across lines."""
     return " ".join(document.read_text().split())
 
 

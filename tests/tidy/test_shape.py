@@ -1,4 +1,4 @@
-"""Sizes of files and functions; heads of modules. Exceptions stand here with reasons."""
+"""Size limits for files and functions, and module docs. Exceptions are listed with reasons."""
 
 import ast
 from pathlib import Path

@@ -1,6 +1,6 @@
 """A second reader of a release's files, written from docs/internals/formats.md alone.
 
-It shares nothing with the crates, so what both read the same way is what is drawn. All of the
+It shares nothing with the crates, so it checks that the files match the documentation. All of the
 kept directories is read but a torn end: headers, frames, records, edits, tables to the last entry.
 """
 
@@ -82,7 +82,7 @@ class Header:
 
 
 def records(data: bytes, header: Header) -> Iterator[tuple[int, bytes]]:
-    """Give the records of a framed file; what is behind the last one is a torn end."""
+    """Yield the records of a framed file, up to its torn tail."""
     at, parts = HEADER, b""
     while at < len(data):
         page_left = PAGE - at % PAGE
@@ -276,7 +276,7 @@ def table(data: bytes, file: int) -> None:
 
 
 @pytest.mark.parametrize("directory", DIRECTORIES, ids=lambda d: f"{d.parent.name}-{d.name}")
-def test_a_directory_reads_as_it_is_drawn(directory: Path) -> None:
+def test_a_directory_has_the_documented_format(directory: Path) -> None:
     current = (directory / "CURRENT").read_bytes()
     assert len(current) == HEADER
     head = Header.read(current, b"PHANTCUR")
@@ -307,7 +307,7 @@ def test_a_directory_reads_as_it_is_drawn(directory: Path) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_frames_between_nodes_read_as_they_are_drawn(release: Path) -> None:
+def test_frames_between_nodes_have_the_documented_format(release: Path) -> None:
     data, kinds = (release / "frames.bin").read_bytes(), set()
     while data:
         assert data[:4] == b"\xf2\xd8\x01\x01"
@@ -327,7 +327,7 @@ def test_frames_between_nodes_read_as_they_are_drawn(release: Path) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_control_messages_read_as_they_are_drawn(release: Path) -> None:
+def test_control_messages_have_the_documented_format(release: Path) -> None:
     data, tags = (release / "control.bin").read_bytes(), []
     while data:
         length = int.from_bytes(data[:4], "big")
@@ -340,5 +340,5 @@ def test_control_messages_read_as_they_are_drawn(release: Path) -> None:
     assert 5 in tags
 
 
-def test_the_checksum_is_the_one_that_is_named() -> None:
+def test_the_checksum_is_crc32c() -> None:
     assert crc32c(b"123456789") == 0xE3069283

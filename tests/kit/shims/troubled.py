@@ -8,7 +8,7 @@
 Each node runs with libraries that are preloaded: `slow_sync.c`, built here with the system's C
 compiler, and libfaketime (the package `faketime`). Each has files of its own that say what is
 wrong, named by the node; they may be changed while it runs, and are read again at each call. The
-monotonic clock stays what it is: clocks of machines are set, time is not.
+monotonic clock is left alone, as when a real machine's clock is set.
 """
 
 import subprocess
@@ -31,7 +31,7 @@ exec env LD_PRELOAD="$PRELOAD" "$@"
 
 
 class Trouble:
-    """What is wrong with the syncs and clocks of nodes; at first nothing is."""
+    """Controls the sync delays and clock offsets of nodes. There are none at first."""
 
     def __init__(self, directory: Path, *, clocks: bool = False) -> None:
         """Build the library; `clocks` asks for libfaketime too."""
@@ -44,12 +44,12 @@ class Trouble:
         self._has_clocks = clocks
 
     def slow_syncs(self, nodes: Sequence[str], *, ms: int, writes_ms: int = 0) -> None:
-        """Let each sync of these nodes take so much longer, and each write of a file."""
+        """Delay each sync of these nodes, and optionally each file write."""
         for node in nodes:
             self._say(f"{node}.syncs", f"{ms} {writes_ms}\n")
 
     def move_clock(self, nodes: Sequence[str], *, seconds: float) -> None:
-        """Put the wall clocks of these nodes so far ahead of the machine's, or behind it."""
+        """Offset the wall clocks of these nodes from the machine's. Negative means behind."""
         assert self._has_clocks, "ask for clocks first"
         for node in nodes:
             self._say(f"{node}.clock", f"{seconds:+}\n")

@@ -1,9 +1,9 @@
-"""Who guesses passwords at the admin API gets one try a second."""
+"""After a few wrong passwords, a client of the admin API gets one try a second."""
 
 from phantomdb.server.admin.login import APART_S, FREE_GUESSES, REMEMBERED_S, Guesses
 
 
-def test_who_guesses_waits_and_nobody_else() -> None:
+def test_only_the_client_with_wrong_passwords_is_throttled() -> None:
     guesses = Guesses()
     for _ in range(FREE_GUESSES):
         assert guesses.allows("here", 0)

@@ -35,11 +35,11 @@ def test_an_address_is_read(text: str, host: str, port: int) -> None:
             "a:b:1",
             "[]:1",
         ),
-        # No resolver takes these: it would raise what is no `OSError`.
+        # For these, a resolver would raise something other than `OSError`.
         *("a..b:1", ".a:1", f"{'a' * 64}.b:1", "a\0b:1", "\udcff:1"),
     ],
 )
-def test_what_is_no_address_is_refused(text: str) -> None:
+def test_an_invalid_address_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="is not HOST:PORT"):
         Address.parse(text)
 
@@ -51,7 +51,7 @@ def test_a_port_may_be_left_out_where_there_is_a_default() -> None:
 
 
 @given(st.ip_addresses(), st.integers(0, 65_535))
-def test_what_is_printed_is_read_back(host: object, port: int) -> None:
+def test_a_printed_address_parses_back(host: object, port: int) -> None:
     address = Address(str(host), port)
     assert Address.parse(str(address)) == address
 

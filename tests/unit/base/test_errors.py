@@ -24,6 +24,6 @@ def test_a_code_belongs_to_one_class() -> None:
             pass
 
 
-def test_a_subclass_without_a_code_has_its_parents() -> None:
+def test_a_subclass_without_a_code_inherits_it() -> None:
     assert errors.NotFormed.sqlstate == Refused.sqlstate
     assert type(by_sqlstate(Refused.sqlstate, "x")) is Refused

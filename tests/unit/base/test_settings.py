@@ -1,4 +1,4 @@
-"""Names of nodes: what can be shown in a log line and a table, and nothing else."""
+"""Valid node names, which must be printable in logs and tables, and default memory limits."""
 
 import pytest
 
@@ -12,12 +12,12 @@ from phantomdb.base.settings import (
 
 
 @pytest.mark.parametrize("name", ["n1", "node-1.example", "N_1", "x" * 63])
-def test_a_name_of_letters_digits_and_marks_is_one(name: str) -> None:
+def test_a_name_of_letters_digits_and_marks_is_valid(name: str) -> None:
     assert NodeSettings.is_name(name)
 
 
 @pytest.mark.parametrize("name", ["", "a\n", "\na", "a b", "é", "a/b", "\x1b[31m", "x" * 64])
-def test_what_could_not_be_shown_is_none(name: str) -> None:
+def test_an_unprintable_name_is_invalid(name: str) -> None:
     assert not NodeSettings.is_name(name)
 
 
@@ -25,7 +25,7 @@ def test_what_could_not_be_shown_is_none(name: str) -> None:
     ("directory", "name"),
     [("/srv/n1", "n1"), ("n1/", "n1"), ("/srv/my data\n", "my-data-"), ("/", "node"), ("", "node")],
 )
-def test_a_directory_lends_what_of_its_name_is_one(directory: str, name: str) -> None:
+def test_a_valid_name_is_derived_from_the_directory(directory: str, name: str) -> None:
     assert NodeSettings.name_of(directory) == name
     assert NodeSettings.is_name(name)
 

@@ -1,4 +1,4 @@
-"""What becomes of tables: by their descriptors alone, as PostgreSQL has it."""
+"""Schema changes of tables, decided from descriptors alone and by PostgreSQL's rules."""
 
 from dataclasses import replace
 
@@ -54,7 +54,7 @@ def create(existing: Table | None, *, if_not_exists: bool) -> Decision:
     return decide(wanted, existing, numbers=(20_000, 20_001))
 
 
-def test_a_table_is_made_where_there_is_none() -> None:
+def test_a_table_is_created_unless_it_exists() -> None:
     assert create(None, if_not_exists=False) == Decision({20_000: BIRDS})
     with pytest.raises(DuplicateTable, match='relation "birds" already exists'):
         create(BIRDS, if_not_exists=False)
@@ -62,7 +62,7 @@ def test_a_table_is_made_where_there_is_none() -> None:
     assert create(BIRDS, if_not_exists=True) == Decision(remarks=(remark,))
 
 
-def test_a_schema_of_temporary_tables_is_made_with_the_first() -> None:
+def test_the_first_temporary_table_creates_its_schema() -> None:
     schema = "pg_temp_1_2_3"
     key: list[object] = [[1], "birds_pkey"]
     wanted = ["create_table", schema, "birds", COLUMNS, *key, [], [], [], True]
@@ -100,7 +100,7 @@ def test_tables_are_dropped_all_or_none() -> None:
 OPTIONS = [23, 1, 1, 1, 2**31 - 1, False, 1, None]
 
 
-def test_a_sequence_goes_with_its_column() -> None:
+def test_a_sequence_is_dropped_with_its_column() -> None:
     own = [[1, 0, "birds_n_seq", OPTIONS]]
     wanted = ["create_table", "public", "birds", COLUMNS, [1], "birds_pkey", own, [], [], False]
     made = decide(wanted, None, numbers=(20_000, 20_001, 20_002)).objects
@@ -119,7 +119,7 @@ def test_a_sequence_goes_with_its_column() -> None:
         decide(["drop", "sequence", ["birds"], False, False, []], table)
 
 
-def test_a_sequence_is_made_by_itself() -> None:
+def test_a_standalone_sequence_is_created() -> None:
     create: list[object] = ["create_sequence", "public", "s", OPTIONS]
     [made] = decide([*create, False], None, numbers=(9,)).objects.values()
     assert made is not None
@@ -163,7 +163,7 @@ def test_a_table_is_altered_action_by_action() -> None:
         (["drop_not_null", "n"], InvalidDefinition, 'column "n" is in a primary key'),
     ],
 )
-def test_what_a_table_cannot_be_is_refused(
+def test_an_invalid_alteration_is_refused(
     action: list[object], error: type[Exception], message: str
 ) -> None:
     with pytest.raises(error, match=message):
@@ -196,7 +196,7 @@ def test_constraints_come_and_go_with_their_columns() -> None:
     assert alter(["drop_column", "n", False, False], existing=made).primary_key == ()
 
 
-def test_a_table_gets_a_name_that_is_free() -> None:
+def test_a_table_is_renamed_only_to_a_free_name() -> None:
     rename: list[object] = ["alter_table", ["birds", "bees"], [["rename", "bees"]], False]
     [made] = decide(rename, BIRDS, None).objects.values()
     assert made is not None
@@ -205,7 +205,7 @@ def test_a_table_gets_a_name_that_is_free() -> None:
         decide(rename, BIRDS, BIRDS)
 
 
-def test_a_truncated_table_has_its_rows_elsewhere() -> None:
+def test_a_truncated_table_gets_a_new_storage_id() -> None:
     [made] = decide(["truncate", ["birds"], False, []], BIRDS, numbers=(30_000,)).objects.values()
     assert made is not None
     assert (made.oid, made.version, made.storage_id) == (BIRDS.oid, 2, 30_000)
@@ -243,7 +243,7 @@ def test_indexes_are_parts_of_their_table() -> None:
     assert alter(["drop_column", "code", False, False], existing=table).indexes == ()
 
 
-def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
+def test_an_index_is_dropped_with_any_column_that_it_uses() -> None:
     lower = ["lower", 25, "default", ["lower($2)", "lower($2)"], True]
     late = ["($1 > 0)", "$1 > 0"]
     over = ["by_lower", [["", 0]], True, False, False, [lower], None]
@@ -266,7 +266,7 @@ def test_an_index_goes_with_any_column_that_decides_on_its_entries() -> None:
     assert alter(["drop_column", "code", False, False], existing=table).indexes == ()
 
 
-def test_an_index_goes_by_itself_and_that_of_a_constraint_with_it() -> None:
+def test_the_index_of_a_constraint_is_dropped_only_with_the_constraint() -> None:
     table = indexed()
     drop: list[object] = ["drop", "index", ["by_code"], False, False, []]
     [made] = decide(drop, table).objects.values()
@@ -301,7 +301,7 @@ def linked() -> tuple[Table, Table]:
     return parent, child
 
 
-def test_constraints_that_stay_change_what_they_say() -> None:
+def test_existing_constraints_can_be_altered() -> None:
     _, child = linked()
     key = replace(child.foreign_keys[0], flags=8 | 4)
     check = Check(60_001, "odd", "($1 > 0)", "$1 > 0", is_not_valid=True)
@@ -326,7 +326,7 @@ def test_constraints_that_stay_change_what_they_say() -> None:
             changed(*action)
 
 
-def test_a_table_knows_who_refers_to_it() -> None:
+def test_a_table_records_the_tables_that_reference_it() -> None:
     parent, child = linked()
     assert (parent.version, parent.referenced_by) == (2, (NESTS.oid,))
     assert [(key.oid, key.columns) for key in child.foreign_keys] == [(60_000, (1,))]
@@ -349,7 +349,7 @@ def test_a_table_knows_who_refers_to_it() -> None:
     assert remark.message == "drop cascades to constraint nests_n_fkey on table nests"
 
 
-def test_what_others_refer_to_is_not_emptied_alone() -> None:
+def test_a_referenced_table_is_not_truncated_alone() -> None:
     parent, child = linked()
 
     def truncate(*, cascades: bool) -> Decision:
@@ -363,7 +363,7 @@ def test_what_others_refer_to_is_not_emptied_alone() -> None:
     assert truncate(cascades=True).objects.keys() == {BIRDS.oid, NESTS.oid}
 
 
-def test_a_sequence_is_altered_and_begins_anew_elsewhere() -> None:
+def test_a_sequence_is_altered_and_a_restart_gives_it_new_storage() -> None:
     options = SequenceOptions.read([*OPTIONS, 7])
     sequence = Table(9, 1, 9, 1, "public", "s", (), (), "", options)
     alter = ["alter_sequence", "s", OPTIONS, False, False]
@@ -390,7 +390,7 @@ def test_a_change_that_the_core_does_not_write_is_a_bug() -> None:
         changes.decode(cbor2.dumps([["rain"], [], [], [], None]))
 
 
-def test_public_goes_once_and_with_what_was_granted() -> None:
+def test_the_public_schema_is_dropped_once_and_with_its_grants() -> None:
     drop: list[object] = ["drop_schema", ["public", "public"], False, False]
     assert decide(drop, None, None, numbers=(5, 6)).objects == {
         5: Namespace(5, 1, "public", is_dropped=True)

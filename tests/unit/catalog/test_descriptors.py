@@ -47,7 +47,7 @@ WITH_RULES = replace(
     referenced_by=(16_385,),
 )
 
-#: With all that can be said of constraints.
+#: A table that uses every field of constraints.
 WITH_CONSTRAINTS = replace(
     WITH_RULES,
     checks=tuple(replace(check, is_not_valid=True) for check in WITH_RULES.checks),
@@ -119,7 +119,7 @@ def test_a_descriptor_round_trips(table: Table) -> None:
 
 
 @given(TABLES, st.lists(st.integers() | st.text()))
-def test_fields_of_a_newer_node_are_passed_over(table: Table, more: list[object]) -> None:
+def test_fields_of_a_newer_node_are_ignored(table: Table, more: list[object]) -> None:
     values = cbor2.loads(table.encode())
     # Before more fields, a newer node writes all that this one knows.
     values += [None, [], [], [], [], [], None, None][len(values) - 11 :]

@@ -1,4 +1,4 @@
-"""Enumerated types: positions keep the order of labels, and what rests on a type goes with it."""
+"""Enumerated types: positions keep the order of labels, and dependents are dropped with a type."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -60,7 +60,7 @@ def added(of: Enumeration, label: AddLabel) -> Enumeration:
     st.integers(0, 50),
     st.lists(st.tuples(st.integers(0, 1_000), st.booleans()), max_size=100),
 )
-def test_positions_have_the_order_of_labels_whatever_comes(
+def test_positions_keep_the_order_of_labels_under_any_insertions(
     count: int, places: list[tuple[int, bool]]
 ) -> None:
     texts = [str(at) for at in range(count)]
@@ -83,7 +83,7 @@ def test_positions_have_the_order_of_labels_whatever_comes(
         assert positions[-1] < 1 << 32
 
 
-def test_a_place_takes_twenty_labels_and_then_says_that_it_is_full() -> None:
+def test_twenty_labels_fit_into_one_gap_and_then_it_is_full() -> None:
     of = MOOD
     for number in range(19):
         of = added(of, AddLabel(str(number), "happy", is_after=False, if_not_exists=False))
@@ -152,7 +152,7 @@ HAPPY = replace(
 )
 
 
-def test_what_rests_on_a_type_is_named_or_goes_with_it() -> None:
+def test_dependents_of_a_type_are_reported_or_dropped_with_it() -> None:
     drop = DropTypes(
         ("mood",), if_exists=False, cascades=False, existing=(MOOD,), related=(HAPPY, PEOPLE)
     )
@@ -179,7 +179,7 @@ def test_what_rests_on_a_type_is_named_or_goes_with_it() -> None:
     assert (decision.objects[HAPPY.oid], decision.objects[MOOD.oid]) == (None, None)
 
 
-def test_a_key_of_a_type_stays() -> None:
+def test_a_type_used_in_a_primary_key_cannot_be_dropped() -> None:
     keyed = replace(PEOPLE, primary_key=(2,))
     drop = DropTypes(("mood",), if_exists=False, cascades=False, existing=(MOOD,), related=(keyed,))
     with pytest.raises(DependentObjectsExist):

@@ -1,4 +1,4 @@
-"""What GRANT and REVOKE make of what was granted before."""
+"""How GRANT and REVOKE change existing privileges."""
 
 import cbor2
 import pytest
@@ -51,7 +51,7 @@ def access_after(*of: int, access: Access | None = None, flags: tuple[str, ...] 
     return changed.access
 
 
-def test_an_owner_keeps_all_when_others_get_some() -> None:
+def test_an_owner_keeps_all_privileges_after_a_grant() -> None:
     access = access_after(OWNER, SELECT, ADA)
     assert access.grants == (Grant(OWNER, OWNER, 127, 0), Grant(ADA, OWNER, SELECT, 0))
     more = access_after(OWNER, INSERT, ADA, access=access, flags=("option",))
@@ -59,7 +59,7 @@ def test_an_owner_keeps_all_when_others_get_some() -> None:
     assert more.grants[1] == Grant(ADA, OWNER, SELECT | INSERT, INSERT)
 
 
-def test_who_may_give_on_gives_in_its_own_name_and_no_more() -> None:
+def test_a_grant_option_passes_on_only_its_privileges_in_its_holders_name() -> None:
     access = access_after(OWNER, SELECT, ADA, flags=("option",))
     given = access_after(ADA, SELECT | INSERT, BOB, access=access)
     assert given.grants is not None
@@ -70,7 +70,7 @@ def test_who_may_give_on_gives_in_its_own_name_and_no_more() -> None:
         decide(EVE, SELECT, BOB, access=access)
 
 
-def test_what_was_given_on_goes_only_with_cascade_at_any_distance() -> None:
+def test_revoking_dependent_grants_needs_cascade_at_any_depth() -> None:
     access = access_after(OWNER, SELECT, ADA, flags=("option",))
     access = access_after(ADA, SELECT, BOB, access=access, flags=("option",))
     access = access_after(BOB, SELECT, EVE, access=access)
@@ -80,12 +80,12 @@ def test_what_was_given_on_goes_only_with_cascade_at_any_distance() -> None:
     assert left.grants == (Grant(OWNER, OWNER, 127, 0),)
 
 
-def test_nobody_gives_back_what_it_has_from_somebody() -> None:
+def test_a_grant_option_cannot_be_granted_back_to_its_grantor() -> None:
     access = access_after(OWNER, SELECT, ADA, flags=("option",))
     access = access_after(ADA, SELECT, BOB, access=access, flags=("option",))
     with pytest.raises(InvalidGrant, match="granted back to your own grantor"):
         decide(BOB, SELECT, ADA, "option", access=access)
-    # The right alone keeps nothing alive.
+    # Granting back the plain privilege is allowed, but does not protect it from a revoke.
     access = access_after(BOB, SELECT, ADA, access=access)
     left = access_after(OWNER, SELECT, ADA, access=access, flags=("revoke", "cascade"))
     assert left.grants == (Grant(OWNER, OWNER, 127, 0),)
@@ -96,13 +96,13 @@ def test_a_new_owner_has_what_the_old_one_had() -> None:
     assert access == Access(ADA, (Grant(ADA, ADA, 127, SELECT),))
 
 
-def test_a_schema_of_which_nothing_was_said_gets_a_row() -> None:
+def test_the_first_grant_on_a_schema_creates_its_row() -> None:
     [schema] = decide(OWNER, USAGE, ADA, kind="schema").objects.values()
     assert isinstance(schema, Namespace)
     assert (schema.oid, schema.version, schema.name) == (30_000, 1, "birds")
 
 
-def test_what_is_no_right_to_a_table_is_refused() -> None:
+def test_a_privilege_that_tables_lack_is_refused() -> None:
     with pytest.raises(InvalidGrant, match="invalid privilege type USAGE for table"):
         decide(OWNER, USAGE, ADA)
     with pytest.raises(InvalidGrant, match="can only be granted to roles"):

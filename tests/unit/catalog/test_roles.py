@@ -27,7 +27,7 @@ ADA = Role(
 )
 TEAM = Role(20_002, 1, "team")
 ALL = (POSTGRES, MAKER, ADA, TEAM)
-#: Options that say nothing.
+#: Role options with nothing specified.
 SILENT = [0, 0, None, None, None]
 
 
@@ -54,14 +54,14 @@ def test_a_role_is_made_with_its_memberships() -> None:
     assert isinstance(eve, Role)
     assert (eve.version, eve.password, eve.connection_limit) == (1, "kept", 3)
     assert eve.member_of == (Membership(20_002, is_admin=False, grantor=20_000),)
-    # Both ends of a membership are written, so that two changes meet there.
+    # Both roles of a membership are written, so that concurrent changes conflict.
     assert {20_001, 20_002, 20_009} == set(objects)
     with pytest.raises(DuplicateObject):
         decide(MAKER, ["create_role", "ada", SILENT, [], [], []], (20_009,))
 
 
 @pytest.mark.parametrize("attribute", ["SUPERUSER", "REPLICATION", "BYPASSRLS"])
-def test_only_a_superuser_makes_what_may_do_much(attribute: str) -> None:
+def test_only_a_superuser_gives_privileged_attributes(attribute: str) -> None:
     options = [int(Attribute[attribute]), 0, None, None, None]
     with pytest.raises(Denied):
         decide(MAKER, ["create_role", "eve", options, [], [], []], (20_009,))
@@ -70,7 +70,7 @@ def test_only_a_superuser_makes_what_may_do_much(attribute: str) -> None:
     assert decide(POSTGRES, ["alter_role", "ada", options]).objects
 
 
-def test_whoever_may_make_no_roles_changes_its_own_password_alone() -> None:
+def test_a_role_without_createrole_changes_only_its_own_password() -> None:
     changed = decide(ADA, ["alter_role", "ada", [0, 0, None, None, "new"]]).objects[ADA.oid]
     assert isinstance(changed, Role)
     assert (changed.password, changed.version) == ("new", 4)
@@ -90,7 +90,7 @@ def test_no_role_is_a_member_of_itself_at_any_distance() -> None:
             decide(POSTGRES, ["grant_role", [role], [member], False, False])
 
 
-def test_who_has_the_admin_option_says_who_is_a_member() -> None:
+def test_the_admin_option_allows_managing_members() -> None:
     assert decide(ADA, ["grant_role", ["team"], ["maker"], False, False]).objects
     with pytest.raises(Denied, match="must have admin option"):
         decide(TEAM, ["grant_role", ["ada"], ["maker"], False, False])
@@ -98,7 +98,7 @@ def test_who_has_the_admin_option_says_who_is_a_member() -> None:
         decide(MAKER, ["grant_role", ["postgres"], ["ada"], False, False])
 
 
-def test_a_role_that_goes_leaves_no_members() -> None:
+def test_dropping_a_role_removes_its_memberships() -> None:
     objects = decide(MAKER, ["drop_role", ["team"], False, [[]]]).objects
     ada = objects[ADA.oid]
     assert isinstance(ada, Role)

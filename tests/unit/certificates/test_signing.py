@@ -39,7 +39,9 @@ def policy(authority: Authority, at: datetime) -> PolicyBuilder:
 
 
 @pytest.mark.parametrize("host", ["n1.example", "*.db.example", "10.0.0.1", "fd00::1", "[fd00::2]"])
-def test_a_node_is_who_a_client_has_dialled(authority: Authority, host: str):
+def test_a_node_certificate_is_valid_for_the_hosts_that_clients_dial(
+    authority: Authority, host: str
+):
     signed = authority.sign_node("n1", ["localhost", host], now=NOW, days=365)
     certificate = read(signed)
     assert name(certificate, NameOID.COMMON_NAME) == "n1"
@@ -55,7 +57,7 @@ def test_a_node_is_who_a_client_has_dialled(authority: Authority, host: str):
         other.verify(certificate, [])
 
 
-def test_a_client_is_its_role_and_no_node(authority: Authority):
+def test_a_client_certificate_names_its_role_and_is_not_valid_for_a_node(authority: Authority):
     certificate = read(authority.sign_client("alice", now=NOW, days=365))
     assert name(certificate, NameOID.COMMON_NAME) == "alice"
     assert usages(certificate) == {ExtendedKeyUsageOID.CLIENT_AUTH}
@@ -93,7 +95,7 @@ def test_an_authority_is_read_as_it_was_written(authority: Authority):
     policy(authority, NOW).build_server_verifier(x509.DNSName("n1.example")).verify(certificate, [])
 
 
-def test_files_that_are_no_authority_are_refused(authority: Authority):
+def test_invalid_authority_files_are_refused(authority: Authority):
     other = Authority.make("bank", now=NOW, days=1).files
     good = authority.files
     client = authority.sign_client("alice", now=NOW, days=1)

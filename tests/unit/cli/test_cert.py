@@ -24,7 +24,7 @@ def mode(path: Path) -> int:
     return path.stat().st_mode & 0o777
 
 
-def test_keys_are_their_owners_alone_whatever_the_umask(certs: Path):
+def test_only_the_owner_can_read_keys_whatever_the_umask(certs: Path):
     before = os.umask(0)
     try:
         assert run("node", "n1", "--host", "n1.example", "--certs", str(certs)).exit_code == 0
@@ -51,7 +51,7 @@ def test_a_key_belongs_to_its_certificate(certs: Path):
     context.load_cert_chain(folder / "client.crt", folder / "client.key")
 
 
-def test_what_is_printed_is_what_is_typed_next(certs: Path):
+def test_the_output_shows_the_next_command(certs: Path):
     told = run("node", "n1", "--host", "n1.example", "--certs", str(certs))
     command = f"phantomdb start --name n1 --certs {certs}/nodes/n1"
     assert shlex.split(told.output) == command.split()
@@ -95,7 +95,7 @@ def test_an_error_says_what_to_do(certs: Path, words: list[str], code: int, says
     assert not [path for path in certs.iterdir() if path.name not in ("ca.crt", "ca.key")]
 
 
-def test_an_authority_of_no_name_is_none(tmp_path: Path):
+def test_an_invalid_cluster_name_creates_no_authority(tmp_path: Path):
     told = run("authority", "--certs", str(tmp_path), "--cluster", "x" * 64)
     assert told.exit_code == 2
     assert list(tmp_path.iterdir()) == []

@@ -11,7 +11,7 @@ from phantomdb.tools.demo.check import Check
 
 
 class Ended:
-    """Stands for a run that ends in a given way."""
+    """A fake run that ends in a given way."""
 
     def __init__(self, result: list[Check] | BaseException) -> None:
         self._result = result

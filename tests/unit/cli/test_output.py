@@ -44,7 +44,7 @@ def test_a_table_shows_its_first_rows_and_how_many_follow(capsys: pytest.Capture
     assert more == "... and 1 more"
 
 
-def test_numbers_stand_to_the_right_beside_cells_that_are_left_empty(
+def test_numbers_are_right_aligned_despite_empty_cells(
     capsys: pytest.CaptureFixture[str],
 ):
     TerminalOutput(ManualClock()).table(("group", "replica"), [(1, "n1"), ("", "n2")])

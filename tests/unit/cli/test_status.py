@@ -13,7 +13,7 @@ from phantomdb.tools.processes import free_ports
 GOOD = (sys.executable, "-S", "-E", stand_in.__file__, "good")
 
 
-def test_a_healthy_cluster_is_shown_and_the_answer_is_yes(tmp_path: Path):
+def test_a_healthy_cluster_is_shown_and_the_command_succeeds(tmp_path: Path):
     with running_cluster(tmp_path, nodes=1, command=GOOD) as cluster:
         result = CliRunner().invoke(status, ["--address", str(cluster.nodes[0].admin)])
     assert result.exit_code == 0
@@ -22,7 +22,7 @@ def test_a_healthy_cluster_is_shown_and_the_answer_is_yes(tmp_path: Path):
         assert word in result.stdout
 
 
-def test_programs_get_one_object(tmp_path: Path):
+def test_json_output_is_one_object(tmp_path: Path):
     with running_cluster(tmp_path, nodes=1, command=GOOD) as cluster:
         result = CliRunner().invoke(status, ["--address", str(cluster.nodes[0].admin), "--json"])
     [line] = result.stdout.splitlines()
@@ -32,7 +32,7 @@ def test_programs_get_one_object(tmp_path: Path):
     assert told["groups"][1]["replicas"] == [{"node": "n1", "applied": 7, "lag": 0}]
 
 
-def test_a_group_without_a_leader_makes_the_answer_no(tmp_path: Path):
+def test_a_group_without_a_leader_makes_the_command_fail(tmp_path: Path):
     with running_cluster(tmp_path, nodes=1, command=GOOD) as cluster:
         [node] = cluster.nodes
         groups = [{"id": 2, "leader": None, "term": 3, "replicas": []}]
@@ -45,7 +45,7 @@ def test_a_group_without_a_leader_makes_the_answer_no(tmp_path: Path):
     assert json.loads(as_json.stdout)["problems"] == ["group 2 has no leader"]
 
 
-def test_nobody_there_is_refused_with_a_hint():
+def test_an_unreachable_node_is_reported_with_a_hint():
     [port] = free_ports(1, RealWorld.make().random)
     result = CliRunner().invoke(status, ["--address", f"127.0.0.1:{port}"])
     assert result.exit_code == 3

@@ -78,7 +78,7 @@ def test_a_killed_node_comes_back_on_its_ports(tmp_path: Path):
         assert view.ask(node.admin, 5.0).problems() == []
 
 
-def test_a_node_that_is_killed_soon_is_no_longer_wanted_and_comes_back(tmp_path: Path):
+def test_kill_soon_is_no_error_for_the_watcher_and_the_node_can_restart(tmp_path: Path):
     with make_cluster(tmp_path, "good", nodes=2) as cluster:
         node = cluster.nodes[1]
         node.kill_soon()
@@ -90,7 +90,7 @@ def test_a_node_that_is_killed_soon_is_no_longer_wanted_and_comes_back(tmp_path:
         assert node.is_wanted
 
 
-def test_a_node_that_ends_before_it_is_ready_is_told_with_its_log(tmp_path: Path):
+def test_a_node_that_exits_before_it_is_ready_is_reported_with_its_log(tmp_path: Path):
     with pytest.raises(NodeFailed, match="exit code 6") as caught, make_cluster(tmp_path, "dying"):
         pass
     assert "something went wrong" in caught.value.hint
@@ -151,7 +151,7 @@ def test_a_cluster_watches_all_nodes_but_those_that_were_killed(tmp_path: Path):
 
 
 class Low:
-    """A draw that makes the search begin at its first port."""
+    """A fake random source that makes the search begin at its first port."""
 
     def random(self) -> float:
         return 0.0
@@ -180,7 +180,7 @@ def test_a_port_of_connections_that_have_just_ended_is_given():
     with socket.create_server(("127.0.0.1", first)) as listener:
         client = socket.create_connection(("127.0.0.1", first))
         served, _ = listener.accept()
-    # Who closes first keeps the port in TIME_WAIT, which hinders no one that listens as nodes do.
+    # Closing first leaves the port in TIME_WAIT, which does not stop a node from listening.
     served.close()
     assert client.recv(1) == b""
     client.close()
@@ -190,7 +190,7 @@ def test_a_port_of_connections_that_have_just_ended_is_given():
     socket.create_server(("127.0.0.1", first)).close()
 
 
-def test_a_deadline_never_has_less_than_nothing_left():
+def test_the_time_left_of_a_deadline_is_never_negative():
     assert Deadline(WORLD.clock, -1).left_s == 0
     assert 0 < Deadline(WORLD.clock, 60).left_s <= 60
 

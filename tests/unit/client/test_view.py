@@ -40,7 +40,7 @@ def group(number: int, leader: str | None, lags: dict[str, int]) -> dict[str, ob
     return {"id": number, "leader": leader, "term": 5, "replicas": replicas}
 
 
-def test_replicas_are_told_by_the_leader_of_their_group(tmp_path: Path):
+def test_replica_states_come_from_the_leader_of_their_group(tmp_path: Path):
     with running_cluster(tmp_path, nodes=2, command=GOOD) as cluster:
         members = [member(cluster, 0), member(cluster, 1)]
         own = [group(1, "n1", {"n1": 0, "n2": 3}), group(2, "n2", {"n1": 9})]
@@ -53,7 +53,7 @@ def test_replicas_are_told_by_the_leader_of_their_group(tmp_path: Path):
         assert found.problems() == []
 
 
-def test_a_silent_leader_leaves_what_others_know(tmp_path: Path):
+def test_without_an_answer_of_the_leader_the_view_of_other_nodes_is_used(tmp_path: Path):
     with running_cluster(tmp_path, nodes=2, command=GOOD) as cluster:
         members = [member(cluster, 0), member(cluster, 1, state="unreachable")]
         groups = [group(1, None, {"n1": 0}), group(2, "n2", {"n1": 9})]
@@ -74,14 +74,14 @@ def test_a_group_that_is_not_there_is_an_error():
     "answer",
     ["{", "[]", "7", '{"members": []}', '{"members": [{}], "groups": []}', '{"members": 3}'],
 )
-def test_an_answer_that_is_not_a_nodes_is_told_so(tmp_path: Path, answer: str):
+def test_an_answer_from_something_other_than_a_node_is_reported(tmp_path: Path, answer: str):
     with running_cluster(tmp_path, nodes=1, command=GOOD) as cluster:
         tell(cluster, 0, answer)
         with pytest.raises(NotANode, match="does not answer as a PhantomDB node"):
             view.ask(cluster.nodes[0].admin, 5.0)
 
 
-def test_nobody_there_is_told_with_a_hint():
+def test_an_unreachable_node_is_reported_with_a_hint():
     [port] = free_ports(1, RealWorld.make().random)
     with pytest.raises(Unreachable, match="no response") as caught:
         view.ask(Address("127.0.0.1", port), 5.0)

@@ -1,4 +1,4 @@
-"""Who takes over, and what is said of the others."""
+"""The choice of the next primary, and the reasons given for the other members."""
 
 from phantomdb.control.cluster.availability.candidates import choose
 from phantomdb.control.cluster.availability.roster import Seen
@@ -23,7 +23,7 @@ MEMBERS = [
 ]
 
 
-def test_who_misses_least_is_chosen_and_each_other_has_a_reason() -> None:
+def test_the_least_lagging_member_is_chosen_and_the_others_get_a_reason() -> None:
     choice = choose(MEMBERS, 1, wanted="", lag_bytes_max=10)
     assert choice.chosen is MEMBERS[2]
     assert choice.rejected == {
@@ -35,6 +35,6 @@ def test_who_misses_least_is_chosen_and_each_other_has_a_reason() -> None:
     }
 
 
-def test_nobody_is_chosen_in_the_place_of_one_who_was_asked_for() -> None:
+def test_a_requested_member_is_never_substituted() -> None:
     assert choose(MEMBERS, 1, wanted="n2", lag_bytes_max=10).chosen is MEMBERS[1]
     assert choose(MEMBERS, 1, wanted="n4", lag_bytes_max=10).chosen is None

@@ -43,5 +43,5 @@ def test_tables_take_turns():
     assert [it.oid for it in due(tables, last_oid=2)] == [3, 5, 1, 2]
 
 
-def test_it_takes_a_twentieth_of_the_time():
+def test_analysis_takes_a_twentieth_of_the_time():
     assert 2 + pause_s(2) == pytest.approx(40)

@@ -24,13 +24,13 @@ MEMBERS = [Address("127.0.0.1", port) for port in (7001, 7002, 7003)]
 
 
 class Neighbourhood:
-    """Who can be asked, by address."""
+    """The reachable nodes, by address."""
 
     def __init__(self) -> None:
         self.nodes: dict[Address, Starting] = {}
-        #: Those who speak another protocol.
+        #: The addresses that speak another protocol.
         self.strangers: set[Address] = set()
-        #: Those whose certificates are rejected, and why.
+        #: The addresses whose certificates are rejected, with the reason.
         self.distrusted: dict[Address, str] = {}
 
     async def ask(self, address: Address, message: Message) -> Message:
@@ -194,7 +194,7 @@ async def test_two_nodes_of_one_directory_are_refused(
     assert not any(node.accepted for node in nodes)
 
 
-async def test_what_speaks_another_protocol_is_waited_for_and_named(
+async def test_a_peer_with_another_protocol_is_waited_for_and_named(
     autojump_clock: MockClock,
 ) -> None:
     network = Neighbourhood()
@@ -208,7 +208,7 @@ async def test_what_speaks_another_protocol_is_waited_for_and_named(
     assert all("does not speak this protocol" in why for why in node.formation.missing.values())
 
 
-async def test_a_node_accepts_one_formation_in_its_life(
+async def test_a_node_accepts_only_one_formation(
     autojump_clock: MockClock,
 ) -> None:
     node = Starting(Neighbourhood(), 0)
@@ -217,7 +217,7 @@ async def test_a_node_accepts_one_formation_in_its_life(
     second = Form(b"2", hash_of_list(MEMBERS), members)
     strange = Form(b"3", hash_of_list(MEMBERS), [[1, b"else", *members[0][2:]], *members[1:]])
     other_list = Form(b"4", b"", members)
-    # Its own name is in these, but not one number and one name for each address of its list.
+    # These include the node's name, but lack a distinct id and name for each listed address.
     alone = Form(b"5", hash_of_list(MEMBERS), members[:1])
     misnumbered = Form(b"6", hash_of_list(MEMBERS), [[1 << 40, *members[0][1:]], *members[1:]])
     elsewhere = Form(b"7", hash_of_list(MEMBERS), [*members[:2], [*members[2][:3], "p", "q", "a"]])
@@ -241,7 +241,7 @@ async def test_a_node_accepts_one_formation_in_its_life(
     assert node.formation.answer(Probe(b"", b"", 1, 1)) == first
 
 
-def test_a_member_answers_with_its_formation_in_later_lives() -> None:
+def test_a_member_answers_with_its_formation_after_a_restart() -> None:
     members = [[1, bytes(16), "n0", "p", "q", "a"]]
     own = Form(b"1", hash_of_list(MEMBERS), members)
     other = Form(b"2", hash_of_list(MEMBERS), members)
@@ -269,7 +269,7 @@ async def test_other_messages_are_malformed_before_a_cluster_is_formed(
         ([Address("127.0.0.1", 7001 + at) for at in range(33)], "names 33 nodes"),
     ],
 )
-def test_a_list_that_cannot_be_meant_is_refused(join: list[Address], wrong: str) -> None:
+def test_an_invalid_list_is_refused(join: list[Address], wrong: str) -> None:
     with pytest.raises(UsageError, match=wrong):
         check_list(join)
 

@@ -1,4 +1,4 @@
-"""A node answers questions of formation in every life, as soon as it knows what it is."""
+"""After every start, a node answers formation requests as soon as it knows its identity."""
 
 import random
 from typing import Any, ClassVar
@@ -19,7 +19,7 @@ OWN = Self(b"", "n1", Address("a", 2), Address("a", 1), Address("a", 3))
 
 
 class Core:
-    """The core of a directory that was formed in an earlier life."""
+    """The core of a directory that was formed before this start."""
 
     id = cluster = 1
     stored_nodes = b""

@@ -1,4 +1,4 @@
-"""Journals: who appends at the same time, what is kept, and what was tampered with."""
+"""Journals: concurrent appends, retention, and the detection of tampering."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -13,7 +13,7 @@ from phantomdb.core.rows import Row, RowSpan, RowWrite
 
 
 class Rows:
-    """One relation of a system group, whose answers take their time."""
+    """One relation of a system group, with delayed answers."""
 
     def __init__(self) -> None:
         self.rows: dict[str, Row] = {}
@@ -47,20 +47,20 @@ async def filled(node: Any) -> Journal:
     return made
 
 
-async def test_those_who_append_at_once_get_a_number_each() -> None:
+async def test_concurrent_appends_get_distinct_numbers() -> None:
     made = await filled(Rows())
     assert sorted(str(it["who"]) for it in await made.read(9)) == list("abcde")
     assert [it["id"] for it in await made.read(2, upto=4)] == [3, 4]
 
 
-async def test_no_entry_tells_of_rows_that_were_refused() -> None:
+async def test_a_refused_write_appends_no_entry() -> None:
     made = await filled(Rows())
     with pytest.raises(Conflict):
         await made.append({}, [RowWrite(2, ["other"], b"", seen=99)])
     assert len(await made.read(9)) == 5
 
 
-async def test_the_oldest_go(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_oldest_entries_are_removed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "KEPT", 3)
     assert [it["id"] for it in await (await filled(Rows())).read(9)] == [3, 4, 5]
 
@@ -76,7 +76,7 @@ async def test_an_entry_that_was_changed_or_taken_out_is_named() -> None:
         await made.read(9)
 
 
-async def test_so_is_the_newest_though_none_follows_it() -> None:
+async def test_tampering_with_the_newest_entry_is_detected() -> None:
     node = Rows()
     made = await filled(node)
     node.rows["[5]"] = Row(node.rows["[5]"].value.replace(b"who", b"how"), 1)

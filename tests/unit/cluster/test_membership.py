@@ -1,4 +1,4 @@
-"""What a node knows of the members: the formation's word first, then each node's own row."""
+"""A node learns of the members from the formation record first, then from each node's row."""
 
 from typing import Any, ClassVar
 
@@ -66,7 +66,7 @@ async def test_what_a_node_announces_is_what_others_learn() -> None:
     assert known.is_complete
 
 
-async def test_a_node_takes_no_word_of_its_former_life_for_where_it_is() -> None:
+async def test_a_node_ignores_its_own_addresses_from_before_a_restart() -> None:
     known, core = membership()
     core.rows.append(cbor2.dumps([1, "n1", "before:2", "before:1", "before:3"]))
     await known.learn()

@@ -50,7 +50,7 @@ def test_a_cluster_has_limits() -> None:
         replace(founded(1), next_id=ID_MAX + 1).with_joiner(NEW)
 
 
-def test_a_list_comes_back_even_with_fields_of_a_newer_release() -> None:
+def test_a_list_round_trips_even_with_fields_of_a_newer_release() -> None:
     nodes = decide(founded(3), JOIN).with_state(2, NodeState.REMOVED)
     assert NodeList.decode(nodes.encode()) == nodes
     version, next_id, entries = cbor2.loads(nodes.encode())

@@ -17,13 +17,13 @@ def schema(node: int, life: int, *, lives: bool = False) -> TemporarySchema:
     return TemporarySchema(f"pg_temp_{node}_{life}_7", node, life, lives)
 
 
-def test_a_node_drops_what_its_sessions_have_left_in_any_life() -> None:
+def test_a_node_drops_the_schemas_of_its_ended_sessions_of_any_incarnation() -> None:
     assert is_left(schema(1, 4), 1, ())
     assert is_left(schema(1, 3), 1, ())
     assert not is_left(schema(1, 4, lives=True), 1, ())
 
 
-def test_what_others_have_is_left_once_they_are_given_up() -> None:
+def test_schemas_of_other_nodes_are_orphaned_once_those_are_given_up() -> None:
     assert not is_left(schema(2, 4), 1, ())
     assert not is_left(schema(2, 4), 1, {3})
     assert is_left(schema(2, 4), 1, {2, 3})
@@ -39,7 +39,7 @@ def test_an_absence_lasts_until_the_node_is_back() -> None:
     assert absences.away_s(3) == 0, "it has just gone"
 
 
-def test_nobody_was_away_for_a_node_that_did_not_look() -> None:
+def test_unobserved_time_does_not_count_as_absence() -> None:
     absences = Absences()
     absences.look({2}, 100)
     absences.look({2}, 101 + GIVEN_UP_S)
@@ -59,7 +59,7 @@ class Core:
     def __init__(self, schemas: Iterable[TemporarySchema]) -> None:
         self.schemas = {it.name: it for it in schemas}
         self.leads: list[int] = [2]
-        #: What cannot be dropped just now.
+        #: The schemas that cannot be dropped at the moment.
         self.held: set[str] = set()
 
     def led(self) -> list[int]:
@@ -107,7 +107,7 @@ async def test_the_schemas_of_a_removed_node_go_at_once() -> None:
     assert [it.node for it in core.schemas.values()] == [10], "node 10 is newer than the list"
 
 
-async def test_what_cannot_go_holds_up_nothing_else() -> None:
+async def test_a_failed_drop_does_not_hold_up_the_others() -> None:
     core: Any = Core([schema(1, life) for life in (1, 2, 3)])
     core.held = {"pg_temp_1_1_7"}
     with pytest.raises(NoLeader):
@@ -115,7 +115,7 @@ async def test_what_cannot_go_holds_up_nothing_else() -> None:
     assert core.schemas.keys() == core.held
 
 
-async def test_who_waits_hears_of_the_next_session_that_ends(
+async def test_a_waiter_is_woken_when_the_next_session_ends(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock

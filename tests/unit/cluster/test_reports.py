@@ -1,4 +1,4 @@
-"""What nodes tell each other arrives as it was, and what is none costs a line of the log."""
+"""Reports between nodes arrive unchanged, and malformed ones are only logged."""
 
 from dataclasses import replace
 from typing import Any
@@ -50,7 +50,7 @@ class Core:
 
 
 class Hearing:
-    """What a node keeps of what it is told."""
+    """Stores the reports that a node receives."""
 
     def __init__(self, core: Core) -> None:
         node: Any = core
@@ -62,7 +62,7 @@ class Hearing:
 FOLLOWED = a_group(2, leader=1, term=5, commit=8, applied=7)
 
 
-async def test_a_leader_tells_all_who_are_linked_and_they_know_what_it_knows(
+async def test_a_leader_reports_its_groups_to_all_linked_nodes(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock
@@ -82,7 +82,7 @@ async def test_a_leader_tells_all_who_are_linked_and_they_know_what_it_knows(
     assert other.disks.of(1) == disk
 
 
-async def test_who_leads_nothing_tells_of_its_disk_alone(
+async def test_a_node_that_leads_nothing_reports_only_its_disk(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock
@@ -153,7 +153,7 @@ async def test_only_the_groups_that_changed_are_parsed_again(autojump_clock) -> 
         cbor2.dumps([8, [[2, 5, 9, []]], cbor2.dumps([[[0, 0, [1], []], [], -1, 0]])]),
     ],
 )
-def test_what_is_no_message_is_said_and_changes_nothing(
+def test_a_malformed_message_is_logged_and_changes_nothing(
     message: bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
     hearing = Hearing(Core(2, FOLLOWED))

@@ -54,7 +54,7 @@ def member(number: int) -> Seen:
     return Seen(number, f"n{number}", "running", None)
 
 
-async def test_of_two_one_is_carried_out_and_the_other_takes_nothing_back(
+async def test_one_of_two_switchovers_succeeds_and_the_other_does_not_undo_it(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock

@@ -93,7 +93,7 @@ async def test_the_controller_campaigns_when_a_wave_is_due(
         assert first <= beats <= first + JITTER_BEATS
 
 
-async def test_reports_beyond_what_is_held_are_dropped(
+async def test_reports_beyond_the_capacity_are_dropped(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     del autojump_clock

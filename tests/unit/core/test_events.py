@@ -1,4 +1,4 @@
-"""What the core tells is read into what Python decides by."""
+"""Events from the core are decoded into Python's types."""
 
 from dataclasses import asdict
 
@@ -76,7 +76,7 @@ def test_each_event_of_the_reactor_is_read(
     assert decode_event(told) == event
 
 
-def test_an_event_that_the_core_cannot_have_told_is_a_bug() -> None:
+def test_an_unknown_event_is_a_bug() -> None:
     with pytest.raises(AssertionError, match="an event of kind weather"):
         decode_event(("core", cbor2.dumps(["weather", 1])))
     with pytest.raises(AssertionError, match="an event of kind snow"):

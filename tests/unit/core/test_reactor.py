@@ -1,4 +1,4 @@
-"""Answers find who waits for them; what comes late, twice or for nobody does no harm."""
+"""Answers reach their callers. Late, duplicate and unexpected ones are harmless."""
 
 from collections.abc import Callable
 
@@ -42,7 +42,7 @@ def failed(sqlstate: str, message: str) -> bytes:
     return cbor2.dumps([False, [sqlstate, message]])
 
 
-async def test_answers_find_who_asked_in_any_order(running: Running) -> None:
+async def test_answers_reach_their_callers_in_any_order(running: Running) -> None:
     answers: dict[str, object] = {}
 
     async def ask(name: str) -> None:
@@ -59,7 +59,7 @@ async def test_answers_find_who_asked_in_any_order(running: Running) -> None:
     assert answers == {"first": "a", "second": "b"}
 
 
-async def test_an_answer_that_is_an_error_is_raised_as_ours(running: Running) -> None:
+async def test_an_error_answer_is_raised_as_a_phantomdb_error(running: Running) -> None:
     async def answer() -> None:
         await wait_all_tasks_blocked()
         [(token,)] = running.core.take("look")
@@ -71,7 +71,7 @@ async def test_an_answer_that_is_an_error_is_raised_as_ours(running: Running) ->
             await running.reactor.ask(running.core.look)
 
 
-async def test_answers_that_come_late_or_twice_are_nothing(running: Running) -> None:
+async def test_late_and_duplicate_answers_are_ignored(running: Running) -> None:
     with trio.move_on_after(0):
         await running.reactor.ask(running.core.look)
     [(token,)] = running.core.take("look")
@@ -83,7 +83,7 @@ async def test_answers_that_come_late_or_twice_are_nothing(running: Running) -> 
     assert running.handed == [ClientsGone()], "it goes on"
 
 
-async def test_who_was_dialled_answers_or_nobody_does(running: Running) -> None:
+async def test_a_dial_returns_the_answer_of_the_peer_or_fails(running: Running) -> None:
     async def answer(make: Callable[[int], tuple[object, ...]]) -> None:
         await wait_all_tasks_blocked()
         [(token, to, message)] = running.core.take("dial")
@@ -111,7 +111,7 @@ async def test_a_connection_that_nobody_waits_for_any_more_is_closed(running: Ru
     running.core.emit("answer", token, 5, None, b"welcome")
     await wait_all_tasks_blocked()
     assert running.core.take("close") == [(5,)]
-    # It came in the same moment.
+    # This time the connection arrives just as the wait is cancelled.
     async with trio.open_nursery() as nursery:
         nursery.start_soon(running.reactor.dial, THERE, b"hello")
         await wait_all_tasks_blocked()
@@ -125,7 +125,7 @@ async def test_a_connection_that_nobody_waits_for_any_more_is_closed(running: Ru
 @pytest.mark.parametrize(
     ("sqlstate", "wanted"), [("XX001", Corrupted), ("58030", DiskFailed), ("XX000", DiskFailed)]
 )
-async def test_what_has_ended_the_node_is_raised_and_not_stopped_again(
+async def test_a_fatal_error_is_raised_without_stopping_the_node_again(
     sqlstate: str, wanted: type[PhantomError]
 ) -> None:
     running = Running()

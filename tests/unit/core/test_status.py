@@ -1,4 +1,4 @@
-"""What the core says of its groups is read as it is written."""
+"""The core's status of its groups is decoded correctly."""
 
 from dataclasses import asdict
 

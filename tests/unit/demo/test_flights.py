@@ -43,7 +43,7 @@ def test_a_zipped_file_is_read_where_it_is(tmp_path: Path):
         (HEAD + "a,1\nb,2\nc,3\nd,4\n", "4 rows instead of 3"),
     ],
 )
-def test_a_file_that_is_not_as_known_is_refused(tmp_path: Path, text: str, message: str):
+def test_a_file_with_unexpected_content_is_refused(tmp_path: Path, text: str, message: str):
     with pytest.raises(DataDamaged, match=message):
         read(tmp_path, text)
 

@@ -47,7 +47,7 @@ def test_values_that_mean_the_same_are_equal(ours: Value, its: Value):
         (datetime(2013, 1, 1, 10, tzinfo=UTC), "2013-01-01T11:00:00Z"),
     ],
 )
-def test_values_that_mean_something_else_are_not(ours: Value, its: Value):
+def test_values_with_different_meanings_are_unequal(ours: Value, its: Value):
     assert differences([(ours,)], [(its,)]) == [f"row 1: {(ours,)} instead of {(its,)}"]
 
 
@@ -55,7 +55,7 @@ def test_the_order_of_rows_counts():
     assert len(differences([(1,), (2,)], [(2,), (1,)])) == 2
 
 
-def test_missing_and_additional_rows_are_told():
+def test_missing_and_additional_rows_are_reported():
     assert differences([(1,)], [(1,), (2,)]) == ["1 rows instead of 2"]
     assert differences([(1,), (2,)], [(1,)]) == ["2 rows instead of 1"]
 
@@ -64,7 +64,7 @@ def test_a_row_of_another_width_differs():
     assert len(differences([(1, 2)], [(1,)])) == 1
 
 
-def test_only_the_first_differences_are_told():
+def test_only_the_first_differences_are_reported():
     assert len(differences([(1,)] * 9, [(2,)] * 9)) == DIFFERENCES_MAX
 
 

@@ -100,7 +100,7 @@ def test_the_sqlstate_says_what_became_of_a_statement(state: str, expected: Outc
     assert outcome(error_of(state), closed) is Outcome.UNKNOWN
 
 
-def test_without_a_sqlstate_nobody_knows():
+def test_without_a_sqlstate_the_outcome_is_unknown():
     connection = cast("Connection", SimpleNamespace(closed=False))
     assert outcome(psycopg.OperationalError("gone"), connection) is Outcome.UNKNOWN
 

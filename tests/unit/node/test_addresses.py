@@ -14,13 +14,13 @@ FAR = ["0.0.0.0", "::", "10.0.0.1", "127.0.0.1.example", "127.example"]
 
 
 @pytest.mark.parametrize("host", NEAR)
-def test_a_node_may_listen_where_only_this_machine_comes(host: str) -> None:
+def test_a_node_may_listen_on_loopback(host: str) -> None:
     here = Address(host, 1)
     check_reachable(replace(SETTINGS, listen_pg=(here,), listen_peer=(here,), listen_admin=here))
 
 
 @pytest.mark.parametrize("host", FAR)
-def test_where_others_come_they_must_show_who_they_are(host: str) -> None:
+def test_a_listener_beyond_loopback_needs_authentication(host: str) -> None:
     far = Address(host, 1)
     for settings in (
         replace(SETTINGS, listen_pg=(HERE, far)),
@@ -51,7 +51,7 @@ def test_where_others_come_they_must_show_who_they_are(host: str) -> None:
         ("0.0.0.0:5", None, ["n1.example:5"], "box:5"),
     ],
 )
-def test_others_are_told_what_they_can_dial(
+def test_advertised_addresses_can_be_dialled(
     bound: str, told: str | None, join: list[str], wanted: str
 ) -> None:
     found = advertised(

@@ -1,4 +1,4 @@
-"""When files are read, and what is done with those that will not do."""
+"""When certificate files are read, and how invalid ones are handled."""
 
 import logging
 import shutil
@@ -62,7 +62,7 @@ def test_a_node_without_files_has_no_certificate(reactor: Any) -> None:
     assert reactor.given == []
 
 
-def test_files_that_will_not_do_end_the_start(authority: Authority, tmp_path: Path) -> None:
+def test_invalid_files_fail_the_start(authority: Authority, tmp_path: Path) -> None:
     folder = tmp_path / "n1"
     settings = make(authority, folder)
     assert Certificates(settings).own is not None
@@ -83,7 +83,7 @@ def test_files_that_will_not_do_end_the_start(authority: Authority, tmp_path: Pa
         (folder / file).write_bytes(before)
 
 
-def test_a_node_is_who_its_certificate_says(authority: Authority, tmp_path: Path) -> None:
+def test_a_certificate_must_name_its_node(authority: Authority, tmp_path: Path) -> None:
     settings = make(authority, tmp_path / "n2", "n2")
     with pytest.raises(UsageError, match="the certificate of n2, and this node is n1"):
         Certificates(settings)
@@ -108,7 +108,7 @@ def test_files_are_read_again_when_they_change(
     assert "certificates reloaded" in caplog.messages[-1]
 
 
-def test_new_files_that_will_not_do_change_nothing_and_are_named_once(
+def test_invalid_new_files_change_nothing_and_are_logged_once(
     authority: Authority, tmp_path: Path, reactor: Any, caplog: pytest.LogCaptureFixture
 ) -> None:
     settings = make(authority, tmp_path / "n1")
@@ -129,13 +129,13 @@ def test_new_files_that_will_not_do_change_nothing_and_are_named_once(
         "node.crt",
         str(tmp_path / "n1" / "node.crt"),
     ]
-    # The same as in the beginning will do again.
+    # Valid files are accepted again.
     make(authority, tmp_path / "n1")
     certificates.renew(reactor)
     assert reactor.given == [certificates.security]
 
 
-async def test_what_is_to_be_said_is_said_again_and_again(
+async def test_warnings_are_repeated(
     authority: Authority,
     tmp_path: Path,
     reactor: Any,
@@ -144,7 +144,7 @@ async def test_what_is_to_be_said_is_said_again_and_again(
     autojump_clock: MockClock,
 ) -> None:
     del autojump_clock
-    # Looked at more often, the files of two days are read for longer than a test may take.
+    # With the usual interval, two simulated days of checks would exceed the test's timeout.
     monkeypatch.setattr(certificates_module, "LOOK_S", certificates_module.SAY_INSECURE_S)
     settings = make(authority, tmp_path / "n1", days=29)
     certificates = Certificates(replace(settings, is_insecure=True))

@@ -1,4 +1,4 @@
-"""Each event reaches whom it concerns; turns of leaderships are lines of the log."""
+"""Each event reaches its handler, and changes of leadership are logged."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -12,13 +12,13 @@ from phantomdb.server.node.events import Events, ListenerEvents
 
 
 class Told:
-    """Who was told what."""
+    """Records the calls that each handler receives."""
 
     def __init__(self) -> None:
         self.did: list[tuple[str, object]] = []
 
     def who(self, name: str, *commands: str) -> Any:
-        """Return somebody who can be told by these commands."""
+        """Return a fake handler that records calls of these methods."""
 
         def tell(what: object) -> None:
             self.did.append((name, what))
@@ -41,7 +41,7 @@ def listeners(told: Told, clients_gone: trio.Event | None = None) -> ListenerEve
     )
 
 
-def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptureFixture) -> None:
+def test_each_event_reaches_its_handler(told: Told, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     who = told.who
     left, allocated = events.TablesLeft(), events.ShardsAllocated()
@@ -108,7 +108,7 @@ def test_each_event_reaches_whom_it_concerns(told: Told, caplog: pytest.LogCaptu
 
 
 @pytest.mark.parametrize(("dialled", "whence"), [(True, "to"), (False, "from")])
-def test_nodes_that_reject_each_other_are_a_line(
+def test_nodes_that_reject_each_other_are_logged(
     told: Told,
     caplog: pytest.LogCaptureFixture,
     dialled: bool,  # noqa: FBT001 - pytest gives it by name
@@ -121,12 +121,12 @@ def test_nodes_that_reject_each_other_are_a_line(
     )
 
 
-async def test_that_the_last_client_has_gone_is_known(told: Told) -> None:
+async def test_the_departure_of_the_last_client_is_noticed(told: Told) -> None:
     gone = trio.Event()
     listeners(told, gone).take(events.ClientsGone())
     assert gone.is_set()
 
 
-def test_before_there_is_a_core_it_tells_nothing(told: Told) -> None:
+def test_a_core_event_before_there_is_a_core_is_a_bug(told: Told) -> None:
     with pytest.raises(AssertionError, match="before there is a core"):
         listeners(told).take(events.BecameLeader(1, 5))

@@ -1,4 +1,4 @@
-"""What leaders report of their groups, and what is no report."""
+"""A node's health, from the reports of group leaders. Malformed reports are refused."""
 
 import json
 from dataclasses import replace
@@ -28,7 +28,7 @@ from phantomdb.server.node.logs.disks import DiskLog
 
 
 class StubbornNode:
-    """A core that follows node 2 in one group and never changes its mind."""
+    """A fake core that always follows node 2 in one group."""
 
     id = 1
     cluster = 7
@@ -58,7 +58,7 @@ OWN = Self(b"", "n1", Address("127.0.0.1", 4), Address("127.0.0.1", 1), Address(
 
 
 class Told:
-    """The health of a node, and what it is made of."""
+    """A node's health, with its inputs."""
 
     def __init__(self, core: StubbornNode | None = None) -> None:
         node: Any = core or StubbornNode()
@@ -98,14 +98,14 @@ async def test_a_follower_shows_what_the_leader_of_this_term_has_told() -> None:
     assert told.replicas() == both, "a report of an older term is none"
 
 
-#: No index of a log; the first is too long to be written in decimals.
+#: Invalid log indexes. The first has too many digits for Python to print.
 OUT_OF_RANGE = [[[2, 5, 10**5_000, [[1, 8]]]], [[2, 5, 10, [[1, -1]]]]]
 
 
 @pytest.mark.parametrize(
     "report", [[[2, 5, "x", []]], [[2, 5, 1, [[1, None]]]], [5], [[2, 5]], *OUT_OF_RANGE]
 )
-async def test_what_is_no_report_is_refused_and_nothing_is_shown_of_it(report: list[Any]) -> None:
+async def test_a_malformed_report_is_refused_and_not_shown(report: list[Any]) -> None:
     told = Told()
     with pytest.raises((TypeError, ValueError)):
         told.reports.heard(2, GroupReport(report))
@@ -136,7 +136,7 @@ async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_do
     assert told.members()[1].state == "silent"
 
 
-async def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
+async def test_a_full_disk_degrades_its_node_and_is_shown_for_peers_too(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     told = Told()
@@ -154,7 +154,7 @@ async def test_a_full_disk_degrades_its_node_and_is_told_of_the_others(
     assert "writes are accepted" in ends
 
 
-async def test_a_disk_that_does_not_answer_makes_its_node_unfit_and_is_told_of_the_others(
+async def test_a_stalled_disk_makes_its_node_unfit_and_is_shown_for_peers_too(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     node = StubbornNode()
@@ -171,7 +171,7 @@ async def test_a_disk_that_does_not_answer_makes_its_node_unfit_and_is_told_of_t
     assert [m.state for m in told.members()] == ["running", "stalled"]
 
 
-async def test_the_memory_of_statements_is_shown_of_each_node_that_has_told_of_it() -> None:
+async def test_statement_memory_is_shown_for_each_node_that_has_reported_it() -> None:
     told = Told()
     own, other = told.members()
     assert (own.sql_memory, other.sql_memory) == (SqlMemory(3, 512), None)

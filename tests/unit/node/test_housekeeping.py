@@ -1,4 +1,4 @@
-"""What a node looks after, and that trouble is said once."""
+"""A node's periodic tasks, whose failures are logged only once."""
 
 import math
 from typing import Any, ClassVar
@@ -58,7 +58,7 @@ async def keep(house: Housekeeper, turns: float) -> None:
         await house.run()
 
 
-async def test_trouble_is_said_once_and_that_it_is_over(
+async def test_a_failure_and_its_end_are_each_logged_once(
     core: Core, autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     del autojump_clock

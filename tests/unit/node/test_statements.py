@@ -1,4 +1,4 @@
-"""Lines of the log that slow statements have."""
+"""The log lines of slow statements."""
 
 import json
 import logging
@@ -36,7 +36,7 @@ def slow(sqlstate: str, waited_ms: dict[str, int]) -> SlowStatement:
         ),
     ],
 )
-def test_a_line_has_all_that_is_known(
+def test_a_log_line_has_all_known_fields(
     caplog: pytest.LogCaptureFixture, sqlstate: str, waited_ms: dict[str, int], message: str
 ) -> None:
     log_slow(slow(sqlstate, waited_ms))
@@ -63,7 +63,7 @@ def test_a_line_has_all_that_is_known(
     }
 
 
-def test_how_many_were_left_out_is_a_line(caplog: pytest.LogCaptureFixture) -> None:
+def test_the_number_of_omitted_statements_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     log_left_out(5)
     [record] = caplog.records
     assert record.levelno == logging.WARNING

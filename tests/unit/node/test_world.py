@@ -18,7 +18,9 @@ def test_an_address_in_use_is_refused() -> None:
     listener.close()
 
 
-def test_systemd_hears_with_the_ready_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_systemd_is_notified_with_the_ready_line(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("NOTIFY_SOCKET", f"@{tmp_path}")
     with (
         socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd,
@@ -38,7 +40,7 @@ def test_a_listener_that_was_given_away_is_not_closed_here() -> None:
     taken.close()
 
 
-def test_a_socket_of_the_file_system_is_for_its_user_and_goes_with_its_listener(
+def test_a_unix_socket_is_private_and_removed_with_its_listener(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / ".s.PGSQL.5432"
@@ -55,7 +57,7 @@ def test_a_socket_of_the_file_system_is_for_its_user_and_goes_with_its_listener(
 def test_the_socket_of_a_successor_is_not_removed(tmp_path: Path) -> None:
     path = tmp_path / ".s.PGSQL.5432"
     former = RealNetwork().bind_path(path)
-    # Its reactor has closed it: it drains, and is not gone yet.
+    # The former node's reactor has closed the listener, but that node is still draining.
     socket.socket(fileno=former.detach()).close()
     successor = RealNetwork().bind_path(path)
     former.close()
@@ -64,7 +66,7 @@ def test_the_socket_of_a_successor_is_not_removed(tmp_path: Path) -> None:
     assert not path.exists()
 
 
-def test_what_a_dead_process_left_of_a_socket_is_removed(tmp_path: Path) -> None:
+def test_the_stale_socket_of_a_dead_process_is_removed(tmp_path: Path) -> None:
     path = tmp_path / ".s.PGSQL.5432"
     dead = RealNetwork().bind_path(path)
     socket.socket(fileno=dead.detach()).close()
@@ -111,7 +113,7 @@ def test_a_machine_that_does_not_tell_its_memory_is_taken_for_a_small_one() -> N
     assert memory_of("", ["1048576"]) == 1 << 20
 
 
-def test_bounds_of_memory_are_looked_for_in_all_parents_of_both_versions() -> None:
+def test_memory_limits_are_read_from_all_parent_cgroups_of_both_versions() -> None:
     roots = ["memory.max", "memory/memory.limit_in_bytes"]
     assert memory_bound_files("") == roots
     assert memory_bound_files("0::/a.slice/b.service\n") == [

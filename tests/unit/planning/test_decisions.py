@@ -1,4 +1,4 @@
-"""What sessions want is decided: plans at once, schema changes as soon as there are numbers."""
+"""Requests of sessions: plans are answered at once, and schema changes once ids are allocated."""
 
 from typing import Any
 from unittest.mock import AsyncMock
@@ -22,7 +22,7 @@ DROP = ["drop", "table", ["birds"], False, False, []]
 
 
 class Fixture:
-    """The decisions of a node over a core that a test moves."""
+    """A node's decisions, over a fake core that the test drives."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
         self.core = FakeCore(FakeWorld())
@@ -32,7 +32,7 @@ class Fixture:
         self.decisions = Decisions(node, nursery, AsyncMock(), AsyncMock(), AsyncMock())
 
     def want(self, wanted: Any) -> None:
-        """Let a session want something."""
+        """Submit a session's request."""
         self.decisions.wanted(SessionRequest(SESSION, wanted))
 
     def answers(self) -> list[tuple[int, Any]]:
@@ -75,7 +75,7 @@ async def test_a_query_is_planned_with_the_placement_that_the_core_tells(fixture
         assert cbor2.loads(plan) == [FORMAT, 5, [[group, 0]]]
 
 
-async def test_a_new_table_has_numbers_that_nobody_else_gets(fixture: Fixture) -> None:
+async def test_a_new_table_gets_unique_ids(fixture: Fixture) -> None:
     fixture.want(SchemaWanted(9, cbor2.dumps([CREATE, [None], [], [], None])))
     fixture.want(SchemaWanted(10, cbor2.dumps([CREATE, [None], [], [], None])))
     await fixture.answer("read_rows", [[[(20_000).to_bytes(8, "big"), 7]]])
@@ -97,13 +97,15 @@ async def test_a_change_that_is_refused_is_answered_with_its_error(fixture: Fixt
     assert fixture.answers() == [(9, [2, ["42P01", 'table "birds" does not exist', ""]])]
 
 
-async def test_a_change_without_numbers_is_answered_with_why(fixture: Fixture) -> None:
+async def test_a_change_whose_ids_cannot_be_allocated_is_answered_with_the_reason(
+    fixture: Fixture,
+) -> None:
     fixture.want(SchemaWanted(9, cbor2.dumps([CREATE, [None], [], [], None])))
     await fixture.fail("read_rows", "57P03")
     assert fixture.answers() == [(9, [2, ["57P03", "it is refused", ""]])]
 
 
-async def test_a_mistake_of_ours_costs_its_statement_and_no_other(
+async def test_a_bug_fails_only_its_statement(
     fixture: Fixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def mistaken(_: bytes) -> None:

@@ -141,7 +141,7 @@ def test_a_decision_needs_a_whole_window_since_the_last_change():
     assert decide(high[:11], [BUSY], Situation(3)).wanted == 5
 
 
-def test_one_dip_does_not_hide_a_load_and_a_spike_is_none():
+def test_a_single_dip_or_spike_is_ignored():
     def wanted(*totals):
         return decide(samples(3, *map(rate, totals)), [BUSY], Situation(3)).wanted
 
