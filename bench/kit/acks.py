@@ -1,4 +1,4 @@
-"""Writes that come every 10 ms, whatever becomes of those before, and when each is acknowledged.
+"""Starts a write every 10 ms, without waiting for earlier ones, and times the acknowledgements.
 
     with sql_ticks(address, "ticks") as acks:
         acks.wait_for(50)
@@ -45,14 +45,14 @@ class Acks:
             return set(self._at)
 
     def add(self, number: int, at: float) -> None:
-        """Take down an acknowledgement."""
+        """Record an acknowledgement."""
         with self._changed:
             assert number not in self._at, f"write {number} is acknowledged twice"
             self._at[number] = at
             self._changed.notify_all()
 
     def wait_for(self, more: int) -> None:
-        """Wait for so many more."""
+        """Wait for the given number of further acknowledgements."""
         with self._changed:
             wanted = len(self._at) + more
             came = self._changed.wait_for(lambda: len(self._at) >= wanted, PATIENCE_S)
@@ -84,7 +84,7 @@ def sql_ticks(address: Address, table: str) -> Iterator[Acks]:
     finally:
         stop.set()
         thread.join(PATIENCE_S)
-        # What went wrong in the client is why the block saw too few acknowledgements.
+        # A failure of the client explains why the block saw too few acknowledgements.
         assert not failed, failed[0]
         assert not thread.is_alive(), "the client that ticks hangs"
 

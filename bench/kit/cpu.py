@@ -1,4 +1,4 @@
-"""Processor time of servers, families of processes, from /proc; and one core for all of them."""
+"""Reads the processor time of process trees from /proc, and pins them to one core."""
 
 import os
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ def used_s(pids: list[int]) -> float:
 
 @contextmanager
 def one_core(pids: list[int]) -> Iterator[None]:
-    """Keep families on one core meanwhile, this process and what it starts included."""
+    """Pin process trees to one core during the block, along with this process and its children."""
     before = os.sched_getaffinity(0)
     core = {min(before)}
     _pin([*pids, os.getpid()], core)

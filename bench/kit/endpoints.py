@@ -41,7 +41,7 @@ class Endpoint:
 
 @contextmanager
 def peer_endpoint(**settings: str) -> Iterator[Endpoint]:
-    """Run PostgreSQL 15 as it promises what we do: every commit is fsynced."""
+    """Run PostgreSQL 15 with PhantomDB's durability: every commit is fsynced."""
     assert has_postgres(), "PostgreSQL 15 is the peer: ci/setup installs it, and root starts it"
     with postgres_server(**DURABLE | {"max_connections": "100"} | settings) as peer:
         yield Endpoint(peer.port, [peer.pid])

@@ -37,11 +37,11 @@ BUILD_S = 280
 #: How long members may take until they serve, and until they have stopped, in seconds.
 START_S = 45.0
 STOP_S = 15.0
-#: How long a client may take beyond what it was told to, in seconds.
+#: How long a client may overrun its duration, in seconds.
 CLIENT_S = 60.0
-#: Between two looks, in seconds.
+#: The polling interval, in seconds.
 LOOK_AGAIN_S = 0.02
-#: Bytes of a value; a row of ours has as many.
+#: The size of a value, which equals that of a row in PhantomDB.
 VALUE_BYTES = 256
 
 
@@ -61,7 +61,7 @@ def build() -> Path:
 
 
 class Member:
-    """One member: a process that comes and goes, with a directory and ports that stay."""
+    """One member. It keeps its directory and ports across restarts."""
 
     def __init__(self, name: str, directory: Path, client: Address, peer: Address) -> None:
         self.name = name
@@ -98,7 +98,7 @@ class Member:
     def start(self) -> None:
         """Start the process; `wait_ready` tells when it serves."""
         assert not self.is_running, f"{self.name} runs"
-        # Settings of etcd in the environment are somebody else's.
+        # Ignore any etcd settings in the caller's environment.
         clean = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
@@ -124,7 +124,7 @@ class Member:
         self._running().wait()
 
     def stop(self) -> int | None:
-        """Ask it to stop, and see to it; returns the exit code, `None` if it did not run."""
+        """Stop it, by force if needed. Return the exit code, or `None` if it was not running."""
         if not self.is_running:
             return None
         self._running().terminate()

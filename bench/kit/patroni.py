@@ -26,7 +26,7 @@ PYTHON = "/usr/bin/python3"
 PACKAGES = ("patroni[etcd3]==4.1.5", "psycopg[binary]")
 #: Its defaults: a lease of 30 s, a loop of 10 s, and commits that wait for no replica.
 DEFAULTS: dict[str, object] = {}
-#: The least that it takes of each, and as we do no commit that one machine alone has.
+#: The shortest timeouts that it accepts, and synchronous commits as in PhantomDB.
 FASTEST = {
     "ttl": 20,
     "loop_wait": 1,
@@ -84,7 +84,7 @@ class Member:
             )
 
     def kill(self) -> None:
-        """End both with SIGKILL, as the end of their machine does."""
+        """Kill both with SIGKILL, as if their machine had failed."""
         if self._process is None:
             return
         self._process.kill()
@@ -103,7 +103,7 @@ class Member:
 
 @contextmanager
 def installed() -> Iterator[Path]:
-    """Give a folder that has Patroni, and that its members can live in."""
+    """Give a folder with Patroni installed, which can also hold its members' data."""
     with TemporaryDirectory(prefix="phantomdb-patroni-") as top:
         shutil.chown(top, "postgres")
         pip = [sys.executable, "-m", "pip", "--python", PYTHON, "install", "--quiet"]

@@ -17,11 +17,11 @@ SUMS = """
 
 
 class Ran(NamedTuple):
-    """What clients were answered: requests a second, how many, and how long they waited."""
+    """The result of a run: its rate, its number of requests, and their latencies."""
 
     rate: float
     count: int
-    #: The median and the 99th percentile; not known if nobody asked for them.
+    #: The median and the 99th percentile, if times were recorded.
     p50_us: float | None = None
     p99_us: float | None = None
 
@@ -38,8 +38,8 @@ def pgbench(
 ) -> Ran:
     """Run a workload for some seconds, or until each client has had so many statements.
 
-    Seconds begin before clients connect: thousands of them take longer than a run. With
-    `with_times` the time of each statement is taken down.
+    The seconds include connecting, which can outlast the run with thousands of clients. With
+    `with_times` the time of each statement is recorded.
     """
     limit = ("-t", str(each)) if each else ("-T", f"{seconds:.0f}")
     workload = ("-f", str(WORKLOADS / f"{script}.sql"), *limit, "-M", "prepared")
@@ -88,7 +88,7 @@ def _run(port: int, *arguments: str, clients: int, database: str) -> Ran:
         done = subprocess.run(command, check=False, capture_output=True, text=True, cwd=folder)
         assert done.returncode == 0, done.stderr
         out = done.stdout
-        # Of each line of a log the third field is the time that the statement took.
+        # The third field of each log line is the statement's time.
         logs = [path.read_text() for path in Path(folder).glob("pgbench_log.*")]
         took_us = [int(line.split()[2]) for log in logs for line in log.splitlines()]
     assert "number of failed transactions: 0 " in out, out

@@ -49,7 +49,7 @@ def times_row(what: str, peer: str, endpoints: Mapping[str, Sequence[float]]) ->
 
 
 def times_figures(peer: str, endpoints: Mapping[str, Sequence[float]]) -> dict[str, object]:
-    """Return the same for the record."""
+    """Return the figures of `times_row`, for the saved results."""
     beside = statistics.median(endpoints[peer])
     found: dict[str, object] = {}
     for endpoint, times in endpoints.items():
@@ -62,7 +62,7 @@ def times_figures(peer: str, endpoints: Mapping[str, Sequence[float]]) -> dict[s
 
 
 def figures(peer: str, endpoints: Mapping[str, Cell]) -> dict[str, object]:
-    """Return the same for the record."""
+    """Return the figures of `row`, for the saved results."""
     found: dict[str, object] = {}
     for endpoint, cell in endpoints.items():
         found[f"{endpoint} rate"] = round(cell.rate)

@@ -3,7 +3,7 @@
 Each cluster has HAProxy in front, with the file of `phantomdb proxy haproxy`. One client writes
 every 10 ms, and connects again at once; a gap is the longest time between two acknowledgements. Our
 primary leads all groups when it goes. Patroni runs twice: with its defaults, and with the shortest
-times that it takes and synchronous commits. The clusters are troubled at the same time: they mostly
+times that it takes and synchronous commits. The clusters fail over concurrently, since they mostly
 wait.
 
 `PHANTOMDB_BENCH_RUNS` is how often each primary goes, 10 times. It needs root, Go, and `wrk`
@@ -41,7 +41,7 @@ from phantomdb.tools.processes import NodeProcess, free_ports
 RUNS = int(os.environ.get("PHANTOMDB_BENCH_RUNS", "10"))
 SECONDS = int(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 DEFAULTS, PEER, OURS = "patroni, defaults", "patroni, fastest", "three nodes"
-#: Writes that follow a trouble: HAProxy has cut its sessions by then.
+#: The number of writes awaited after a failure. HAProxy has cut its sessions by then.
 AFTERWARDS = 150
 CHECK = Path(__file__).parents[1] / "workloads" / "check.lua"
 CONNECTIONS = ("keep-alive", "close")

@@ -11,7 +11,7 @@ of ours needs nobody else while its lease holds, one of etcd asks a majority. Ro
 - A gap is the longest time in which none of the writes that come every 10 ms is acknowledged. Ours
   come through one node that lives, etcd's from one client that knows all members.
 
-`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s if nothing is said; `PHANTOMDB_BENCH_RUNS` how
+`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default; `PHANTOMDB_BENCH_RUNS` how
 often each leader goes, 10 times. Each question runs alone with `-k`: `update_by_many`,
 `update_at_a_time`, `reads`, `stays`, `killed`, `stopped`. Go builds etcd; the first time takes a
 minute or two.
@@ -45,7 +45,7 @@ ROUNDS = 3
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 RUNS = int(os.environ.get("PHANTOMDB_BENCH_RUNS", "10"))
 KEYS = 10_000
-#: What a row has beside two numbers of 4 bytes; of digits that are drawn, so nothing is repeated.
+#: The rest of a row after two 4-byte numbers. Its digits are random, to limit compression.
 FILLER_BYTES = VALUE_BYTES - 8
 PEER = "etcd"
 OURS = "three nodes"
@@ -102,7 +102,7 @@ def fill(db: psycopg.Connection) -> None:
 
 @dataclass(frozen=True)
 class Taken:
-    """One endpoint in one round; of a request, processor time of the servers and of the clients."""
+    """One endpoint's round, with the processor time per request of the servers and the clients."""
 
     ran: Ran
     servers_us: float
@@ -157,7 +157,7 @@ def measure(
 def measure_writes(
     benchmark: BenchmarkFixture, both: Both, what: str, *, connections: int, with_p50: bool
 ) -> None:
-    """Measure updates of ours and puts, and see that they were done: each put, and our sum."""
+    """Measure our updates and etcd's puts, and check that all of them took effect."""
     member, node = both.leaders()
     puts = 0
 
@@ -229,7 +229,7 @@ def test_reads(benchmark: BenchmarkFixture, both: Both) -> None:
 
 
 class Victim(Protocol):
-    """A leader that goes, and comes back: one of ours or of etcd."""
+    """A leader, of PhantomDB or etcd, that is ended and restarted."""
 
     @property
     def is_running(self) -> bool: ...
@@ -240,7 +240,7 @@ class Victim(Protocol):
 
 
 class Replicated(Protocol):
-    """What a cluster must offer to have its leader taken away."""
+    """The interface of a cluster in the failover measurements."""
 
     def leader(self) -> Victim: ...
     def ticks(self, name: str, victim: Victim) -> AbstractContextManager[Acks]: ...
@@ -348,7 +348,7 @@ def measure_gaps(
 
 @pytest.mark.timeout(300)
 def test_the_leader_stays(benchmark: BenchmarkFixture, both: Both) -> None:
-    """The floor of the other gaps: what clients and a busy machine do by themselves."""
+    """The baseline for the other gaps: those that clients and a busy machine cause alone."""
 
     def stay(_: Replicated, victim: Victim) -> None:
         assert victim.is_running

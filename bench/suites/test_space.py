@@ -5,7 +5,7 @@ replaced within the last minute, each with the bytes of its values alone. Values
 nothing is gained by packing them. Disk is all of a data directory, the log too, and of three nodes
 the one that has most; it is looked at once a second, also in the middle of compactions.
 
-`PHANTOMDB_SPACE_S` is how long it goes on, 30 minutes if nothing is said.
+`PHANTOMDB_SPACE_S` is how long it goes on, 30 minutes by default.
 """
 
 import os

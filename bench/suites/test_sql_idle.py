@@ -1,7 +1,7 @@
 """Statements of every kind on nodes at rest: how long does one client wait for one?
 
 The same three endpoints as in `test_sql_point.py`, each asked in turn, a statement at a time, after
-a drawn pause in which its nodes fall asleep: what waits for a timer shows here and under no load.
+a drawn pause in which its nodes fall asleep: this reveals waits for timers, which load would hide.
 The figures are the median and the 95th percentile, and the ratio of the latter to PostgreSQL's.
 """
 
@@ -24,7 +24,7 @@ WARM_UP = 3
 PAUSE_S = 0.03
 #: Rows that stand in the table before anything is timed.
 ROWS = 2_000
-#: The bar that a kind should not be over: its 95th percentile beside PostgreSQL's.
+#: The target for each kind: its 95th percentile as a multiple of PostgreSQL's.
 BAR = 10.0
 ENDPOINTS = ("postgres", "leader", "follower")
 

@@ -4,9 +4,9 @@ Five endpoints in one run, in a random order each round: PostgreSQL 15 with one 
 three nodes of PhantomDB through the leader of the rows and through a follower, and one node alone.
 All fsync every commit. The figures are the ratios of medians to the first one's, of rates and of
 processor time a statement (of all processes of an endpoint: rates of few clients on few cores
-depend on who wakes whom where).
+depend on thread scheduling).
 
-`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s if nothing is said; each rate is also taken with
+`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default; each rate is also taken with
 everything on one core.
 """
 
@@ -102,7 +102,7 @@ def measure(
     what: str,
     take: Callable[[Endpoint], tuple[float, float]],
 ) -> None:
-    """Measure all endpoints, and look whether they still have what they had."""
+    """Measure all endpoints, and check that their rows are intact."""
     measure_endpoints(benchmark, endpoints, what, take)
     for name, endpoint in endpoints.items():
         with connect(endpoint) as db:

@@ -50,7 +50,7 @@ def compare(benchmark: BenchmarkFixture, what: str, times_ms: dict[str, list[flo
 @pytest.fixture(scope="module")
 def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
     """Give the endpoints, each with all tables but flights filled."""
-    # What PostgreSQL does for its users by default, and the oracle of the tests does not.
+    # PostgreSQL's defaults, which the tests' oracle turns off.
     peer_settings = {"autovacuum": "on", "shared_buffers": "256MB"}
     with (
         peer_endpoint(**peer_settings) as peer,

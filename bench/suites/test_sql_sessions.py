@@ -2,8 +2,9 @@
 
 Busy: 2,000 connections send one prepared statement by key after another, to one node, and to three
 through the leader of the rows and through a follower. The figures are the median and the 99th
-percentile of a statement's time, and their ratio, which says how fair a node is: with so many in a
-queue the median is the queue. Meanwhile heartbeats go on: no term changes, no support is withdrawn.
+percentile of a statement's time, and their ratio, which says how fair a node is: with so many
+clients, the median is mostly time in the queue. Meanwhile heartbeats go on: no term changes, no
+support is withdrawn.
 
 Idle: 10,000 sessions on one node, that have asked nothing and then one thing each. The figures are
 resident memory a session, and the share of a core that the node uses while nobody asks.
@@ -36,7 +37,7 @@ IDLE = 10_000
 LOOK_AT_S = 10.0
 #: The rows that `point_select` and `point_update` draw from.
 ACCOUNTS = 10_000
-#: Bars: the 99th percentile beside the median; KiB of an idle session; percent of a core for all.
+#: Targets: the 99th percentile over the median; KiB per idle session; percent of a core for all.
 FAIR, KIB_EACH, PERCENT = 20.0, 24.0, 1.0
 
 

@@ -6,7 +6,7 @@ figures are the medians of transactions a second with their ratio to the first, 
 transaction. Afterwards the sums of all balances must agree, as they do only if no transaction was
 lost or ran twice.
 
-`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s if nothing is said.
+`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default.
 """
 
 import os
@@ -63,7 +63,7 @@ def test_transactions_a_second(
     for name, endpoint in endpoints.items():
         with connect(endpoint) as db:
             found = db.execute(SUMS).fetchone()
-            # Of updates alone tellers and branches know nothing.
+            # The update-only workload does not change tellers and branches.
             assert found is not None
             accounts, history, tellers, branches = (int(value or 0) for value in found)
             assert accounts == history, f"{name}: {found}"
