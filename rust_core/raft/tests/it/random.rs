@@ -336,7 +336,7 @@ fn nothing_acknowledged_is_lost_whatever_happens() {
     println!("acknowledged, superseded, read by lease: {total:?}");
     if count >= 100 {
         assert!(acknowledged > 1_000, "only {acknowledged} proposals went through");
-        assert!(superseded > 10, "only {superseded} proposals were superseded");
+        assert!(superseded > count / 50, "only {superseded} proposals were superseded");
         assert!(lease_reads > 1_000, "only {lease_reads} reads were by lease");
     }
 }

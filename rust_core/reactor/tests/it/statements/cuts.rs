@@ -6,7 +6,7 @@ use phantom_sim::{MS, Simulation, seeds, trouble};
 use phantom_types::TypeId;
 
 use super::control;
-use super::judges::Judges;
+use super::judges::{Judges, relations};
 use super::resets::{answered, connected};
 use super::workload::{Workload, prepare};
 use crate::cluster::Cluster;
@@ -33,7 +33,8 @@ impl Run {
         cluster.create(0, &table);
         let fill = format!("INSERT INTO probes SELECT generate_series(0, {}), 0", nodes * ROWS);
         assert_eq!(cluster.ask(0, &fill).error, None);
-        let judges = Judges::across_shards(&mut cluster.random);
+        let mut judges = Judges::across_shards(&mut cluster.random);
+        judges.relations.allows_duplicates = relations::has_reference_parents(cluster.shards);
         let mut run = Self { cluster, workload: Workload::new(nodes), judges };
         (0..run.cluster.random.below(200)).for_each(|_| run.step());
         run
