@@ -2,13 +2,11 @@
 //!
 //! - `parse` wraps PostgreSQL's grammar. `bind` resolves names, overloads and implicit casts into a
 //!   bound query, and `simplify` flattens subqueries. The result is a `statement`.
-//! - `system` generates the rows of the system catalogs.
 //! - This crate knows nothing of nodes, networks, other shards or clocks.
 
 pub mod bind;
-mod operator_classes;
+pub mod operator_classes;
 mod simplify;
-pub mod system;
 
 pub use bind::{prepare, split};
 pub use phantom_parser as parse;

@@ -5,7 +5,7 @@ use phantom_types::TypeId;
 
 /// The B-tree operator classes: OID, name, family, type.
 #[rustfmt::skip] // A line a row.
-pub(crate) const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
+pub const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (1978, "int4_ops", 1976, TypeId::INT4),
     (1979, "int2_ops", 1976, TypeId::INT2),
     (1981, "oid_ops", 1989, TypeId::OID),
@@ -41,7 +41,7 @@ pub(crate) const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
 ];
 
 /// The default operator class of a type.
-pub(crate) fn operator_class(ty: TypeId) -> u32 {
+pub fn operator_class(ty: TypeId) -> u32 {
     let ty = match ty {
         TypeId::VARCHAR => TypeId::TEXT,
         TypeId::CIDR => TypeId::INET,
@@ -56,12 +56,12 @@ pub(crate) fn operator_class(ty: TypeId) -> u32 {
 }
 
 /// The position in `OPERATOR_CLASSES` of the class that orders a type.
-pub(crate) fn position(ty: TypeId) -> Option<usize> {
+pub fn position(ty: TypeId) -> Option<usize> {
     OPERATOR_CLASSES.iter().position(|class| class.0 == operator_class(ty))
 }
 
 /// The name of an access method's default class for a type.
-pub(crate) fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
+pub fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
     let name = OPERATOR_CLASSES[kind.default_class(ty).and(position(ty))?].1;
     Some(if kind == Kind::Brin { name.replace("_ops", "_minmax_ops") } else { name.to_owned() })
 }

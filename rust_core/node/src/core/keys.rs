@@ -12,7 +12,7 @@ use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, layout_of};
 use phantom_raft::BarrierOutcome;
 use phantom_sql::needs::{self, Need};
-use phantom_sql::system::catalog_view;
+use phantom_system::catalog_view;
 use phantom_txn::leader::whole_key_of;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, Right, TypeId, codec};

@@ -12,8 +12,8 @@ mod tally;
 
 use minicbor::Decoder;
 use phantom_base::{Error, Map, Nanos, Term, Timestamp, sqlstate};
-use phantom_sql::system::ShownReplica;
-use phantom_sql::system::shards::ShownNode;
+use phantom_system::ShownReplica;
+use phantom_system::shards::ShownNode;
 
 pub use checks::{Checked, Health};
 pub use tally::Tally;

@@ -3,7 +3,7 @@
 //! Totals are updated as events happen, so reading them costs the same for any number of sessions.
 
 use phantom_base::{Histogram, Map, SqlState};
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_wire::pg::PgSession;
 
 /// Totals over all sessions, open and closed.

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity};
 

@@ -49,7 +49,7 @@ use phantom_base::{Clock, Map, Nanos, NumberIndex, SecureRandom, SeededRandom, S
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::settings::REPAIR_AFTER;
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::commit::Commits;
 use phantom_txn::gateway::{self, Gateway, Leaders, Owner};

@@ -7,7 +7,7 @@ use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_txn::gateway::{Delivery, Owner, Start};
 use phantom_txn::leader::work::{Call, Query, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};

@@ -11,7 +11,6 @@ mod operators;
 mod ranges;
 mod reference;
 mod references;
-mod roles;
 mod subqueries;
 mod writes;
 

@@ -28,7 +28,7 @@ use phantom_query::catalog::{
 };
 use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
-use phantom_sql::system::SystemCatalog;
+use phantom_system::SystemCatalog;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Securable,
     SequenceBounds, Sizes,

@@ -13,7 +13,7 @@ use phantom_mvcc::{Mode, Overlay, Reads};
 use phantom_query::bound::{Command, Insert, RowLock};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::catalog_view;
+use phantom_system::catalog_view;
 use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SideEffects, format};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Severity, SqlState};
 use phantom_sql::settings::Settings;
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_types::{CatalogView, EvalContext};
 
 use super::activity::{Activity, Deferred, Phase};

@@ -15,7 +15,7 @@ use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
-use phantom_sql::system::Usage;
+use phantom_system::Usage;
 use phantom_types::Datum;
 
 use super::activity::After;

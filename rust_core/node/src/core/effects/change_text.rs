@@ -14,7 +14,7 @@ use phantom_lsm::{OpKind, Ops};
 use phantom_mvcc::changes::BEFORE;
 use phantom_mvcc::key::{RelationId, row_of};
 use phantom_query::catalog::{CatalogSnapshot, Column, Table};
-use phantom_sql::system::catalog_view;
+use phantom_system::catalog_view;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{SessionFormat, format};
 

@@ -11,7 +11,7 @@ use phantom_query::catalog::Table;
 use phantom_query::catalog::system::LOCKS;
 use phantom_sql::statement::internal_requests::AdvisoryKey;
 use phantom_sql::statement::{Fact, Planned};
-use phantom_sql::system::{self, LockedBy, ShownLock};
+use phantom_system::{self as system, LockedBy, ShownLock};
 use phantom_txn::catalog::number_key;
 use phantom_txn::leader::work::Shown;
 use phantom_types::{Draws, EvalContext, Reach};

@@ -8,7 +8,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::needs::{self, Need};
-use phantom_sql::system::catalog_view;
+use phantom_system::catalog_view;
 
 use super::super::{SessionId, Sessions};
 

@@ -26,7 +26,7 @@ use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LI
 use phantom_replication::require_features;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
-use phantom_sql::system::is_live;
+use phantom_system::is_live;
 use phantom_txn::gateway::{Delivery, Input, Start};
 use phantom_txn::leader::work::{Call, Query, Work};
 use phantom_txn::leader::{has_left_its_shard, is_stale_schema};

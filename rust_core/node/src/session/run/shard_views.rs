@@ -5,7 +5,7 @@ use phantom_base::{Map, Result, Set};
 use phantom_exec::FragmentInput;
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::Planned;
-use phantom_sql::system::shards::{Cluster, LIVE};
+use phantom_system::shards::{Cluster, LIVE};
 use phantom_txn::catalog::Catalog;
 use phantom_types::EncodedRows;
 

@@ -21,7 +21,7 @@ use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
-use phantom_sql::system::catalog_view;
+use phantom_system::catalog_view;
 use phantom_txn::catalog::{own_objects, own_statistics, seen_from};
 use phantom_txn::gateway::{Input, Part, Spanned};
 use phantom_txn::leader::work::{Kept, Level};

@@ -20,7 +20,7 @@ use crate::parse;
 use crate::settings::{Settings, version_text};
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
-pub(crate) fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
+pub fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
     let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
     let (catalog, view) = (catalog.clone(), Arc::clone(view));
     let printed = parse::on_parser_thread(move || {
@@ -36,7 +36,7 @@ pub(crate) fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> O
 }
 
 /// The OIDs of the tables whose primary keys a view's GROUP BY relies on.
-pub(crate) fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
+pub fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
     if !view.view.as_ref().is_some_and(|view| view.text.contains("GROUP BY")) {
         return Set::new();
     }

@@ -21,7 +21,7 @@ use crate::needs::Need;
 use crate::parse;
 use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
-pub(crate) use definition::{grouping_keys, view_definition};
+pub use definition::{grouping_keys, view_definition};
 use notes::Literal;
 pub(in crate::bind) use notes::Notes;
 use tokens::Editor;

@@ -8,7 +8,7 @@ use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
 use phantom_types::inverted::Class;
 
 use super::types::add_ordered_classes;
-use crate::operator_classes::{OPERATOR_CLASSES, default_class_name, position};
+use phantom_sql::operator_classes::{OPERATOR_CLASSES, default_class_name, position};
 
 /// The first OID of these classes. Each access method has 100: its named classes, and from 10 on
 /// one for each class of B-trees.

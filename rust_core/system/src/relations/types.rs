@@ -14,7 +14,7 @@ use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
-use crate::operator_classes::OPERATOR_CLASSES;
+use phantom_sql::operator_classes::OPERATOR_CLASSES;
 
 const TEXT: &str = include_str!("types.txt");
 

@@ -29,6 +29,8 @@ mod information;
 
 mod inverted;
 mod live;
+#[cfg(test)]
+mod role_tests;
 mod routines;
 mod sequences;
 mod statistics;
@@ -211,10 +213,12 @@ pub fn definition(
             let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
             index.map(|(_, index)| index.constraint_definition())
         }
-        Definition::View(oid) => crate::bind::view_definition(catalog, catalog.table_by_oid(oid)?),
+        Definition::View(oid) => {
+            phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?)
+        }
         Definition::Rule(oid) => {
             let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;
-            let query = crate::bind::view_definition(catalog, view)?;
+            let query = phantom_sql::bind::view_definition(catalog, view)?;
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }

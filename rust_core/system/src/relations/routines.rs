@@ -334,7 +334,7 @@ pub(super) fn described(catalog: &CatalogSnapshot, declared: Declared) -> [Strin
 
 /// The name by which `information_schema` tells overloads apart.
 fn specific_name(routine: &Routine) -> String {
-    crate::schema::object_name(&routine.name, "", &routine.oid.to_string())
+    phantom_sql::schema::object_name(&routine.name, "", &routine.oid.to_string())
 }
 
 fn yes_or_no(flag: bool) -> Cell<'static> {

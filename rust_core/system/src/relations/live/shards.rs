@@ -110,15 +110,12 @@ pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Opti
     Ok(Some(Shard { table, set }.id()))
 }
 
-pub(in crate::system) fn pg_dist_colocation(
-    catalog: &CatalogSnapshot,
-    rows: &mut Rows,
-) -> Result<()> {
+pub(crate) fn pg_dist_colocation(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let by_id: Map<i64, &Table> =
         tables(catalog).map(|table| (colocation_id(table), table)).collect();
     by_id.into_iter().try_for_each(|(id, table)| {
         let column = table.sharding().and_then(|sharding| table.column(sharding.column));
-        let collation = column.map(|it| crate::system::types::collation_of(it.ty, it.collation));
+        let collation = column.map(|it| crate::relations::types::collation_of(it.ty, it.collation));
         rows.add(&[
             ("colocationid", id.into()),
             ("shardcount", table.sets().len().into()),
@@ -129,10 +126,7 @@ pub(in crate::system) fn pg_dist_colocation(
     })
 }
 
-pub(in crate::system) fn pg_dist_partition(
-    catalog: &CatalogSnapshot,
-    rows: &mut Rows,
-) -> Result<()> {
+pub(crate) fn pg_dist_partition(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     tables(catalog).try_for_each(|table| {
         let (method, model) = if table.is_distributed() { ("h", "s") } else { ("n", "t") };
         rows.add(&[
@@ -145,7 +139,7 @@ pub(in crate::system) fn pg_dist_partition(
     })
 }
 
-pub(in crate::system) fn pg_dist_shard(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub(crate) fn pg_dist_shard(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     shards(catalog).try_for_each(|shard| {
         // Citus shows hashes as signed numbers of 32 bits.
         let hash = |bits: u32| (i64::from(bits) << 16) + i64::from(i32::MIN);

@@ -19,16 +19,16 @@ use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
 use super::sequences;
 use super::types::{collation_of, facts};
-use crate::operator_classes::operator_class;
+use phantom_sql::operator_classes::operator_class;
 
 /// Calls `with` for each user and system relation.
 pub(super) fn each_table(
     catalog: &CatalogSnapshot,
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
-    let has_citus = catalog.has_schema(crate::schema::CITUS_SCHEMA);
+    let has_citus = catalog.has_schema(phantom_sql::schema::CITUS_SCHEMA);
     let is_listed = |oid| {
-        !crate::statement::cluster_calls::RESULTS.contains(&oid)
+        !phantom_sql::statement::cluster_calls::RESULTS.contains(&oid)
             && (has_citus || !super::shards::RELATIONS.contains(&oid))
     };
     for relation in system::all().filter(|relation| is_listed(relation.table.oid)) {
@@ -610,7 +610,7 @@ pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The query of a view, as a statement.
 pub(super) fn view_definition(catalog: &CatalogSnapshot, table: &Table) -> Option<String> {
-    crate::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
+    phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
 }
 
 /// Whether a type is collatable.

@@ -144,7 +144,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     }
     // A dump then defines such a view only after the primary key.
     for view in catalog.tables() {
-        for table in crate::bind::grouping_keys(catalog, view) {
+        for table in phantom_sql::bind::grouping_keys(catalog, view) {
             rows.add(&[
                 ("classid", RULES.into()),
                 ("objid", constraint_of(view.oid).into()),

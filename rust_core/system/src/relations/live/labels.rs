@@ -9,7 +9,7 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
 use phantom_types::quoted;
 
-use crate::schema::labels::{Label, PROVIDER, colocations};
+use phantom_sql::schema::labels::{Label, PROVIDER, colocations};
 
 /// The tables that are not local, each with its label.
 fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {

@@ -6,7 +6,7 @@ use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{CatalogSnapshot, Hnsw};
 use phantom_types::TypeId;
 
-use crate::schema::{EXTENSIONS, Extension, PLPGSQL};
+use phantom_sql::schema::{EXTENSIONS, Extension, PLPGSQL};
 
 const PG_CATALOG: u32 = 11;
 /// The OID of `pg_extension`.

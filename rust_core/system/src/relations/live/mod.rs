@@ -12,7 +12,7 @@ use phantom_query::catalog::system::{LOCKS, relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::EncodedRows;
 
-use crate::statement::internal_requests::AdvisoryKey;
+use phantom_sql::statement::internal_requests::AdvisoryKey;
 
 /// The OID of `pg_stat_activity`.
 pub const ACTIVITY: u32 = 12_222;

@@ -16,7 +16,7 @@ fn a_session_becomes_what_its_role_may_be_and_goes_back() {
     let catalog = CatalogSnapshot::default().with(1, vec![ada, team]);
     let begun = |name| {
         let mut settings = Settings::new(name);
-        settings.see(phantom_sql::system::catalog_view(Arc::new(catalog.clone())));
+        settings.see(crate::catalog_view(Arc::new(catalog.clone())));
         settings
     };
     let shown = |settings: &Settings| {
