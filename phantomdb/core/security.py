@@ -33,6 +33,8 @@ class KnownRole:
     is_superuser: bool
     #: The roles whose privileges this role has, including itself.
     acts_for: list[str]
+    #: Whether some table has row security, and the role may not bypass it.
+    is_restricted: bool = False
 
     def has_password(self, password: str) -> bool:
         """Return whether the password matches. The check takes as long for an unknown role."""

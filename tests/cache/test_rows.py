@@ -6,6 +6,7 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import psycopg
 import pytest
 import redis
 from kit.certified import certified_cluster, made_certificates
@@ -320,3 +321,21 @@ def test_a_key_that_sql_has_locked_delays_no_other_key(cache_node, raw, db):
             waiting.send("RPUSH", locked, 2)
             assert {raw("RPUSH", key, 1) for key in others} == {":1"}
         assert waiting.read() == ":2"
+
+
+def test_policies_apply_to_the_keys_of_rows(cache_node, raw, db, things):
+    enable = f"ALTER TABLE {things} ENABLE ROW LEVEL SECURITY"
+    with pytest.raises(psycopg.errors.InvalidTableDefinition):
+        db.execute(enable)
+    db.execute(f"ALTER TABLE {things} RESET (phantom.follow_prefix)")
+    with login_role(cache_node) as login:
+        db.execute(f"GRANT ALL ON {things} TO {login['username']}")
+        assert raw("AUTH", *login.values()) == "+OK"
+        assert raw("HGET", "thing:2", "r") == b"two"
+        db.execute(f"{enable}; CREATE POLICY stocked ON {things} USING (stock > 0)")
+        assert raw("HGET", "thing:1", "r") == b"one"
+        assert [raw(it, "thing:2") for it in ("GET", "EXISTS", "DEL")] == ["$-1", ":0", ":0"]
+        assert raw("HSET", "thing:1", "stock", 0).startswith("-NOPERM")
+        assert raw("SET", "thing:2", '{"stock": 9}').startswith("-")
+        assert db.execute(f"SELECT stock FROM {things} ORDER BY id").fetchall() == [(5,), (0,)]
+        db.execute(f"REVOKE ALL ON {things} FROM {login['username']}")

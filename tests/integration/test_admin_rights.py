@@ -228,3 +228,18 @@ def test_no_web_page_acts_through_a_trusted_browser(node: NodeProcess) -> None:
     with pytest.raises(urllib.error.HTTPError, match="403") as refused:
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(sent)
     refused.value.close()
+
+
+def test_feeds_and_backups_of_tables_with_row_security_need_bypassrls(guarded: Guarded) -> None:
+    def statuses() -> list[int]:
+        feeds = [("/v1/changes", {"tables": [name]}) for name in ("plain", "secured")]
+        admin = guarded.certified("admin")
+        return [admin.exchange("POST", *it)[0] for it in [*feeds, ("/v1/backup/plan", {})]]
+
+    guarded.db.execute("""
+        CREATE TABLE plain (k int PRIMARY KEY); CREATE TABLE secured (k int PRIMARY KEY);
+        ALTER TABLE secured ENABLE ROW LEVEL SECURITY""")
+    assert statuses() == [200, 403, 403]
+    guarded.db.execute("ALTER ROLE admin BYPASSRLS")
+    assert statuses() == [200, 200, 200]
+    guarded.db.execute("ALTER ROLE admin NOBYPASSRLS; DROP TABLE plain, secured")

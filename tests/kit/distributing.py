@@ -44,7 +44,7 @@ class Distributor:
     def after(self, sql: str) -> list[str]:
         """Distribute the table that a statement has created, if any; returns what went wrong."""
         created = _CREATE.fullmatch(sql)
-        if not created or created[1] in self._local:
+        if not created or created[1] in self._local or " PARTITION OF " in sql:
             return []
         table = _literal(created[1])
         answer = self._frontend.query(_COLUMN.format(table=table))

@@ -84,3 +84,20 @@ def test_an_open_scroll_ends_with_the_right_to_read(search_node, db, index, read
         )
     finally:
         db.execute("GRANT CONNECT ON DATABASE postgres TO PUBLIC")
+
+
+def test_a_role_under_row_security_cannot_search(search_node, db, index, reader):
+    role, headers = reader
+
+    def statuses():
+        paths = (f"/{index}/{it}" for it in ("_search", "_count", "_doc/1"))
+        return [send(search_node.search, "GET", it, None, headers)[0] for it in paths]
+
+    assert statuses() == [200, 200, 200]
+    db.execute(f'ALTER TABLE es."{index}" ENABLE ROW LEVEL SECURITY')
+    assert statuses() == [403, 403, 404]
+    db.execute(f"ALTER ROLE {role} BYPASSRLS")
+    assert statuses() == [200, 200, 200]
+    db.execute(f"ALTER ROLE {role} NOBYPASSRLS")
+    assert statuses() == [403, 403, 404]
+    db.execute(f'ALTER TABLE es."{index}" DISABLE ROW LEVEL SECURITY')

@@ -33,6 +33,7 @@ from phantomdb.control.catalog.descriptors import (
     Enumeration,
     Hint,
     Namespace,
+    Partitioning,
     SequenceOptions,
     Table,
     decode_any,
@@ -229,6 +230,7 @@ class Drop:
             else:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
         draft = Draft([*self.related, *self.existing])
+        dropped = {it.oid: it for table in dropped.values() for it in draft.tree(table)}
         lost = [it for table in dropped.values() for it in draft.references(table)]
         lost = [(child, key) for child, key in lost if child.oid not in dropped]
         views = dependent_views([*self.related, *self.existing], list(dropped.values()))
@@ -410,8 +412,8 @@ def _decode_of_relations(
                 return DropIndex(tuple(names), if_exists, cascades, existing, related)
             return Drop(what, tuple(names), if_exists, cascades, tuple(owned), existing, related)
         case "create_view":
-            view, replaces, becomes_temporary = fields
-            return CreateView(Table.decode(view), replaces, becomes_temporary, existing[0])
+            view, replaces, becomes_temporary, *more = fields
+            return CreateView(Table.decode(view), replaces, becomes_temporary, existing[0], *more)
         case "grant":
             return grants.decode(
                 fields, tuple(it for it in found if not isinstance(it, Enumeration))
@@ -435,7 +437,8 @@ def _create_table(fields: list[Any], existing: tuple[Table | None, ...]) -> Crea
     table = replace(
         table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
     )
-    table = replace(table, hints=tuple(Hint(*hint) for hints in more for hint in hints))
+    table = replace(table, hints=tuple(Hint(*hint) for hints in more[:1] for hint in hints))
+    table = replace(table, partitioning=Partitioning.read(more[1]) if more[1:] else None)
     check_documents(table)
     own = tuple(
         OwnSequence(column, identity, of, SequenceOptions.read(options))

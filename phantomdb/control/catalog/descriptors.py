@@ -15,6 +15,7 @@ from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import Database, Role
 from phantomdb.control.catalog.routines.descriptor import ROUTINE, Routine, Trigger, named_in
+from phantomdb.control.catalog.stored_queries import RowSecurity, View
 
 #: The formats of a plain table, of one with indexes or constraints, and of one with expression or
 #: partial indexes.
@@ -31,6 +32,8 @@ FORMAT_WITH_GENERATED = 7
 FORMAT_WITH_ROUTINES = 8
 #: The format of a table with an inverted index. It has the fields of the one before.
 FORMAT_WITH_INVERTED = 9
+#: The formats of a table with row security, of one in a partition tree, and of a materialized view.
+FORMAT_WITH_POLICIES, FORMAT_WITH_PARTITIONS, FORMAT_MATERIALIZED = 10, 11, 12
 #: The number of the first access method that builds an inverted index.
 _FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
@@ -47,7 +50,7 @@ COMPOSITE = 13
 DOMAIN_BITS, COMPOSITE_BITS = 2 << 29, 3 << 29
 _TYPE_KINDS = {0: ENUMERATION, DOMAIN_BITS: DOMAIN, COMPOSITE_BITS: COMPOSITE}
 
-_KINDS = {"table": TABLE, "sequence": SEQUENCE, "view": VIEW}
+_KINDS = {"table": TABLE, "sequence": SEQUENCE, "view": VIEW, "materialized view": VIEW}
 
 #: How a column uses its sequence: as a `serial`, or as an identity column.
 SERIAL, BY_DEFAULT, ALWAYS = 0, 1, 2
@@ -327,64 +330,6 @@ class Comment:
 
 
 @dataclass(frozen=True, slots=True)
-class ViewTable:
-    """A table that a view reads, with its name and columns as of the view's creation.
-
-    `used` has the numbers of the columns that the query reads.
-    """
-
-    schema: str
-    name: str
-    oid: int
-    columns: tuple[tuple[int, str], ...]
-    used: tuple[int, ...]
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "ViewTable":
-        """Decode the stored form."""
-        schema, name, oid, columns, used = fields[:5]
-        return cls(schema, name, oid, tuple((it[0], it[1]) for it in columns), tuple(used))
-
-
-@dataclass(frozen=True, slots=True)
-class ViewType:
-    """An enum type that a view uses, with its name and labels as of the view's creation."""
-
-    schema: str
-    name: str
-    oid: int
-    labels: tuple[tuple[int, str], ...]
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "ViewType":
-        """Decode the stored form."""
-        schema, name, oid, labels = fields[:4]
-        return cls(schema, name, oid, tuple((it[0], it[1]) for it in labels))
-
-
-@dataclass(frozen=True, slots=True)
-class View:
-    """A view's definition: its query, and the tables and types that the query names."""
-
-    text: str
-    tables: tuple[ViewTable, ...]
-    types: tuple[ViewType, ...] = ()
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "View":
-        """Decode the stored form."""
-        text, tables, *types = fields[:3]
-        of_types = tuple(map(ViewType.read, types[0])) if types else ()
-        return cls(text, tuple(map(ViewTable.read, tables)), of_types)
-
-    def fields(self) -> list[Any]:
-        """Return the stored form."""
-        tables = ([it.schema, it.name, it.oid, it.columns, it.used] for it in self.tables)
-        types = [[it.schema, it.name, it.oid, it.labels] for it in self.types]
-        return [self.text, list(tables), *([types] if types else [])]
-
-
-@dataclass(frozen=True, slots=True)
 class Reference:
     """Marks a reference table, whose rows are stored like those of a local table."""
 
@@ -409,6 +354,24 @@ class Sharding:
     def fields(self) -> list[Any]:
         """Return the stored form."""
         return [2, self.column, self.first_set, self.count]
+
+
+@dataclass(frozen=True, slots=True)
+class Partitioning:
+    """The key of a partitioned table, and the OIDs of its direct partitions."""
+
+    strategy: str
+    keys: tuple[KeyExpression, ...]
+    partitions: tuple[int, ...]
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Partitioning":
+        """Decode the stored form."""
+        return cls(fields[0], tuple(map(KeyExpression.read, fields[1])), tuple(fields[2]))
+
+    def fields(self) -> list[Any]:
+        """Return the stored form."""
+        return [self.strategy, [key.fields() for key in self.keys], self.partitions]
 
 
 def _read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | None:
@@ -469,6 +432,17 @@ class Table:
     search_mapping: str | None = None
     hints: tuple[Hint, ...] = ()
     triggers: tuple[Trigger, ...] = ()
+    security: RowSecurity = field(default_factory=RowSecurity)
+    partitioning: Partitioning | None = None
+    #: Of a partition: its parent's OID, the kind of its bound, and values that the core interprets.
+    partition: tuple[Any, ...] | None = None
+    #: Of a materialized view: whether it has been filled.
+    is_populated: bool | None = None
+
+    @property
+    def partitions(self) -> tuple[int, ...]:
+        """The OIDs of its direct partitions."""
+        return self.partitioning.partitions if self.partitioning else ()
 
     @property
     def routines(self) -> frozenset[int]:
@@ -479,6 +453,7 @@ class Table:
         ]
         texts += [it.default for it in self.columns if isinstance(it.default, str)]
         texts += [it.condition for it in self.checks] + [it.condition for it in self.triggers]
+        texts += [query.text for it in self.security.policies for query in it.queries]
         return frozenset(it.function for it in self.triggers).union(*map(named_in, texts))
 
     @property
@@ -490,7 +465,7 @@ class Table:
     def kind(self) -> str:
         """The SQL word for this kind of relation."""
         if self.view is not None:
-            return "view"
+            return "view" if self.is_populated is None else "materialized view"
         return "table" if self.sequence is None else "sequence"
 
     @property
@@ -513,6 +488,16 @@ class Table:
         formulas = enumerate(column.generated for column in self.columns)
         return [place for place, it in formulas if it and at + 1 in columns_in(it.text)]
 
+    def _later_fields(self) -> tuple[int, list[Any]]:
+        """Return the fields after the triggers, and the format that they need."""
+        partitioning = self.partitioning and self.partitioning.fields()
+        fields = [self.security.fields(), partitioning, self.partition, self.is_populated]
+        if self.is_populated is not None:
+            return FORMAT_MATERIALIZED, fields
+        if partitioning or self.partition:
+            return FORMAT_WITH_PARTITIONS, fields[:3]
+        return (0, []) if self.security == RowSecurity() else (FORMAT_WITH_POLICIES, fields[:1])
+
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         columns = [column.fields() for column in self.columns]
@@ -524,7 +509,8 @@ class Table:
         has_rules = any(rules)
         # Hints follow the fields of the format with generated columns.
         has_inverted = any(index.is_inverted for index in self.indexes)
-        has_routines = has_inverted or bool(self.routines)
+        later_format, later = self._later_fields()
+        has_routines = has_inverted or bool(later or self.routines)
         has_hints = has_routines or bool(self.hints)
         has_generated = has_hints or any(column.generated for column in self.columns)
         has_mapping = self.search_mapping is not None or has_generated
@@ -546,7 +532,7 @@ class Table:
             format_number = FORMAT_WITH_INVERTED if has_inverted else FORMAT_WITH_ROUTINES
         return cbor2.dumps(
             [
-                format_number,
+                later_format or format_number,
                 self.oid,
                 self.version,
                 self.storage_id,
@@ -570,6 +556,7 @@ class Table:
                 *([self.search_mapping] if has_mapping else []),
                 *([[list(hint) for hint in self.hints]] if has_hints else []),
                 *([[it.fields() for it in self.triggers]] if has_routines else []),
+                *later,
             ]
         )
 
@@ -577,7 +564,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_WITH_INVERTED, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_MATERIALIZED, f"a descriptor of format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -586,6 +573,8 @@ class Table:
         of_rules = [*stored, *defaults[len(stored) :]]
         indexes, checks, foreign_keys, referenced_by, comments, view, access = of_rules
         has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS
+        has_partitions = values[0] >= FORMAT_WITH_PARTITIONS
+        partitioning, partition = values[25:27] if has_partitions else (None, None)
         return cls(
             oid,
             version,
@@ -611,6 +600,10 @@ class Table:
             tuple(map(Trigger.read, values[_HINTS + 1]))
             if values[0] >= FORMAT_WITH_ROUTINES
             else (),
+            RowSecurity.read(values[24]) if values[0] >= FORMAT_WITH_POLICIES else RowSecurity(),
+            Partitioning.read(partitioning) if partitioning else None,
+            tuple(partition) if partition else None,
+            values[27] if values[0] >= FORMAT_MATERIALIZED else None,
         )
 
 

@@ -292,11 +292,12 @@ def drop_column(
         return
     what = f"column {table.columns[at].name} of table {shown(table)}"
     yield what, description
-    if at + 1 in table.primary_key and not cascades:
+    if (at + 1 in table.primary_key or table.partitioning) and not cascades:
         return  # The drop fails anyway, with the dependency error.
     yield from ((triggers.described(it, table), what) for it in triggers.using_column(table, at))
     now = without_column(table, at)
     draft.put(now)
+    yield from ((it, what) for it in draft.drop_policies(lambda it: it.reads(now.oid, at + 1)))
     for child, key in list(draft.references(now)):
         if not has_unique_key(now, key.parent_columns):
             yield f"constraint {key.name} on table {shown(child)}", what
@@ -308,7 +309,8 @@ def drop_column(
 def drop_expressions(
     draft: Draft, before: Table, stored_name: str, description: str
 ) -> Iterator[tuple[str, str]]:
-    """Drop the defaults, constraints, indexes and triggers that name a type or a routine."""
+    """Drop the defaults, checks, indexes, triggers and policies that name a type or routine."""
+    yield from ((it, description) for it in draft.drop_policies(lambda it: it.names(stored_name)))
     table = draft.get(before.oid)
     if table is None:
         return
@@ -338,9 +340,9 @@ def drop_views(
 ) -> Iterator[tuple[str, str]]:
     """Drop views, and the views that depend on them."""
     others = dependent_views(tables, [view for view, _ in views])
-    for view, why in [*views, *((view, f"view {shown(read)}") for view, read in others)]:
+    for view, why in [*views, *((view, f"{read.kind} {shown(read)}") for view, read in others)]:
         if draft.get(view.oid) is not None:
-            yield f"view {shown(view)}", why
+            yield f"{view.kind} {shown(view)}", why
             draft.drop(view)
 
 

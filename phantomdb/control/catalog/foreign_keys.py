@@ -5,8 +5,9 @@ change can therefore affect several tables. A `Draft` collects them, and gives e
 version.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, ClassVar
 
 from phantomdb.base.errors import Remark
@@ -27,6 +28,9 @@ from phantomdb.control.catalog.descriptors import (
     ForeignKey,
     Table,
 )
+from phantomdb.control.catalog.partitions import check_partitioned
+from phantomdb.control.catalog.policies import without_policies
+from phantomdb.control.catalog.stored_queries import Policy
 
 #: The prefix of temporary schemas.
 TEMPORARY = "pg_temp_"
@@ -42,6 +46,7 @@ class Draft:
         """Start from the existing descriptors."""
         self._before = {table.oid: table for table in tables if table is not None}
         self._now: dict[int, Table | None] = {}
+        self._guarded = [oid for oid, it in self._before.items() if it.security.policies]
 
     def get(self, oid: int) -> Table | None:
         """Return a table with the changes so far."""
@@ -61,10 +66,43 @@ class Draft:
                 self._refer(table.oid, parent, refers=False)
 
     def drop(self, table: Table) -> None:
-        """Remove a table."""
-        self._now[table.oid] = None
-        for parent in dict.fromkeys(key.parent for key in table.foreign_keys):
-            self._refer(table.oid, parent, refers=False)
+        """Remove a table with its partitions, and the policies that read them."""
+        if table.partition and self.get(table.oid):
+            self.set_partition(table, None)
+        for gone in self.tree(table):
+            self._now[gone.oid] = None
+            for parent in dict.fromkeys(key.parent for key in gone.foreign_keys):
+                self._refer(gone.oid, parent, refers=False)
+            self.drop_policies(partial(Policy.reads, oid=gone.oid))
+
+    def tree(self, table: Table) -> list[Table]:
+        """Return a table and its partitions at all levels."""
+        below = filter(None, map(self.get, table.partitions))
+        return [table, *(it for child in below for it in self.tree(child))]
+
+    def set_partition(self, table: Table, place: tuple[Any, ...] | None) -> None:
+        """Attach a table at a `place`, or detach it. Each table whose bound changes is renewed."""
+        parent = self.get((place or table.partition or (0,))[0])
+        if parent is None or parent.partitioning is None:
+            return
+        others = tuple(oid for oid in parent.partitions if oid != table.oid)
+        siblings = filter(None, map(self.get, others))
+        default = [it for it in siblings if it.partition and it.partition[1] == "default"]
+        for top in (replace(table, partition=place), *default):
+            self._now |= {it.oid: it for it in self.tree(top)}
+        listed = replace(parent.partitioning, partitions=(*others, table.oid) if place else others)
+        self._now[parent.oid] = replace(parent, partitioning=listed)
+
+    def drop_policies(
+        self, depends: Callable[[Policy], bool], spared: Container[int] = ()
+    ) -> list[str]:
+        """Remove the policies that `depends` selects, except of `spared` tables, and name them."""
+        names = []
+        for table in filter(None, (self.get(oid) for oid in self._guarded if oid not in spared)):
+            if gone := sorted(filter(depends, table.security.policies), key=lambda it: it.oid):
+                names += [f"policy {it.name} on table {shown(table)}" for it in gone]
+                self._now[table.oid] = without_policies(table, gone)
+        return names
 
     def _refer(self, child: int, parent: int, *, refers: bool) -> None:
         table = self.get(parent)
@@ -86,6 +124,8 @@ class Draft:
         """Return all changed descriptors, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, table in self._now.items():
+            if table is not None:
+                check_partitioned(table)
             before = self._before.get(oid)
             if before is not None and table is not None:
                 objects[oid] = replace(table, version=before.version + 1)
@@ -212,14 +252,16 @@ def has_unique_key(table: Table, columns: Sequence[int]) -> bool:
 def drop_dependent_defaults(
     draft: Draft, tables: Iterable[Table], gone: Sequence[Table]
 ) -> list[tuple[str, str]]:
-    """Drop the defaults that name a relation in `gone`, except in tables that are in `gone` too.
+    """Drop the defaults and policies that name a relation in `gone`, except those of its tables.
 
-    Returns each default and the relation that it depends on, in words.
+    Returns each of them and the relation that it depends on, in words.
     """
     oids = {relation.oid for relation in gone}
     staying = sorted({table.oid for table in tables} - oids)
     released = []
     for relation in gone:
+        policies = draft.drop_policies(partial(Policy.reads, oid=relation.oid), oids)
+        released += [(policy, f"{relation.kind} {shown(relation)}") for policy in policies]
         literal = f"'{relation.oid}'::regclass"
         for table in filter(None, map(draft.get, staying)):
             columns = list(table.columns)
@@ -253,7 +295,7 @@ def drop_dependents(
         return []
     named = [description for description, _ in defaults]
     named += [f"constraint {key.name} on table {child.name}" for child, key in dependent]
-    named += [f"view {shown(view)}" for view, _ in views]
+    named += [f"{view.kind} {shown(view)}" for view, _ in views]
     if not cascades:
         it = "them" if what == MANY else "it"
         message = f"cannot drop {what} because other objects depend on {it}"

@@ -30,6 +30,7 @@ from phantomdb.control.catalog.descriptors import (
     read_formulas,
 )
 from phantomdb.control.catalog.foreign_keys import Draft, drop_dependents, has_unique_key
+from phantomdb.control.catalog.partitions import check_partitioned
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +144,7 @@ class CreateIndex:
         if table is None:
             raise UndefinedTable(f'relation "{self.table}" does not exist')
         kind = table.kind if table.name == self.table else "index"
-        if kind != "table":
+        if kind not in ("table", "materialized view"):
             message = f'cannot create index on relation "{self.table}"'
             many = "indexes" if kind == "index" else f"{kind}s"
             detail = f"This operation is not supported for {many}."
@@ -155,6 +156,7 @@ class CreateIndex:
             remark = replace(skipped(message), sqlstate=DuplicateTable.sqlstate)
             return Decision(remarks=(remark,))
         changed = self.index.added_to(table, iter(numbers))
+        check_partitioned(changed)
         return Decision({table.oid: replace(changed, version=table.version + 1)})
 
 

@@ -188,6 +188,7 @@ class DropSchema:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
+        inside = list({it.oid: it for table in inside for it in draft.tree(table)}.values())
         remarks += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
@@ -202,8 +203,8 @@ class DropSchema:
         outside = [table for table in self.related if table.oid not in oids]
         for table in inside:
             description = f"{table.kind} {table.schema}.{table.name}"
-            # An owned sequence is dropped with its column, without a notice.
-            if table.sequence is None or table.sequence.owner is None:
+            # An owned sequence or a partition goes with its table, without a notice.
+            if not table.partition and (table.sequence is None or table.sequence.owner is None):
                 gone.append(description)
                 why.append(f"schema {table.schema}")
             for default, relation in drop_dependent_defaults(draft, outside, [table]):
@@ -215,7 +216,7 @@ class DropSchema:
                     why.append(description)
                     draft.put(without_keys(draft.get(child.oid) or child, [key]))
         for view, read in dependent_views(self.related, inside):
-            gone.append(f"view {shown(view)}")
+            gone.append(f"{view.kind} {shown(view)}")
             why.append(f"{read.kind} {shown(read)}")
             draft.drop(view)
         for of in self.types:

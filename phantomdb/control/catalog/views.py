@@ -25,6 +25,7 @@ class CreateView:
     #: The view was not declared temporary, but reads a temporary relation.
     becomes_temporary: bool
     existing: Table | None
+    if_not_exists: bool = False
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
@@ -35,9 +36,12 @@ class CreateView:
         if existing is None:
             made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
             return Decision({oid: made}, remarks)
+        if self.if_not_exists:
+            message = f'relation "{name}" already exists, skipping'
+            return Decision(remarks=(Remark(DuplicateTable.sqlstate, message),))
         if not self.replaces:
             raise DuplicateTable(f'relation "{name}" already exists')
-        if existing.view is None or existing.name != name:
+        if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
         columns, view, version = self.view.columns, self.view.view, existing.version + 1
         made = replace(existing, version=version, columns=columns, view=view)

@@ -78,6 +78,12 @@ class Caller:
     login: str = ""
     power: Power = Power.NONE
     is_superuser: bool = False
+    is_restricted: bool = False
+
+    def needs_all_rows(self) -> None:
+        """Raise `NotAllowed` if row security applies to the caller. Stored rows bypass policies."""
+        if self.is_restricted:
+            raise NotAllowed(f'role "{self.role}" needs BYPASSRLS to read tables with row security')
 
     def needs(self, power: Power) -> None:
         """Raise `NotAllowed` unless the caller has at least this level."""
@@ -254,7 +260,9 @@ def _caller(name: str, login: str, role: KnownRole) -> Caller:
     if not role.oid:
         raise _failed()
     powers = (it for it in Power if role.is_superuser or it.role in role.acts_for)
-    return Caller(name, login, max(powers, default=Power.NONE), role.is_superuser)
+    return Caller(
+        name, login, max(powers, default=Power.NONE), role.is_superuser, role.is_restricted
+    )
 
 
 def _failed() -> NoLogin:

@@ -25,7 +25,7 @@ pub(crate) fn generate(
     Ok(())
 }
 
-/// Checks a row against NOT NULL and CHECK constraints, as PostgreSQL does.
+/// Checks a row against policies, NOT NULL, CHECK constraints and its partition bound, as PostgreSQL does.
 ///
 /// # Errors
 /// `23502` and `23514` with the row in DETAIL; those of evaluating a condition.
@@ -35,13 +35,19 @@ pub(crate) fn check_row(
     row: &[Datum],
     eval: &EvalContext,
 ) -> Result<()> {
+    let held = eval.meter.held();
+    for check in checks.iter().filter(|it| it.is_of_statement()) {
+        Scope::new(&[], eval).value(&check.condition, row)?;
+    }
     check_not_null(table, row, &eval.format)?;
     check_distribution_value(table, row, eval)?;
-    let held = eval.meter.held();
-    for Checked { name, condition } in checks {
+    for check @ Checked { name, condition } in checks.iter().filter(|it| !it.is_of_statement()) {
         let value = Scope::new(&[], eval).value(condition, row)?;
         // A NULL result passes.
         if value.as_bool() == Some(false) {
+            if check.is_partition_bound() {
+                return Err(outside_partition(table, row, eval));
+            }
             let message = format!(
                 "new row for relation \"{}\" violates check constraint \"{name}\"",
                 table.name
@@ -91,4 +97,12 @@ fn check_not_null(table: &Table, row: &[Datum], format: &SessionFormat) -> Resul
         }
     }
     Ok(())
+}
+
+/// The error for a row outside the bound of a partition.
+pub(crate) fn outside_partition(table: &Table, row: &[Datum], eval: &EvalContext) -> Error {
+    let message = format!("new row for relation \"{}\" violates partition constraint", table.name);
+    Error::new(sqlstate::CHECK_VIOLATION, message)
+        .with_detail(format!("Failing row contains ({}).", shown_row(table, row, &eval.format)))
+        .with_table(&table.schema, &table.name)
 }

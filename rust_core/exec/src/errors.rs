@@ -76,3 +76,9 @@ pub(crate) fn shown_value(value: &Datum, format: &SessionFormat) -> String {
     phantom_types::format::write_text(value, format, &mut text);
     text
 }
+
+/// The error for a row that a MERGE would change twice.
+pub(crate) fn merged_twice() -> Error {
+    Error::new(sqlstate::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
+        .with_hint("Ensure that not more than one source row matches any one target row.")
+}

@@ -11,6 +11,7 @@ pub mod bound;
 pub mod catalog;
 pub mod equality;
 pub mod membership;
+pub mod partition_map;
 pub mod scalar;
 pub mod statistics;
 pub mod window_functions;

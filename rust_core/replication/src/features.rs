@@ -43,6 +43,10 @@
 /// 1125899906842624 inverted indexes, and the functions and settings of `pg_trgm`
 /// 2251799813685248 full-text search
 /// 4503599627370496 network addresses and bit strings
+/// 18014398509481984 row security and MERGE
+/// 36028797018963968 partitions
+/// 72057594037927936 materialized views
+/// 144115188075855872 default privileges and settings of databases
 /// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
 /// 9007199254740992 links through a third node; replies that report a wait for admission
 /// ```
@@ -54,6 +58,10 @@ pub const FEATURES: u64 = 1
     | ROUTINES
     | ROW_KEYS
     | USER_TYPES
+    | ROW_SECURITY
+    | PARTITIONS
+    | MATERIALIZED_VIEWS
+    | DATABASE_DEFAULTS
     | DECISIONS
     | TABLE_QUEUES
     | SEARCH_TYPES
@@ -99,6 +107,14 @@ pub const ROUTINES: u64 = 1 << 48;
 pub const ROW_KEYS: u64 = 1 << 58;
 /// Feature bit: composite types, row values and domains.
 pub const USER_TYPES: u64 = 1 << 49;
+/// Feature bit: row security and MERGE.
+pub const ROW_SECURITY: u64 = 1 << 54;
+/// Feature bit: partitioned tables.
+pub const PARTITIONS: u64 = 1 << 55;
+/// Feature bit: materialized views.
+pub const MATERIALIZED_VIEWS: u64 = 1 << 56;
+/// Feature bit: default privileges, and the settings of databases.
+pub const DATABASE_DEFAULTS: u64 = 1 << 57;
 /// Feature bit: commits across groups are announced to their participants, which release their locks at once.
 pub const DECISIONS: u64 = 1 << 45;
 /// Feature bit: queues for the locks of distributed tables, and prepared parts that do not list their row locks.

@@ -134,7 +134,7 @@ impl StatementFrame {
                 if self.is_call() && self.staged.outputs.is_empty() {
                     rows.clear();
                 }
-                let is_write = matches!(self.staged.verb, Verb::Write(_));
+                let is_write = matches!(self.staged.verb, Verb::Write(_) | Verb::Merge);
                 rows.count = if is_write { self.count } else { rows.len() as u64 };
                 Stop::Return(rows)
             }

@@ -106,6 +106,15 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     needs
 }
 
+/// Whether a write reads the rows of its target, other than through constraints and generated columns.
+pub fn reads_target(write: &Query) -> bool {
+    let mut read = 0;
+    write.for_each_expr(&mut |expr| read += columns_of(write.target, expr));
+    let rules = write.checks.iter().map(|it| &it.condition);
+    let rules = rules.chain(write.generated.iter().map(|(_, value)| value));
+    read > rules.map(|rule| columns_of(write.target, rule)).sum()
+}
+
 fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     let mut need = |relation: u16, right: Right| {
         *tables.entry(relation).or_default() |= right as u16;
@@ -135,13 +144,7 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         if matches!(&query.command, Command::Insert(insert) if insert.update.is_some()) {
             need(target, Right::Update);
         }
-        // Columns that only constraints and generated columns read need no SELECT privilege.
-        let mut read = 0;
-        query.for_each_expr(&mut |expr| read += columns_of(target, expr));
-        let rules = query.checks.iter().map(|it| &it.condition);
-        let rules = rules.chain(query.generated.iter().map(|(_, value)| value));
-        let checked: usize = rules.map(|rule| columns_of(target, rule)).sum();
-        if read > checked {
+        if reads_target(query) {
             need(target, Right::Select);
         }
     }

@@ -51,8 +51,9 @@ pub mod vector;
 pub use account::{Account, QueryMemory, Share};
 pub use context::catalog_view::{
     CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, Label, Part, ROLES, Relations,
-    Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, UserRoutine, is_temporary,
-    kept_calls, support_functions, support_routines, with_routine_names, with_type_names,
+    Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts, UserRoutine,
+    is_temporary, kept_calls, support_functions, support_routines, with_routine_names,
+    with_type_names,
 };
 pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat, TextSettings};
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};

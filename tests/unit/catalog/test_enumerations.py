@@ -17,9 +17,6 @@ from phantomdb.control.catalog.descriptors import (
     Index,
     Label,
     Table,
-    View,
-    ViewTable,
-    ViewType,
     decode_any,
 )
 from phantomdb.control.catalog.enumerations import (
@@ -32,6 +29,7 @@ from phantomdb.control.catalog.enumerations import (
     first_positions,
 )
 from phantomdb.control.catalog.roles.access import Access
+from phantomdb.control.catalog.stored_queries import View, ViewTable, ViewType
 
 MOOD = Enumeration(
     20_002,

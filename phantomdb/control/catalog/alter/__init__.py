@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.control.catalog import partitions, policies
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
     Altered,
@@ -96,6 +97,8 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             table.view is not None and kinds == {"rename_column"}
         ):
             return table
+        if table.is_populated is not None and kinds <= {"refresh", "set_hint"}:
+            return table
         if table.view is not None and kinds == {"set_default"}:
             raise NotSupported("a DEFAULT of a view's column is not supported")
     return _require_table(name, table)
@@ -116,12 +119,13 @@ class Truncate:
     related: tuple[Table, ...] = ()
 
     def _emptied(self) -> list[Table]:
-        """Return the named tables, and with CASCADE the tables that reference them."""
+        """Return the named tables, their partitions, and with CASCADE the referencing tables."""
         draft = Draft([*self.related, *self.existing])
         tables = {table.oid: table for table in self.existing if table is not None}
         found = list(tables.values())
         for table in found:  # The list grows during the loop.
-            for child, _ in draft.references(table) if self.cascades else ():
+            referring = [child for child, _ in draft.references(table) if self.cascades]
+            for child in (*draft.tree(table), *referring):
                 if child.oid not in tables:
                     tables[child.oid] = child
                     found.append(child)
@@ -165,8 +169,8 @@ class Truncate:
                 indexes=tuple(replace(it, storage_id=next(unused)) for it in table.indexes),
                 sequence=table.sequence and replace(table.sequence, restart=None),
             )
-        named = [table for table in self.existing if table is not None]
-        others = [table for table in emptied if table not in named]
+        named = {it.oid for table in self.existing if table for it in draft.tree(table)}
+        others = [table for table in emptied if table.oid not in named]
         notices = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
         return Decision(tables, tuple(notices))
 
@@ -192,7 +196,8 @@ class AlterTable:
         """The OIDs needed for the objects that the actions add."""
         kinds = [kind for kind, *_ in self.actions]
         # Rewritten rows have new keys, so every index needs new storage.
-        moved = self.existing[0].indexes if "move_rows" in kinds and self.existing[0] else ()
+        is_rewritten = "move_rows" in kinds or "refresh" in kinds
+        moved = self.existing[0].indexes if is_rewritten and self.existing[0] else ()
         return sum(_OIDS_NEEDED.get(kind, 0) for kind in kinds) + len(moved)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
@@ -208,11 +213,27 @@ class AlterTable:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
         if before.name != name and "set_owner" in kinds:
             return self._index_with_owner(before, numbers)
+        if kinds & {"attach", "detach", "refresh"}:
+            return self._lone_action(before, iter(numbers))
         # The table's own indexes may be dropped first, so the actions check those names.
         adds_keys = bool(kinds & {"add_index", "add_key", "use_index"})
         taken = [None if adds_keys and it == before else it for it in self.existing[1:]]
         check_names_free(self.names[1:], taken)
         return self._applied(before, numbers)
+
+    def _lone_action(self, table: Table, unused: Iterator[int]) -> Decision:
+        """Decide ATTACH PARTITION, DETACH PARTITION or REFRESH, which the core has checked."""
+        draft = Draft([*self.related, table])
+        match self.actions:
+            case [("refresh", _, True)]:
+                draft.put(table)  # The new version makes other refreshes wait.
+            case [("refresh", is_populated, _)]:
+                emptied = replace(table, storage_id=next(unused), is_populated=is_populated)
+                draft.put(_with_new_entries(emptied, table.indexes, unused))
+            case [(_, oid, *place)]:
+                child = next(it for it in self.related if it.oid == oid)
+                draft.set_partition(child, tuple(place[0]) if place else None)
+        return draft.decision()
 
     def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
         """Ignore OWNER TO with a warning, since an index belongs to the owner of its table."""
@@ -266,8 +287,12 @@ class AlterTable:
                 )
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
+                tree = draft.tree(before)[1:]  # Their columns are dropped next.
                 _check_sequences_unused(
-                    draft, self.related, gone, f"column {fields[0]} of table {before.name}"
+                    draft,
+                    [it for it in self.related if it not in tree],
+                    gone,
+                    f"column {fields[0]} of table {before.name}",
                 )
         rules.check_documents(draft.get(before.oid) or before, before)
         decision = draft.decision(remarks)
@@ -292,11 +317,17 @@ def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Tab
 
 
 def _check_no_view_reads(related: Sequence[Table], table: Table, name: str) -> None:
-    """Refuse to change the type of a column that a view reads."""
-    for view in views_using_column(related, table, column_index(table, name) + 1):
+    """Refuse to change the type of a column that a view or a policy reads."""
+    number = column_index(table, name) + 1
+    for policy in Draft([*related, table]).drop_policies(lambda it: it.reads(table.oid, number)):
+        raise NotSupported(
+            "cannot alter type of a column used in a policy definition",
+            detail=f'{policy} depends on column "{name}"',
+        )
+    for view in views_using_column(related, table, number):
         raise NotSupported(
             "cannot alter type of a column used by a view or rule",
-            detail=f'rule _RETURN on view {view.name} depends on column "{name}"',
+            detail=f'rule _RETURN on {view.kind} {view.name} depends on column "{name}"',
         )
 
 
@@ -336,6 +367,9 @@ def _drop_dependents(
         ]
         used = {it.oid: it for of in (at, *generated) for it in triggers.using_column(before, of)}
         columns += [(triggers.described(it, table), on) for it in used.values()]
+        numbers = [it + 1 for it in (at, *generated)]
+        reading = draft.drop_policies(lambda it: any(it.reads(table.oid, of) for of in numbers))
+        columns += [(policy, on) for policy in reading]
         views = {it[0].oid: it for of in (at, *generated) for it in _views_of(related, before, of)}
     lost = [it for it in draft.references(table) if not has_unique_key(table, it[1].parent_columns)]
     if before.primary_key and not table.primary_key:
@@ -441,6 +475,7 @@ def without_column(table: Table, at: int) -> Table:
 
     Raises `NotSupported` for a column of the primary key.
     """
+    partitions.check_not_in_key(table, at, "drop")
     for generated in table.generated_from(at):
         table = without_column(table, generated)
     distribution.check_drop(table, at + 1)
@@ -471,6 +506,7 @@ def _set_type(
     table: Table, name: str, type_oid: int, typmod: int, collation: str, domain: int | None = None
 ) -> Altered:
     at = column_index(table, name)
+    partitions.check_not_in_key(table, at, "alter")
     distribution.check_new_type(table, at + 1, type_oid)
     for generated in table.generated_from(at):
         reader = table.columns[generated].name
@@ -558,6 +594,8 @@ def _comment(table: Table, fields: list[Any]) -> Altered:
 _OIDS_NEEDED = {
     "move_rows": 2,
     "add_check": 1,
+    "create_policy": 1,
+    "refresh": 1,
     "add_identity": 1,
     "add_index": NewIndex.OIDS_NEEDED,
     "add_foreign_key": NewForeignKey.OIDS_NEEDED,
@@ -587,6 +625,11 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "set_hint": hints.set_hint,
     "set_firing": triggers.set_firing,
     "comment": _comment,
+    "enable_security": lambda table, on: (policies.with_security(table, is_enabled=on), None),
+    "force_security": lambda table, on: (policies.with_security(table, is_forced=on), None),
+    "create_policy": policies.put_policy,
+    "alter_policy": policies.put_policy,
+    "drop_policy": policies.drop_policy,
     "add_check": _add_check,
     "drop_constraint": _drop_constraint,
     "rename_constraint": _rename_constraint,

@@ -86,6 +86,16 @@ class Role:
 
 
 @dataclass(frozen=True, slots=True)
+class DefaultAccess:
+    """The grants on the objects of a `kind` that a role creates in a schema; 0 is any schema."""
+
+    oid: int
+    schema: int
+    kind: str
+    access: Access
+
+
+@dataclass(frozen=True, slots=True)
 class Database:
     """A database."""
 
@@ -94,14 +104,23 @@ class Database:
     name: str
     comment: str | None
     access: Access
+    #: The initial settings of sessions: the role, or 0 for all, then the name and the value.
+    settings: tuple[tuple[int, str, str], ...] = ()
+    default_access: tuple[DefaultAccess, ...] = ()
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
-        return cbor2.dumps([*head, self.comment, self.access.write()])
+        defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
+        more = [self.settings, defaults] if self.settings or defaults else []
+        return cbor2.dumps([*head, self.comment, self.access.write(), *more])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access = cbor2.loads(encoded)[:10]
-        return cls(oid, version, name, comment, Access.read(access))
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:12]
+        settings, stored = more or ((), ())
+        defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
+        return cls(
+            oid, version, name, comment, Access.read(access), tuple(map(tuple, settings)), defaults
+        )

@@ -27,6 +27,7 @@ _SELECT, _UPDATE, _EXECUTE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 128, 2
 ALL_RIGHTS = {
     "table": 127,
     "view": 127,
+    "materialized view": 127,
     "sequence": _SELECT | _UPDATE | _USAGE,
     "function": _EXECUTE,
     "schema": _USAGE | _CREATE,

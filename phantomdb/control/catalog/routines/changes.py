@@ -110,6 +110,10 @@ class AlterRoutine:
             # The view's text may refer to a column that is named after the function.
             subject = f"function {self.existing.signature}"
             raise NotSupported(f"cannot rename {subject} because view {shown(views[0])} uses it")
+        for policy in (it for table in self.related for it in table.security.policies):
+            if new.name != self.existing.name and policy.spells(f'pg_proc."{new.oid}"'):
+                subject = f"function {self.existing.signature}"
+                raise NotSupported(f"cannot rename {subject} because policy {policy.name} uses it")
         return Decision(_with_callers(new, self.related))
 
 

@@ -66,8 +66,11 @@ class _Cascade:
         yield from drop_expressions(draft, before, f'pg_proc."{oid}"', description)
         table = draft.get(before.oid)
         if table is not None and (gone := [it for it in table.triggers if it.function == oid]):
+            parents = (it for it in self._tables if table.oid in it.partitions)
+            inherited = {it.name for parent in parents for it in parent.triggers}
             for trigger in sorted(gone, key=lambda it: it.oid):
-                yield described(trigger, table), description
+                if trigger.name not in inherited:
+                    yield described(trigger, table), description
             draft.put(without_triggers(table, gone))
 
 

@@ -99,12 +99,24 @@ async def follow(
         if cbor2.loads(encoded)[_KIND] != TABLE:
             raise by_sqlstate("42809", f'"{name}" is not a table')
         table, start = Table.decode(encoded), after
+        if table.partitioning:
+            raise by_sqlstate("0A000", f'"{name}" is partitioned; follow its partitions instead')
         if after is not None and altered > after:
             old = await _descriptor(changes, oid, after)
             if not (old and _is_continued(Table.decode(old[1]), table, by_number=by_number)):
                 start = None
         tables.append(Followed(name, encoded, table, altered, start))
     return tables
+
+
+async def has_row_security(changes: Changes, tables: Sequence[Followed], now: int) -> bool:
+    """Whether a table has row security now, or had it at the window's end."""
+    for followed in tables:
+        newest = await _descriptor(changes, followed.table.oid, now)
+        versions = [followed.table, *([Table.decode(newest[1])] if newest else [])]
+        if any(it.security.is_enabled for it in versions):
+            return True
+    return False
 
 
 async def find_renamed(changes: Changes, tables: Sequence[Followed], now: int) -> Followed | None:

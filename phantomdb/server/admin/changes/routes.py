@@ -12,7 +12,7 @@ from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.server.admin.calls import Call, Response, Routes
 from phantomdb.server.admin.changes import holds, stored, tables
 from phantomdb.server.admin.changes.timestamps import now_from
-from phantomdb.server.admin.login import Power
+from phantomdb.server.admin.login import NotAllowed, Power
 from phantomdb.server.admin.reported import report_backup
 
 #: The statuses of SQL's errors, by SQLSTATE or its class.
@@ -28,7 +28,7 @@ async def _serve(handler: Callable[[Call], Awaitable[Response]], call: Call) -> 
         response = await handler(call)
     except PhantomError as error:
         status = _STATUSES.get(error.sqlstate) or _STATUSES.get(error.sqlstate[:2])
-        if status is None:
+        if status is None or isinstance(error, NotAllowed):
             raise
         refusal = {"error": error.message, "hint": error.hint, "sqlstate": error.sqlstate}
         response = Response.of(refusal, status)

@@ -57,6 +57,7 @@ async def plan(call: Call) -> Response:
 
     With `from`, it is a backup of changes. `skipped` are the groups that its chain lacks.
     """
+    call.caller.needs_all_rows()
     body, survey = call.body("from", "skipped"), call.services.rebalancing.survey
     after, changes = timestamp(body, "from"), Changes(survey.node.reactor)
     upto, wall_us = await now_from(survey.node, after)
@@ -87,6 +88,7 @@ async def plan(call: Call) -> Response:
 
 async def read_page(call: Call) -> Response:
     """Return a part's first page. The header `phantom-next` names the rest of the part, if any."""
+    call.caller.needs_all_rows()
     body, node = call.body("part", "from", "to"), call.services.node
     part = _PART.fullmatch(taken(body, "part", ""))
     if part is None or body.get("to") is None:

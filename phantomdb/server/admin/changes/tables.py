@@ -15,7 +15,13 @@ import trio
 from phantomdb.base.errors import Conflict, PhantomError, UsageError, by_sqlstate
 from phantomdb.core.changes import Changes, KeyRange
 from phantomdb.server.admin.calls import Call, Response, taken
-from phantomdb.server.admin.changes.followed import Followed, find_renamed, follow, resolve
+from phantomdb.server.admin.changes.followed import (
+    Followed,
+    find_renamed,
+    follow,
+    has_row_security,
+    resolve,
+)
 from phantomdb.server.admin.changes.timestamps import window
 
 #: The stored bytes of one part's page, and the text after which a response ends.
@@ -113,6 +119,8 @@ async def read_changes(call: Call) -> Response:
     # It is in the query, which earlier releases ignore. They refuse unknown keys of the body.
     by_number = parse_qs(call.request.query).get("columns") == ["numbered"]
     tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
+    if call.caller.is_restricted and await has_row_security(changes, tables, node.hlc()):
+        call.caller.needs_all_rows()
     store = call.services.rebalancing.survey.store
     if any(it.table.sharding and it.after is not None for it in tables):
         await store.refresh()

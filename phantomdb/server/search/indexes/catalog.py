@@ -50,6 +50,7 @@ class Index:
     checker: Mapping
     #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
     filters: tuple[Json, ...] = ()
+    has_row_security: bool = False
 
     @property
     def table(self) -> str:
@@ -185,4 +186,12 @@ def _read(encoded: bytes) -> Index | None:
         logger.warning("table %s has an invalid search mapping: %r", table_name(table.name), error)
         return None
     groups = range(sharding.first_set + 1, sharding.first_set + 1 + sharding.count)
-    return Index(table.name, table.oid, table.version, groups, definition, checker)
+    return Index(
+        table.name,
+        table.oid,
+        table.version,
+        groups,
+        definition,
+        checker,
+        has_row_security=table.security.is_enabled,
+    )

@@ -76,16 +76,20 @@ class Access:
         for index in indexes:
             if not await self.has(role, privilege, index):
                 reason = f'role "{role}" has no {privilege} privilege on index [{index.name}]'
+                if index.has_row_security and privilege == "SELECT":
+                    reason += ", or row security restricts it"
                 raise SearchError(403, "security_exception", reason)
 
     async def has(self, role: str, privilege: str, index: Index) -> bool:
         """Whether a role has a privilege on an index. Raises `NoLeader` if that is unknown."""
         key, now = (role, index.oid, index.version, privilege), trio.current_time()
         confirmed_at, asked_at = self._granted.get(key, (-math.inf, -math.inf))
-        if role == SUPERUSER or now < asked_at + REMEMBERED_S:
+        if role == SUPERUSER or (now < asked_at + REMEMBERED_S and not index.has_row_security):
             return True
         text = """SELECT has_table_privilege($1::oid, $2::text)
             AND has_schema_privilege('es', 'USAGE')"""
+        if index.has_row_security and privilege == "SELECT":
+            text += " AND NOT row_security_active($1::oid)"  # A search cannot apply policies.
         with trio.move_on_after(QUORUM_WAIT_S), suppress(NoLeader):
             [[is_granted]] = (await self._sessions.execute(role, text, index.oid, privilege)).rows
             if len(self._granted) >= _ENTRIES_MAX:

@@ -2,11 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Command, Query};
+use phantom_query::bound::{Command, Common, Expr, Query};
+use phantom_types::TypeId;
 
 use super::Builder;
 use crate::entries::EarlierWrites;
-use crate::op::{Part, SeveralWrites, Watch};
+use crate::op::{
+    Part, PartitionWriter, PartitionedParts, PartitionedWrite, RowQueue, SeveralWrites, Watch,
+};
 use crate::operator::Writer;
 use crate::plan::Role;
 
@@ -23,13 +26,20 @@ impl Builder<'_> {
             (write.target, all_keys.by_ref().take(wanted).collect::<Vec<_>>())
         };
         let mut keys: Map<u16, _> = query.writes().map(&mut keys_of).collect();
-        let mut keys_of = |write: &Query| keys.remove(&write.target).unwrap_or_default();
+        let (order, of) = (query.write_order(), query.with.as_slice());
+        // A lone write into partitions passes its rows on before it ends, like any other lone write.
+        let updates = matches!(query.command, Command::Update { .. });
+        if order == [None]
+            && !(updates && query.writes().any(|it| matches!(it.command, Command::Insert(_))))
+        {
+            return self.any_write((query, of), &mut keys, &EarlierWrites::default());
+        }
         let (mut parts, earlier) = (Vec::new(), EarlierWrites::shared());
-        for position in query.write_order() {
+        for position in order {
             let Some(common) = position.and_then(|at| query.with.get(at)) else {
                 parts.push(match query.command {
                     Command::Select => Part::Select(self.select_rows(&[])?),
-                    _ => Part::Write(self.one_write(query, keys_of(query), &earlier)?),
+                    _ => Part::Write(self.any_write((query, of), &mut keys, &earlier)?),
                 });
                 continue;
             };
@@ -39,10 +49,63 @@ impl Builder<'_> {
             let rows = rows.ok_or_else(|| Error::internal("a write stands in an inner WITH"))?;
             let inputs = Builder { query: &write, ..*self }.with_common()?;
             let builder = Builder { query: &write, inputs: &inputs, eval: self.eval };
-            let writer = builder.one_write(&write, keys_of(&write), &earlier)?;
+            let writer = builder.any_write((&write, of), &mut keys, &earlier)?;
             let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
             parts.push(Part::Common(writer, rows, watch));
         }
-        Ok(Box::new(SeveralWrites::new(parts, earlier)))
+        Ok(Box::new(SeveralWrites::new(parts, earlier, query.is_merge())))
+    }
+
+    /// Builds a write, whose target may be partitioned. `with` is the WITH of the whole statement.
+    pub(super) fn any_write(
+        &self,
+        (query, with): (&Arc<Query>, &[Common]),
+        keys: &mut Map<u16, Vec<[u8; 12]>>,
+        earlier: &EarlierWrites,
+    ) -> Result<Box<dyn Writer>> {
+        let mut keys_of = |write: &Query| keys.remove(&write.target).unwrap_or_default();
+        let table = self.target()?;
+        if table.partitioning.is_none() {
+            return self.one_write(query, keys_of(query), (earlier, None));
+        }
+        let route = query.checks.iter().find(|it| it.is_partition_bound());
+        let moves = route.is_some() && matches!(query.command, Command::Update { .. });
+        let (mut modifiers, mut inserters) = (Vec::new(), Map::new());
+        for common in
+            with.iter().filter(|it| it.number == Common::FIRST_OF_PARTITIONS + query.target)
+        {
+            let (write, queue) = (Arc::new(common.query.clone()), RowQueue::default());
+            let builder = Builder { query: &write, ..*self };
+            let (partition, inserts) =
+                (builder.target()?, matches!(write.command, Command::Insert(_)));
+            let writer = builder.one_write(
+                &write,
+                keys_of(&write),
+                (earlier, (inserts || moves).then_some(&queue)),
+            )?;
+            let (from, to) = if inserts { (table, partition) } else { (partition, table) };
+            let columns = to.columns.iter().map(|it| from.attnum(&it.name)).collect();
+            let writer = PartitionWriter { writer, queue, columns };
+            if inserts {
+                inserters.insert(partition.oid, writer);
+            } else {
+                modifiers.push(writer);
+            }
+        }
+        Ok(Box::new(PartitionedWrite::new(PartitionedParts {
+            table: Arc::clone(table),
+            parents: self
+                .inputs
+                .tables
+                .iter()
+                .filter(|it| it.partitioning.is_some())
+                .cloned()
+                .collect(),
+            route: route.map_or_else(|| Expr::null(TypeId::OID), |it| it.condition.clone()),
+            source: self.inserted_rows(query)?,
+            shared: (moves && !inserters.is_empty()).then(|| earlier.clone()),
+            modifiers,
+            inserters,
+        })))
     }
 }

@@ -11,14 +11,17 @@ use crate::entries::{EarlierWrites, Indexes};
 use crate::foreign::{Concerns, ParentKey};
 use crate::op::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, Modify, ModifyParts, NewRows,
-    References, Returning, Taken,
+    Project, QueuedRows, References, Returning, RowQueue, Taken, ValueRows,
 };
-use crate::operator::Writer;
+use crate::operator::{Operator, Writer};
 use crate::plan::plan;
 use crate::program::{Program, Shape, Source};
 
 /// A writer, and the shape of the rows that RETURNING reads.
 type ShapedWriter = (Box<dyn Writer>, Shape);
+
+/// The earlier writes of the statement, and the queue of the rows that enter or leave a partition.
+type Beside<'a> = (&'a EarlierWrites, Option<&'a RowQueue>);
 
 impl Builder<'_> {
     /// Builds a write. Its columns are those of RETURNING.
@@ -36,7 +39,10 @@ impl Builder<'_> {
             Command::Settle(_) => {
                 Box::new(References::settling(query, (tables, formulas), locked.clone()))
             }
-            _ => builder.one_write(query, hidden_keys, &EarlierWrites::default())?,
+            _ => {
+                let keys = &mut [(query.target, hidden_keys)].into();
+                builder.any_write((query, &[]), keys, &EarlierWrites::default())?
+            }
         };
         if !Concerns::of_statement(query, tables).any() {
             return Ok(writer);
@@ -46,7 +52,7 @@ impl Builder<'_> {
     }
 
     /// The table that the query writes.
-    fn target(&self) -> Result<&Arc<Table>> {
+    pub(super) fn target(&self) -> Result<&Arc<Table>> {
         let query = self.query;
         let is_plain = query.grouping.is_none()
             && !query.distinct
@@ -63,7 +69,7 @@ impl Builder<'_> {
         &self,
         query: &Arc<Query>,
         hidden_keys: Vec<[u8; 12]>,
-        earlier: &EarlierWrites,
+        earlier: Beside<'_>,
     ) -> Result<Box<dyn Writer>> {
         let table = self.target()?;
         let (writer, shape) = match &query.command {
@@ -80,17 +86,11 @@ impl Builder<'_> {
         Ok(Box::new(Returning::new(writer, subqueries, targets)))
     }
 
-    fn insert(
-        &self,
-        table: &Arc<Table>,
-        insert: &Insert,
-        (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
-        earlier: &EarlierWrites,
-    ) -> Result<ShapedWriter> {
+    fn new_rows(&self, table: &Table, insert: &Insert, query: &Arc<Query>) -> Result<NewRows> {
         for row in &insert.rows {
             check_row(table, row)?;
         }
-        let rows = match insert.rows.as_slice() {
+        Ok(match insert.rows.as_slice() {
             [row] if !query.from.is_empty() => {
                 let plan = plan(query, None, &self.estimator())?;
                 let built = self.rows(&plan, &Source::of_all(row))?;
@@ -102,6 +102,38 @@ impl Builder<'_> {
                 NewRows::Written { query, parameters, next: 0 }
             }
             _ => return Err(Error::internal("an INSERT of this form is not made")),
+        })
+    }
+
+    /// The operator that yields the new rows, if the query is an INSERT.
+    pub(super) fn inserted_rows(&self, query: &Arc<Query>) -> Result<Option<Box<dyn Operator>>> {
+        let (Command::Insert(insert), table) = (&query.command, self.target()?) else {
+            return Ok(None);
+        };
+        Ok(Some(match self.new_rows(table, insert, query)? {
+            NewRows::Found { input, row } => Box::new(Project::new(input, row)),
+            NewRows::Written { parameters, .. } => {
+                let types = table.columns.iter().map(|it| it.ty).collect();
+                Box::new(ValueRows::new(insert.rows.clone(), parameters, types))
+            }
+        }))
+    }
+
+    fn insert(
+        &self,
+        table: &Arc<Table>,
+        insert: &Insert,
+        (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
+        (earlier, queue): Beside<'_>,
+    ) -> Result<ShapedWriter> {
+        let rows = match queue {
+            Some(queue) => {
+                let types: Vec<_> = table.columns.iter().map(|it| it.ty).collect();
+                let row =
+                    types.iter().enumerate().map(|(at, ty)| Program::column(at, *ty)).collect();
+                NewRows::Found { input: Box::new(QueuedRows(queue.clone(), types)), row }
+            }
+            None => self.new_rows(table, insert, query)?,
         };
         let all: Vec<u16> = (1..).take(table.columns.len()).collect();
         let taken = match &insert.update {
@@ -153,7 +185,7 @@ impl Builder<'_> {
         &self,
         table: &Arc<Table>,
         assignments: Option<&Vec<(u16, Expr)>>,
-        earlier: &EarlierWrites,
+        (earlier, queue): Beside<'_>,
     ) -> Result<ShapedWriter> {
         let (query, target) = (self.query, self.query.target);
         let values = || assignments.into_iter().flatten().map(|(_, value)| value);
@@ -193,6 +225,8 @@ impl Builder<'_> {
                 .collect::<Result<_>>()?,
             change,
             is_watched,
+            is_merge: query.is_merge(),
+            leaving: queue.cloned(),
             checks: query.checks.clone(),
             generated: self.assignments(table, &generated, &shape)?,
             earlier: earlier.clone(),

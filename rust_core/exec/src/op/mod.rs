@@ -26,8 +26,8 @@ mod window;
 pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use change::{
     Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
-    ModifyParts, NewRows, Part, References, Returning, RowByRow, RowsOf, SeveralWrites, SkipLocked,
-    Taken,
+    ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
+    References, Returning, RowByRow, RowQueue, RowsOf, SeveralWrites, SkipLocked, Taken,
 };
 pub(crate) use cursor::{Cursor, Returned};
 pub(crate) use derived::GatheredRows;

@@ -20,7 +20,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         && query.offset.is_none()
         && query.with.is_empty()
         && query.windows.is_empty()
-        && query.analysis.is_none();
+        && query.analysis.is_none()
+        && tables.first().is_none_or(|it| it.partitioning.is_none());
     // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.
     let is_insert = matches!(query.command, Command::Insert(_));

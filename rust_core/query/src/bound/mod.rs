@@ -14,6 +14,7 @@ pub mod codec;
 pub mod depth;
 mod lock;
 mod nested;
+mod policy;
 mod pure;
 mod release;
 mod shown;
@@ -82,7 +83,8 @@ pub struct Query {
     pub with_ties: bool,
     /// The locks on returned rows, at most one per relation.
     pub locks: Vec<RowLock>,
-    /// The CHECK constraints on written rows. Relation 0 is the new row.
+    /// The checks on written rows. Relation 0 is the new row. The bound of a partitioned target yields the OID of
+    /// the row's partition instead: that of a partitioned table if there is none, or NULL outside the bound.
     pub checks: Vec<Checked>,
     /// The generated columns of the written table: number and value, over relation 0 as in `checks`.
     pub generated: Vec<(u16, Expr)>,
@@ -442,6 +444,38 @@ impl Expr {
         Self { kind, ty: TypeId::BOOL, typmod: -1 }
     }
 
+    /// A call of a built-in function.
+    pub fn call(procedure: u32, arguments: Vec<Self>, ty: TypeId) -> Self {
+        Self { kind: ExprKind::Call(procedure, arguments), ty, typmod: -1 }
+    }
+
+    /// TRUE or FALSE.
+    pub fn truth(value: bool) -> Self {
+        Self::constant(Datum::Bool(value), TypeId::BOOL)
+    }
+
+    /// A test of this value, such as IS NULL.
+    #[must_use]
+    pub fn is(self, test: Test) -> Self {
+        Self::condition(ExprKind::Is(test, Box::new(self)))
+    }
+
+    /// This value if a condition is true. Otherwise it is not evaluated, and NULL.
+    #[must_use]
+    pub fn only_if(self, condition: Self) -> Self {
+        let (ty, typmod) = (self.ty, self.typmod);
+        Self {
+            kind: ExprKind::Case { whens: vec![(condition, self)], otherwise: None },
+            ty,
+            typmod,
+        }
+    }
+
+    /// The conjunction of any number of conditions.
+    pub fn all(mut of: Vec<Self>) -> Option<Self> {
+        if of.len() > 1 { Some(Self::condition(ExprKind::And(of))) } else { of.pop() }
+    }
+
     /// Whether this or any operand satisfies `is`.
     pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
         if is(self) {
@@ -462,9 +496,9 @@ impl Expr {
         size
     }
 
-    /// The sort key for ordering conditions: first those that read no columns, then the cheapest.
+    /// The sort key for ordering conditions: first policies and those that read no columns, then the cheapest.
     pub fn rank(&self) -> (bool, usize) {
-        (self.reads_columns(), self.calls())
+        if self.is_policy() { (false, 0) } else { (self.reads_columns(), self.calls()) }
     }
 
     /// The cost of evaluation in function calls, as PostgreSQL estimates it.

@@ -7,7 +7,31 @@ use phantom_base::sync::Arc;
 use super::{Command, Query, Rows};
 use crate::catalog::Table;
 
+/// The name of the check that marks a MERGE and its actions.
+const MERGE: &str = "MERGE";
+
+impl super::Common {
+    /// Numbers from here on belong to the writes into partitions. The rest of the number is the relation of the
+    /// partitioned table, whose write runs them.
+    pub const FIRST_OF_PARTITIONS: u16 = 0x8000;
+}
+
 impl Query {
+    /// Marks a SELECT as a MERGE, or a write in its WITH as one of its actions.
+    pub fn mark_as_merge(&mut self) {
+        let condition = super::Expr::truth(true).or_fail(
+            phantom_base::sqlstate::CARDINALITY_VIOLATION,
+            "",
+            None,
+        );
+        self.checks.push(super::Checked { name: MERGE.to_owned(), condition });
+    }
+
+    /// Whether it has that mark. The actions add to the statement's row count, and may change a row only once.
+    pub fn is_merge(&self) -> bool {
+        self.checks.iter().any(|it| it.is_of_statement() && it.name == MERGE)
+    }
+
     /// Whether its WITH has an INSERT, UPDATE or DELETE.
     pub fn has_writes_in_with(&self) -> bool {
         self.with.iter().any(|common| !matches!(common.query.command, Command::Select))
@@ -46,7 +70,9 @@ impl Query {
     }
 
     fn is_write_at(&self, at: usize) -> bool {
-        self.with.get(at).is_some_and(|common| common.query.is_write())
+        self.with
+            .get(at)
+            .is_some_and(|it| it.query.is_write() && it.number < super::Common::FIRST_OF_PARTITIONS)
     }
 
     /// The positions of the WITH queries that `reader` reads, directly or indirectly. `None` is the

@@ -248,7 +248,14 @@ mod tests {
             ..Enumeration::default()
         };
         let (name, access) = ("shop".to_owned(), Access::of(20_000));
-        let shop = Database { oid: 16_800, version: 2, name, comment: text("all"), access };
+        let shop = Database {
+            oid: 16_800,
+            version: 2,
+            name,
+            comment: text("all"),
+            access,
+            ..Database::clone(Database::first())
+        };
         let objects = [flights().into(), Object::from(namespace), silent.into(), mood.into()];
         let of_cluster = [Object::from(role), plain.into(), shop.into()];
         for object in objects.into_iter().chain(of_cluster) {

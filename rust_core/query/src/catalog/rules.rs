@@ -373,14 +373,14 @@ impl Formula {
 
 impl KeyExpression {
     /// [name, type, collation, formula, call]
-    fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
+    pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         out.array(5)?.str(&self.name)?.u32(self.ty.0)?.str(self.collation.name())?;
         self.formula.write(out)?;
         out.bool(self.is_call)?;
         Ok(())
     }
 
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let name = input.str()?.to_owned();
         let (ty, collation) = (TypeId::from_oid(input.u32()?), Collation::known(input.str()?));

@@ -170,16 +170,17 @@ impl Table {
             _ => None,
         });
         let generated = columns.filter_map(|column| column.generated.as_ref());
+        let keys = self.partitioning.iter().flat_map(|it| &it.keys).map(|it| &it.formula);
         let conditions = self.triggers.iter().filter_map(|trigger| trigger.when.as_ref());
         let formulas = self.indexes.iter().flat_map(Index::formulas).chain(generated);
-        let formulas = formulas.chain(conditions).map(|formula| &*formula.text);
+        let formulas = formulas.chain(conditions).chain(keys).map(|formula| &*formula.text);
         defaults.chain(self.checks.iter().map(|check| &*check.condition)).chain(formulas)
     }
 
     /// The OIDs of the routines that its triggers, its stored expressions or its view call.
     pub fn routines(&self) -> Set<u32> {
         let functions = self.triggers.iter().map(|trigger| trigger.function);
-        let texts = self.stored_expressions().chain(self.view.as_ref().map(|it| &*it.text));
+        let texts = self.stored_expressions().chain(self.stored_queries().map(|it| &*it.text));
         functions.chain(texts.flat_map(routines_in)).collect()
     }
 }

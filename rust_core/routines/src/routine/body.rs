@@ -550,7 +550,7 @@ impl Body {
 
 fn is_staged_write(statement: &statement::Prepared) -> bool {
     use routine::staged::{Event, Verb};
-    matches!(&statement.body, statement::Body::Staged(it) if matches!(it.verb, Verb::Write(event) if event != Event::Truncate))
+    matches!(&statement.body, statement::Body::Staged(it) if matches!(it.verb, Verb::Merge | Verb::Write(Event::Insert | Event::Update | Event::Delete)))
 }
 
 /// Checks the number of rows for INTO. A write must not return several, even without STRICT.

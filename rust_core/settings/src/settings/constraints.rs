@@ -19,6 +19,19 @@ pub struct Constraints {
     is_copy: bool,
     /// Whether all are skipped, because the statement writes a table whose triggers are disabled.
     checks_none: bool,
+    step: StepKind,
+}
+
+/// The kind of step of a schema change that the running statement is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StepKind {
+    /// An ordinary statement.
+    #[default]
+    None,
+    /// It copies or validates the rows of its first table: all of them, and none of its partitions.
+    Maintenance,
+    /// It fills a materialized view.
+    Refresh,
 }
 
 impl Constraints {
@@ -73,9 +86,20 @@ impl Settings {
     }
 
     /// Sets the constraints that a step of a schema change skips, before it is bound.
-    pub fn begin_step(&mut self, untouched: &[u32], is_copy: bool) {
+    pub fn begin_step(&mut self, untouched: &[u32], is_copy: bool, kind: StepKind) {
+        self.transaction.constraints.step = kind;
         self.leave_untouched(untouched.to_vec());
         self.transaction.constraints.is_copy = is_copy;
+    }
+
+    /// Makes the next statements ordinary ones, as those of a routine that a step calls must be.
+    pub fn leave_step(&mut self) {
+        self.transaction.constraints.step = StepKind::None;
+    }
+
+    /// The kind of step that the next statement is.
+    pub fn step(&self) -> StepKind {
+        self.transaction.constraints.step
     }
 
     /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.

@@ -23,7 +23,7 @@ mod roles;
 mod routines;
 mod value;
 
-pub use constraints::Constraints;
+pub use constraints::{Constraints, StepKind};
 pub use descriptions::description;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
@@ -362,6 +362,7 @@ impl Settings {
         let rest_on = rest_on + &self.database.1.map_or_else(String::new, |oid| format!("|{oid}"));
         // The role for triggers decides what a write is bound to.
         let rest_on = rest_on + if self.is_replica() { "|replica" } else { "" };
+        let rest_on = rest_on + if self.refuses_policies() { "|all rows" } else { "" };
         self.path = path::schemas(path, role, &self.temporary);
         self.names_rest_on = rest_on.into();
         let names = self.format.names.clone();
@@ -495,6 +496,7 @@ impl Settings {
             "bytea_output",
             "search_path",
             REPLICATION_ROLE,
+            "row_security",
             known::TEXT_CONFIG,
             known::THRESHOLDS[0],
             known::THRESHOLDS[1],
@@ -503,7 +505,8 @@ impl Settings {
         let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
         let database = self.database.1.map_or_else(String::new, |oid| oid.to_string());
         // No value can contain NUL, so different settings give different keys.
-        [values.join("\0").as_str(), self.temporary.used(), &database].join("\0")
+        let step = ["", "maintenance", "refresh"][self.step() as usize];
+        [values.join("\0").as_str(), self.temporary.used(), &database, step].join("\0")
     }
 
     fn read_format(&self) -> SessionFormat {

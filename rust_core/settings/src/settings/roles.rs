@@ -88,6 +88,11 @@ impl Settings {
         self.values.get("role").map_or_else(|| self.session_role(), String::as_str)
     }
 
+    /// Whether `row_security` is off, so that a query fails if policies would apply to it.
+    pub fn refuses_policies(&self) -> bool {
+        self.values.get("row_security").is_some_and(|it| it == "off")
+    }
+
     /// The session user.
     pub fn session_role(&self) -> &str {
         self.values.get("session_authorization").map_or("", String::as_str)

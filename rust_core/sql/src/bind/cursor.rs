@@ -64,6 +64,7 @@ impl Binder<'_> {
             statement @ (Node::SelectStmt(_)
             | Node::InsertStmt(_)
             | Node::UpdateStmt(_)
+            | Node::MergeStmt(_)
             | Node::DeleteStmt(_)),
         ) = statement
         else {

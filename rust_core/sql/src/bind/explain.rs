@@ -40,7 +40,11 @@ pub(super) fn explain(
     let node = inner(explain.query.as_deref()).expect("EXPLAIN has a statement");
     if !matches!(
         node,
-        Node::SelectStmt(_) | Node::InsertStmt(_) | Node::UpdateStmt(_) | Node::DeleteStmt(_)
+        Node::SelectStmt(_)
+            | Node::InsertStmt(_)
+            | Node::UpdateStmt(_)
+            | Node::MergeStmt(_)
+            | Node::DeleteStmt(_)
     ) {
         return Err(Error::unsupported(format!("EXPLAIN {}", words::of(Some(node)))));
     }

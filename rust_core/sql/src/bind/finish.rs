@@ -5,6 +5,7 @@ use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Query, depth};
 
 use super::expr::{collation, fold};
+use super::rewrite::{partitions, policies};
 use super::scope::Range;
 use super::{Binder, Bound, BoundStatement, names, temporary};
 use crate::needs;
@@ -29,7 +30,8 @@ impl Binder<'_> {
                 query.parameters.clone_from(&parameters);
                 collation::strip(&mut query);
                 forget_unnamed(&mut query);
-                needs = needs::of(&query, std::mem::take(&mut self.seen), context.catalog);
+                needs = policies::apply(&mut self, &mut query)?;
+                partitions::resolve_table_oids(&mut self, &mut query)?;
                 let body;
                 (body, plan_error) = self.query_body(*query)?;
                 // Inlined triggers may call functions.
@@ -53,7 +55,7 @@ impl Binder<'_> {
             self.rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
-        let follows_catalog = self.lists_sequences || self.routines.is_used && is_query;
+        let follows_catalog = self.follows_catalog || self.routines.is_used && is_query;
         let prepared = Prepared {
             is_single_use: self.is_single_use || of_session,
             search_path: Arc::clone(context.settings.names_rest_on()),
@@ -64,6 +66,7 @@ impl Binder<'_> {
             needs,
             plan_error,
             cluster_call: self.cluster_call,
+            partition_steps: self.partition_steps,
             catalog_version: follows_catalog.then(|| context.catalog.version()),
             ..Prepared::new(self.text, body, parameters, columns)
         };
@@ -78,6 +81,7 @@ impl Binder<'_> {
     pub(super) fn planned(&mut self, mut query: Query) -> Result<(Planned, Option<Error>)> {
         let plan_error = fold::fold_query(&mut query, self.context.eval).err();
         simplify(&mut query);
+        partitions::expand(self, &mut query)?;
         depth::bound(&mut query)?;
         query.indexes = self.index_formulas(&query.relations)?;
         query.dependents = self.dependents(&query)?;

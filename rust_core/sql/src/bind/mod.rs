@@ -22,6 +22,7 @@ mod locking_cursor;
 mod names;
 mod query;
 mod relations;
+mod rewrite;
 mod routines;
 mod scope;
 mod shape;
@@ -214,7 +215,13 @@ struct Binder<'a> {
     /// The depths of the outer queries that are binding a subquery in an expression.
     sublink_depths: Vec<usize>,
     /// Whether any change of the catalog may change the statement.
-    lists_sequences: bool,
+    follows_catalog: bool,
+    /// The partitioned tables that are named with ONLY.
+    without_partitions: Set<u16>,
+    /// See `Prepared::partition_steps`.
+    partition_steps: Option<Vec<crate::schema::Step>>,
+    /// Whether `current_user` and its like are bound as placeholders, in order to print them.
+    keeps_role_words: bool,
     routines: routines::Routines,
 }
 
@@ -269,7 +276,10 @@ impl<'a> Binder<'a> {
             creating: None,
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
-            lists_sequences: false,
+            follows_catalog: false,
+            without_partitions: Set::new(),
+            partition_steps: None,
+            keeps_role_words: false,
             routines: routines::Routines::default(),
         })
     }
@@ -330,6 +340,7 @@ impl<'a> Binder<'a> {
                 let write = self.write(node)?;
                 return Ok(self.outermost(write));
             }
+            Node::MergeStmt(merge) => return self.merge_statement(merge),
             Node::CallStmt(call) => return self.call_statement(call),
             Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return self.declare_cursor(declare),
@@ -344,7 +355,10 @@ impl<'a> Binder<'a> {
                 self.switch_triggers(alter)?
             }
             other => match self.schema_statement(other)? {
-                Some(body) => body,
+                Some(body) => {
+                    self.partition_steps = ddl::inherit::steps(self, other, &body)?;
+                    body
+                }
                 None => return self.utility_statement(other),
             },
         };
@@ -365,7 +379,11 @@ impl<'a> Binder<'a> {
         if let Some(of_domains) = self.domain_statement(node)? {
             return Ok(Some(of_domains));
         }
+        if let Some(of_policy) = self.policy_statement(node)? {
+            return Ok(Some(of_policy));
+        }
         let change = match node {
+            Node::RefreshMatViewStmt(refresh) => self.refresh(refresh),
             Node::SelectStmt(select) => self.select_into(select),
             Node::CreateStmt(create) => self.create_table(create),
             Node::IndexStmt(create) => self.create_index(create),

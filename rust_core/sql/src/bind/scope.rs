@@ -214,7 +214,18 @@ impl Item {
     /// `0A000` on the nullable side of an outer join, if no column shows whether a row matched.
     pub fn table_oid(&self) -> Result<Option<Expr>> {
         let Some(table) = &self.table else { return Ok(None) };
-        let oid = Expr::constant(Datum::Oid(table.oid), TypeId::OID);
+        let mut oid = Expr::constant(Datum::Oid(table.oid), TypeId::OID);
+        if table.partitioning.is_some() {
+            // A placeholder with the whole row, for `resolve_table_oids`.
+            let mut row: Vec<Expr> =
+                [oid].into_iter().chain(table.columns.iter().map(|it| Expr::null(it.ty))).collect();
+            for column in &self.columns {
+                if let ExprKind::Column { attnum, .. } = column.value.kind {
+                    row[usize::from(attnum)] = column.value.clone();
+                }
+            }
+            oid = Expr::call(catalog::PARTITION_OF, row, TypeId::OID);
+        }
         self.unless_lacking(oid, "tableoid").map(Some)
     }
 

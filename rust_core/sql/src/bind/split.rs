@@ -61,6 +61,7 @@ impl Splitter {
                 statement.node,
                 Node::InsertStmt(_)
                     | Node::UpdateStmt(_)
+                    | Node::MergeStmt(_)
                     | Node::DeleteStmt(_)
                     | Node::CreateStmt(_)
                     | Node::DropStmt(_)

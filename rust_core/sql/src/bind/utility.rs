@@ -33,7 +33,9 @@ impl Binder<'_> {
         let mut tables = Vec::with_capacity(lock.relations.len());
         for relation in &lock.relations {
             let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
-            tables.push(self.look_up(range).map_err(|error| error.with_position(0))?);
+            let table = self.look_up(range).map_err(|error| error.with_position(0))?;
+            let all = self.context.catalog.partition_tree(&table).into_iter();
+            tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
         }
         self.rests_on.extend(tables.iter().cloned());
         Ok(LockTables { tables, mode, waits: !lock.nowait })

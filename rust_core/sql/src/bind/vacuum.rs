@@ -59,7 +59,7 @@ impl Binder<'_> {
         }
         if vacuum.rels.is_empty() {
             for table in self.context.catalog.tables() {
-                let has_rows = table.sequence.is_none() && table.view.is_none();
+                let has_rows = table.sequence.is_none() && !table.is_view();
                 if has_rows && self.may_maintain(table, &options, &mut meant) {
                     meant.maintain(table, &[], &options);
                 }
@@ -95,7 +95,7 @@ impl Binder<'_> {
         }
         let is_table = table.name == name
             && table.sequence.is_none()
-            && table.view.is_none()
+            && !table.is_view()
             && !phantom_query::catalog::system::relation(table.oid)
                 .is_some_and(|relation| relation.is_view);
         if !is_table {
@@ -116,7 +116,11 @@ impl Binder<'_> {
             }
             numbers.push(number);
         }
-        meant.maintain(&table, &numbers, options);
+        for member in self.context.catalog.partition_tree(&table) {
+            let numbers: Vec<u16> =
+                numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
+            meant.maintain(member, &numbers, options);
+        }
         Ok(())
     }
 

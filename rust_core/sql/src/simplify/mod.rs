@@ -24,10 +24,12 @@ mod text_queries;
 use phantom_base::Map;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
+pub use narrow::narrow;
+
 /// Simplifies a query and its subqueries.
 pub fn simplify(query: &mut Query) {
     flatten(query);
-    narrow::narrow(query);
+    narrow(query);
 }
 
 fn flatten(query: &mut Query) {
@@ -106,7 +108,7 @@ fn all_of(mut conditions: Vec<Expr>) -> Option<Expr> {
 }
 
 /// Splits a condition at its ANDs.
-fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
+pub fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
     match condition {
         None => Vec::new(),
         Some(Expr { kind: ExprKind::And(of), .. }) => {

@@ -23,7 +23,7 @@ const COPIES_MAX: usize = 100_000;
 const INT8_PLUS: u32 = 463;
 
 /// Narrows the subqueries of a query, and then theirs.
-pub(super) fn narrow(query: &mut Query) {
+pub fn narrow(query: &mut Query) {
     spread_constants(query);
     if query.derived().next().is_some() {
         let own: Set<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
@@ -77,7 +77,8 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
     match &mut derived.rows {
         Rows::Query(nested) => into_nested(nested, (relation, condition), outer),
         Rows::Set { of, .. }
-            if !condition.has_subquery() && condition.size() * of.len() <= COPIES_MAX =>
+            if !condition.has_subquery()
+                && (condition.is_policy() || condition.size() * of.len() <= COPIES_MAX) =>
         {
             let filtered = of.iter_mut().map(|arm| add_condition(arm, relation, condition));
             filtered.filter(|is_added| !is_added).count() == 0
@@ -127,6 +128,9 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
     }
     let mut moved = condition.clone();
     replace(&mut moved, &values);
+    if query.is_security_barrier() && !moved.is_leakproof() {
+        return false;
+    }
     query.filter = all_of(conjuncts(query.filter.take()).into_iter().chain([moved]).collect());
     true
 }

@@ -42,6 +42,7 @@ fn is_filterable(query: &Query) -> bool {
         && query.grouping.is_none()
         && query.windows.is_empty()
         && !query.distinct
+        && !query.is_security_barrier()
 }
 
 fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query) {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use phantom_query::catalog::{
-    Check, Collation, Column, Comment, Deferral, Firing, Identity, Index, IndexKey, Sequence, Table,
+    Check, Collation, Column, Comment, Deferral, Firing, Identity, Index, IndexKey, Partition,
+    Policy, Sequence, Table,
 };
 use phantom_types::TypeId;
 
@@ -45,8 +46,16 @@ impl AlterTable {
     }
 
     pub(super) fn tag(&self) -> &'static str {
+        match &*self.actions {
+            [Action::Comment(_)] => return "COMMENT",
+            [Action::Policy(PolicyAction::Create(_))] => return "CREATE POLICY",
+            [Action::Policy(PolicyAction::Drop(..))] => return "DROP POLICY",
+            [Action::Policy(_)] => return "ALTER POLICY",
+            [Action::Refresh { .. }] => return "REFRESH MATERIALIZED VIEW",
+            _ => {}
+        }
         match self.specified {
-            _ if matches!(&*self.actions, [Action::Comment(_)]) => "COMMENT",
+            Kind::MaterializedView => "ALTER MATERIALIZED VIEW",
             Kind::View => "ALTER VIEW",
             Kind::Sequence => "ALTER SEQUENCE",
             Kind::Index => "ALTER INDEX",
@@ -183,6 +192,32 @@ pub enum Action {
         /// Whether the session also switches the table's foreign keys, as ALL does.
         switches_keys: bool,
     },
+    /// ENABLE or DISABLE ROW LEVEL SECURITY.
+    EnableSecurity(bool),
+    /// FORCE or NO FORCE ROW LEVEL SECURITY.
+    ForceSecurity(bool),
+    /// A change of a policy.
+    Policy(PolicyAction),
+    /// ATTACH PARTITION of the table with this OID, or DETACH PARTITION without a bound.
+    SetPartition(u32, Option<Partition>),
+    /// REFRESH MATERIALIZED VIEW.
+    Refresh {
+        /// WITH DATA.
+        is_populated: bool,
+        /// CONCURRENTLY: the view keeps its storage, and a step writes the differences.
+        keeps_rows: bool,
+    },
+}
+
+/// A change of a policy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PolicyAction {
+    /// CREATE. The policy has no OID yet.
+    Create(Box<Policy>),
+    /// ALTER: the new definition of the policy with the same OID.
+    Alter(Box<Policy>),
+    /// DROP: the name, and IF EXISTS.
+    Drop(String, bool),
 }
 
 /// The object of a hint.

@@ -1,9 +1,9 @@
 //! CREATE, ALTER and DROP DATABASE.
 
-use phantom_query::catalog::{CatalogSnapshot, Database, Object};
+use phantom_query::catalog::{Access, CatalogSnapshot, Database, DefaultAccess, Object};
 
-use super::Written;
 use super::write::Out;
+use super::{GrantChange, Granted, Written};
 
 /// A change of a database. Databases share one cluster-wide namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,15 +32,46 @@ pub enum DatabaseAction {
         /// FORCE: terminates the sessions that are connected to it.
         is_forced: bool,
     },
+    /// SET or RESET, for one role or for all: the name and the value, or `None` for RESET ALL.
+    Set(Option<String>, Option<(String, Option<String>)>),
+    /// ALTER DEFAULT PRIVILEGES.
+    DefaultGrant(DefaultGrant),
+}
+
+/// ALTER DEFAULT PRIVILEGES.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DefaultGrant {
+    /// The roles whose new objects it concerns.
+    pub owners: Vec<String>,
+    /// The OIDs of the schemas; 0 is all.
+    pub schemas: Vec<u32>,
+    /// The GRANT or REVOKE, which names no object.
+    pub grant: GrantChange,
 }
 
 impl DatabaseChange {
     pub(super) fn tag(&self) -> &'static str {
         match &self.action {
             DatabaseAction::Create(_) => "CREATE DATABASE",
-            DatabaseAction::Rename(_) | DatabaseAction::SetOwner(_) => "ALTER DATABASE",
+            DatabaseAction::DefaultGrant(_) => "ALTER DEFAULT PRIVILEGES",
+            DatabaseAction::Set(Some(_), _) => "ALTER ROLE",
+            DatabaseAction::Set(None, _)
+            | DatabaseAction::Rename(_)
+            | DatabaseAction::SetOwner(_) => "ALTER DATABASE",
             DatabaseAction::Comment(_) => "COMMENT",
             DatabaseAction::Drop { .. } => "DROP DATABASE",
+        }
+    }
+
+    /// Whether the roles of its settings or default privileges still exist.
+    pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        let exists = |name: &String| catalog.role(name).is_some();
+        match &self.action {
+            DatabaseAction::Set(role, _) => role.iter().all(exists),
+            DatabaseAction::DefaultGrant(it) => {
+                it.owners.iter().all(exists) && it.grant.is_current(catalog)
+            }
+            _ => true,
         }
     }
 
@@ -79,6 +110,26 @@ impl DatabaseChange {
             }
             DatabaseAction::SetOwner(owner) => {
                 out.array(3)?.str("own_database")?.str(name)?.u32(role(owner))?;
+            }
+            DatabaseAction::Set(of, setting) => {
+                out.encode(("set_database", name, of.as_deref().map_or(0, role), setting))?;
+            }
+            DatabaseAction::DefaultGrant(DefaultGrant { owners, schemas, grant }) => {
+                let kind = match grant.to {
+                    Granted::Routines(_) => "f",
+                    Granted::Sequences => "S",
+                    Granted::Schemas => "n",
+                    Granted::Tables | Granted::Databases => "r",
+                };
+                let rights = if grant.rights == 0 { grant.to.all() } else { grant.rights };
+                let grantees: Vec<u32> = grant.grantees.iter().map(|it| role(it)).collect();
+                out.array(4)?.str("grant_in_database")?.str(name)?;
+                out.encode((kind, schemas, grantees, rights, grant.is_option, grant.revokes))?;
+                out.array(owners.len() as u64)?;
+                for owner in owners.iter().map(|it| role(it)) {
+                    Access { owner, grants: Some(DefaultAccess::built_in(kind, owner)) }
+                        .write(out)?;
+                }
             }
             DatabaseAction::Comment(text) => {
                 out.array(3)?.str("comment_database")?.str(name)?;

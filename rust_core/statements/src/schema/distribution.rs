@@ -203,6 +203,7 @@ impl DistributionChange {
                 (Vec::new(), Target::Local)
             }
         };
+        let tables = with_partitions(tables, target, context.catalog)?;
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
         let steps = moved.flat_map(|(table, _)| copying(table)).collect();
         let colocation = |table: &Arc<Table>| {
@@ -550,4 +551,36 @@ fn copying(table: &Table) -> [Step; 2] {
     );
     let untouched = table.foreign_keys.iter().map(|key| key.oid).collect();
     [Step { untouched, is_copy: true, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]
+}
+
+/// Adds the partitions of the tables, since a partition has the distribution of its parent.
+fn with_partitions(
+    named: Vec<(Arc<Table>, u16)>,
+    target: Target,
+    catalog: &CatalogSnapshot,
+) -> Result<Vec<(Arc<Table>, u16)>> {
+    let (oids, mut all): (Set<u32>, _) = (named.iter().map(|(it, _)| it.oid).collect(), Vec::new());
+    for (table, column) in named {
+        match catalog.parent_of(&table) {
+            Some(parent) if oids.contains(&parent.oid) => continue,
+            // Only a table that is being attached is local under a parent that is not.
+            Some(parent)
+                if table.distribution != Distribution::Local
+                    || parent.distribution == Distribution::Local
+                    || target == Target::Local =>
+            {
+                let what =
+                    format!("changing the distribution of partition \"{}\" alone", table.name);
+                return Err(Error::unsupported(what)
+                    .with_hint(format!("Name its parent, \"{}\".", parent.name)));
+            }
+            _ => {}
+        }
+        let name = table.column(column).map(|it| Datum::text(&it.name));
+        for member in catalog.partition_tree(&table) {
+            let column = name.as_ref().map_or(Ok(0), |it| distribution_column(member, it))?;
+            all.push((Arc::clone(member), column));
+        }
+    }
+    Ok(all)
 }

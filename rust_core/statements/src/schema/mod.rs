@@ -31,8 +31,8 @@ use phantom_types::is_temporary;
 
 use foreign_keys::NewForeignKey;
 
-pub use alter::{Action, AlterTable, Hinted, NewType};
-pub use database::{DatabaseAction, DatabaseChange};
+pub use alter::{Action, AlterTable, Hinted, NewType, PolicyAction};
+pub use database::{DatabaseAction, DatabaseChange, DefaultGrant};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use domain::{AlterDomain, DomainAction};
 pub use enumeration::{EnumerationAction, EnumerationChange};
@@ -107,6 +107,12 @@ pub struct CreateView {
     pub replaces: bool,
     /// Whether the view was not declared temporary, but reads a temporary relation.
     pub becomes_temporary: bool,
+    /// Set for a materialized view: the step that fills it, unless it is WITH NO DATA.
+    pub filling: Option<Vec<Step>>,
+    /// The storage parameters of a materialized view.
+    pub hints: Vec<Hint>,
+    /// IF NOT EXISTS.
+    pub if_not_exists: bool,
     /// The relation that had its name at bind time.
     pub bound: Option<Arc<Table>>,
 }
@@ -237,6 +243,8 @@ pub struct CreateTable {
     /// The comments that LIKE copies. In place of an OID, each has 0 for a column, or the 1-based position of its
     /// index or CHECK constraint.
     pub comments: Vec<Comment>,
+    /// PARTITION BY.
+    pub partitioning: Option<phantom_query::catalog::Partitioning>,
     /// The position of its name in the text, for errors; 0 means none.
     pub position: u32,
 }
@@ -322,12 +330,14 @@ pub struct Step {
     /// Whether it copies a table's rows. It then skips CHECK constraints and foreign keys that are NOT VALID,
     /// and defers nothing.
     pub is_copy: bool,
+    /// Set if it fills a materialized view: the owner, as whom it runs.
+    pub owner: Option<String>,
 }
 
 impl Step {
     /// A step that runs like an ordinary statement.
     pub fn of(text: String) -> Self {
-        Self { text, refusal: None, untouched: Vec::new(), is_copy: false }
+        Self { text, refusal: None, untouched: Vec::new(), is_copy: false, owner: None }
     }
 }
 
@@ -342,6 +352,8 @@ pub enum Kind {
     Index,
     /// A view.
     View,
+    /// A materialized view.
+    MaterializedView,
 }
 
 impl Kind {
@@ -352,6 +364,7 @@ impl Kind {
             Self::Sequence => "sequence",
             Self::Index => "index",
             Self::View => "view",
+            Self::MaterializedView => "materialized view",
         }
     }
 }
@@ -387,6 +400,8 @@ impl SchemaChange {
             Self::Drop(Drop { kind: Kind::Sequence, .. }) => "DROP SEQUENCE",
             Self::Drop(Drop { kind: Kind::Index, .. }) => "DROP INDEX",
             Self::Drop(Drop { kind: Kind::View, .. }) => "DROP VIEW",
+            Self::Drop(Drop { kind: Kind::MaterializedView, .. }) => "DROP MATERIALIZED VIEW",
+            Self::CreateView(it) if it.filling.is_some() => "CREATE MATERIALIZED VIEW",
             Self::CreateView(_) => "CREATE VIEW",
             Self::Namespace(change) => change.tag(),
             Self::Role(change) => change.tag(),
@@ -414,6 +429,7 @@ impl SchemaChange {
     pub fn steps(&self) -> &[Step] {
         match self {
             Self::AlterTable(alter) => &alter.steps,
+            Self::CreateView(create) => create.filling.as_deref().unwrap_or_default(),
             Self::Distribution(change) => change.steps(),
             Self::Routine(change) => change.steps(),
             Self::Enumeration(change) => change.of_domain().map_or(&[], |it| &it.steps),
@@ -423,9 +439,12 @@ impl SchemaChange {
     }
 
     /// Whether its steps read the newest committed rows at every isolation level. A rewrite or a validation
-    /// that read an older snapshot would miss commits. Only CREATE TABLE AS runs the user's own query.
+    /// that read an older snapshot would miss commits. Only a new relation is filled by the user's own query.
     pub fn reads_newest_rows(&self) -> bool {
-        !matches!(self, Self::CreateTable(_))
+        !matches!(
+            self,
+            Self::CreateTable(CreateTable { of_query: Some(_), .. }) | Self::CreateView(_)
+        )
     }
 
     /// Whether the tables that it was bound to are still the same.
@@ -451,6 +470,7 @@ impl SchemaChange {
         }
         match self {
             Self::Grant(change) => return change.is_current(catalog),
+            Self::Database(change) => return change.is_current(catalog),
             Self::Routine(change) => return change.is_current(catalog),
             Self::Trigger(change) => return change.is_current(catalog),
             Self::Enumeration(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
@@ -523,6 +543,11 @@ impl SchemaChange {
             contents.extend(change.contents(catalog));
         }
         contents.extend(self.resting_on_relations(catalog));
+        if let Self::AlterTable(alter) = self
+            && let [Action::SetPartition(oid, _)] = *alter.actions
+        {
+            contents.extend(catalog.table_by_oid(oid).map(|it| &**it));
+        }
         contents
     }
 

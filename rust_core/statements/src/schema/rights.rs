@@ -120,7 +120,13 @@ impl Asked<'_> {
             DatabaseAction::Create(owner) => ("create database", Some(owner)),
             DatabaseAction::Rename(_) => ("rename database", None),
             DatabaseAction::SetOwner(owner) => ("change owner of database", Some(owner)),
-            DatabaseAction::Comment(_) | DatabaseAction::Drop { .. } => ("", None),
+            DatabaseAction::DefaultGrant(grant) => {
+                return grant.owners.iter().try_for_each(|it| self.may_become(it));
+            }
+            DatabaseAction::Set(Some(other), _) => return self.may_configure(other),
+            DatabaseAction::Set(None, _)
+            | DatabaseAction::Comment(_)
+            | DatabaseAction::Drop { .. } => ("", None),
         };
         if let Some(database) = self.catalog.database_named(&change.name)
             && !matches!(change.action, DatabaseAction::Create(_))
@@ -133,6 +139,18 @@ impl Asked<'_> {
             return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
         owner.map_or(Ok(()), |owner| self.may_become(owner))
+    }
+
+    /// Checks that the role may change the settings of another.
+    fn may_configure(&self, other: &str) -> Result<()> {
+        let manages =
+            self.catalog.role_by_oid(self.role).is_some_and(|it| it.has(Attribute::CreateRole));
+        let message = match self.catalog.role(other) {
+            Some(it) if it.has(Attribute::Superuser) => "must be superuser to alter superusers",
+            Some(it) if it.oid != self.role && !manages => "permission denied",
+            _ => return Ok(()),
+        };
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     }
 
     fn owns_schema(&self, name: &str) -> Result<()> {
@@ -237,8 +255,8 @@ impl Asked<'_> {
 
     fn may_alter(&self, alter: &AlterTable) -> Result<()> {
         let Some(name) = alter.names.first() else { return Ok(()) };
-        let is_of_part =
-            matches!(&*alter.actions, [Action::Comment(comment)] if comment.column != 0);
+        let is_of_part = matches!(&*alter.actions, [Action::Comment(comment)] if comment.column != 0)
+            || alter.tag() == "DROP POLICY";
         match self.owns(Some(name), Kind::Table) {
             Err(_) if is_of_part => return Err(no_owner("relation", &name.1)),
             result => result?,
@@ -247,6 +265,9 @@ impl Asked<'_> {
             match action {
                 Action::Rename(_) | Action::AddIndex(_) => self.may_create(&name.0)?,
                 Action::SetSchema(schema) => self.may_create(schema)?,
+                Action::SetPartition(oid, Some(_)) => {
+                    self.owns(self.catalog.relation_name(*oid).as_ref(), Kind::Table)?;
+                }
                 Action::AddForeignKey(key) => self.may_refer([key])?,
                 Action::SetOwner(owner) => self.may_give(name, owner)?,
                 _ => {}

@@ -8,8 +8,8 @@ use phantom_query::catalog::{
 };
 
 use super::{
-    Action, CreateSequence, CreateTable, CreateView, Drop, Hinted, NewIndex, NewType, SchemaChange,
-    TableName, Truncate, object_name,
+    Action, CreateSequence, CreateTable, CreateView, Drop, Hinted, NewIndex, NewType, PolicyAction,
+    SchemaChange, TableName, Truncate, object_name,
 };
 
 pub(super) type Out<'a> = Encoder<&'a mut Vec<u8>>;
@@ -97,7 +97,10 @@ impl Drop {
             out.str(name)?;
         }
         out.bool(self.if_exists)?.bool(self.cascades)?;
-        let owned: Vec<_> = owned_by(&self.names, catalog).collect();
+        let tables = self.names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
+        let all = tables.flat_map(|it| catalog.partition_tree(it));
+        let names: Vec<_> = all.map(|it| (it.schema.clone(), it.name.clone())).collect();
+        let owned: Vec<_> = owned_by(&names, catalog).collect();
         out.array(owned.len() as u64)?;
         for sequence in owned {
             out.u32(sequence.oid)?;
@@ -141,9 +144,18 @@ impl CreateView {
         let (schema, name) = self.name.clone();
         let (columns, view) = (self.columns.clone(), Some(self.view.clone()));
         // The final descriptor, except for its OIDs.
-        let table = Table { schema, name, columns, view, ..Table::default() };
-        out.array(4)?.str("create_view")?.bytes(&table.encode())?.bool(self.replaces)?;
-        out.bool(self.becomes_temporary)?;
+        let is_populated = self.filling.as_ref().map(|it| !it.is_empty());
+        let table = Table {
+            schema,
+            name,
+            columns,
+            view,
+            is_populated,
+            hints: self.hints.clone(),
+            ..Table::default()
+        };
+        out.array(5)?.str("create_view")?.bytes(&table.encode())?.bool(self.replaces)?;
+        out.bool(self.becomes_temporary)?.bool(self.if_not_exists)?;
         Ok(())
     }
 }
@@ -151,7 +163,8 @@ impl CreateView {
 impl CreateTable {
     fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let (schema, name) = &self.name;
-        out.array(14)?.str("create_table")?.str(schema)?.str(name)?;
+        out.array(14 + u64::from(self.partitioning.is_some()))?;
+        out.str("create_table")?.str(schema)?.str(name)?;
         out.array(self.columns.len() as u64)?;
         for column in &self.columns {
             column.write(out)?;
@@ -181,7 +194,8 @@ impl CreateTable {
         self.prefixes.write(out)?;
         out.encode(&self.search_mapping)?.array(self.comments.len() as u64)?;
         self.comments.iter().try_for_each(|comment| comment.write(out))?;
-        Hint::write_all(&self.hints, out)
+        Hint::write_all(&self.hints, out)?;
+        self.partitioning.iter().try_for_each(|it| it.write(out))
     }
 }
 
@@ -352,7 +366,7 @@ impl Action {
         Ok(())
     }
 
-    /// Writes an action on an existing constraint, a trigger or a hint.
+    /// Writes an action on an existing constraint, or on a part other than a column.
     fn write_constraint(&self, out: &mut Out<'_>) -> Written {
         match self {
             Self::DropConstraint { name, if_exists, cascades } => {
@@ -363,6 +377,24 @@ impl Action {
             }
             Self::SetFiring { name, firing, .. } => {
                 out.encode(("set_firing", name, firing.letter()))?;
+            }
+            Self::EnableSecurity(is_on) => drop(out.encode(("enable_security", is_on))?),
+            Self::ForceSecurity(is_on) => drop(out.encode(("force_security", is_on))?),
+            Self::Policy(PolicyAction::Create(it)) => {
+                it.write(out.array(2)?.str("create_policy")?)?;
+            }
+            Self::Policy(PolicyAction::Alter(it)) => {
+                it.write(out.array(2)?.str("alter_policy")?)?;
+            }
+            Self::Policy(PolicyAction::Drop(name, if_exists)) => {
+                out.encode(("drop_policy", name, if_exists))?;
+            }
+            Self::SetPartition(oid, Some(it)) => {
+                it.write(out.array(3)?.str("attach")?.u32(*oid)?)?;
+            }
+            Self::SetPartition(oid, None) => drop(out.encode(("detach", oid))?),
+            Self::Refresh { is_populated, keeps_rows } => {
+                out.encode(("refresh", is_populated, keeps_rows))?;
             }
             Self::Invalidate(table, key) => drop(out.encode(("invalidate", table, key))?),
             Self::SetHint(on, name, value) => {

@@ -10,7 +10,7 @@ use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, T
 use phantom_types::record::Attribute;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
-    Securable, SequenceBounds, UserRoutine, is_temporary, quoted, with_routine_names,
+    Securable, SequenceBounds, TableFacts, UserRoutine, is_temporary, quoted, with_routine_names,
     with_type_names,
 };
 
@@ -173,6 +173,14 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         Some(found.text(table, true))
     }
 
+    fn table_facts(&self, table: u32, role: u32) -> TableFacts {
+        self.0.table_by_oid(table).map_or_else(TableFacts::default, |it| TableFacts {
+            is_restricted: self.0.is_restricted(it, role),
+            parent: it.partition.as_ref().map(|it| it.parent),
+            partitions: it.partitioning.as_ref().map(|it| it.partitions.clone()),
+        })
+    }
+
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
         let table = self.0.table_by_oid(oid)?;
         let Sequence { min, max, .. } = table.sequence?;
@@ -218,7 +226,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> SystemCatalog<C> {
             let held = self.rights(role, Securable::Relation(table.oid));
             held.is_some_and(|(held, _)| held & Right::Select as u16 != 0)
         };
-        let unread = self.0.tables().filter(|table| !may_read(table));
+        let unread =
+            self.0.tables().filter(|table| !may_read(table) || self.0.is_restricted(table, role));
         Some(self.0.with_statistics(unread.map(|table| (table.oid, None)).collect()))
     }
 }

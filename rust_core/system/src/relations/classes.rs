@@ -17,8 +17,8 @@ use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 use super::catalog::with_names;
 use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
-use super::sequences;
 use super::types::{collation_of, facts};
+use super::{partitions, sequences};
 use phantom_sql::operator_classes::operator_class;
 
 /// Calls `with` for each user and system relation.
@@ -37,6 +37,7 @@ pub(super) fn each_table(
     catalog.tables().try_for_each(|table| {
         let kind = match (&table.sequence, &table.view) {
             (Some(_), _) => Kind::Sequence,
+            _ if table.is_materialized() => Kind::MaterializedView,
             (_, Some(_)) => Kind::View,
             _ => Kind::Table,
         };
@@ -50,6 +51,7 @@ pub(super) enum Kind {
     Table,
     View,
     Sequence,
+    MaterializedView,
 }
 
 /// The OID of a table's schema.
@@ -137,7 +139,7 @@ impl ShownIndex<'_> {
         self.is_constraint.then(|| constraint_of(of))
     }
 
-    fn numbers(&self, number: impl Fn(&IndexKey, &Column) -> i64) -> Cell<'static> {
+    pub fn numbers(&self, number: impl Fn(&IndexKey, &Column) -> i64) -> Cell<'static> {
         Cell::Numbers(self.keys.iter().map(|(key, column)| number(key, column)).collect())
     }
 
@@ -179,6 +181,7 @@ impl ShownIndex<'_> {
         // A temporary schema is printed as `pg_temp`.
         let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
         let schema = if brief { String::new() } else { quoted(schema) + "." };
+        let schema = if table.partitioning.is_some() { format!("ONLY {schema}") } else { schema };
         let unique = if self.is_unique { "UNIQUE " } else { "" };
         let key = |(at, ((key, _), shown)): (usize, (&(IndexKey, Cow<'_, Column>), String))| {
             let order = match (key.descending, key.nulls_first) {
@@ -253,17 +256,6 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
     indexes_of(parent).into_iter().find(is_meant)
 }
 
-/// The `pg_constraint` letter of a referential action.
-fn letter(of: Referential) -> &'static str {
-    match of {
-        Referential::NoAction => "a",
-        Referential::Restrict => "r",
-        Referential::Cascade => "c",
-        Referential::SetNull => "n",
-        Referential::SetDefault => "d",
-    }
-}
-
 /// The SQL words of a referential action.
 pub(super) fn rule(of: Referential) -> &'static str {
     match of {
@@ -322,7 +314,9 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             Kind::Table if system::relation(table.oid).is_some() => {
                 (HEAP, table.storage_id, "r", "n")
             }
+            Kind::Table if table.partitioning.is_some() => (0, 0, "p", "d"),
             Kind::Table => (HEAP, table.storage_id, "r", "d"),
+            Kind::MaterializedView => (HEAP, table.storage_id, "m", "d"),
             Kind::View => (0, 0, "v", "n"),
             Kind::Sequence => (0, table.storage_id, "S", "n"),
         };
@@ -354,31 +348,51 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             // set.
             ("relhastriggers", has_triggers(table).into()),
             ("relreplident", identity.into()),
+            ("relhassubclass", (!catalog.partitions(table).is_empty()).into()),
+            ("relrowsecurity", table.security.is_enabled.into()),
+            ("relforcerowsecurity", table.security.is_forced.into()),
+            ("relispopulated", table.is_populated.unwrap_or(true).into()),
+            ("relispartition", table.partition.is_some().into()),
+            ("relpartbound", partitions::bound_definition(catalog, table).as_ref().into()),
         ])?;
-        for index in indexes_of(table) {
-            let options = index.method.hnsw().into_iter().flat_map(Hnsw::options);
-            let options: Vec<String> = options
-                .map(|(name, value)| format!("{name}={value}"))
-                .chain(parameters(table, index.hinted(), 0))
-                .collect();
-            rows.add(&[
-                ("oid", index.oid.into()),
-                ("relname", index.name.into()),
-                ("relowner", table.access.owner.into()),
-                ("relnamespace", schema(catalog, table).into()),
-                ("relam", index.method_oid().into()),
-                ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
-                ("relfilenode", index.storage_id.into()),
-                // The row count of a partial index is unknown.
-                ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
-                ("relpersistence", persistence.into()),
-                ("relkind", "i".into()),
-                ("relnatts", index.attributes().count().into()),
-                ("relreplident", "n".into()),
-            ])?;
-        }
-        Ok(())
+        add_indexes(catalog, table, (count, persistence), rows)
     })
+}
+
+/// Adds the indexes of a table to `pg_class`, given its row count and its persistence.
+fn add_indexes(
+    catalog: &CatalogSnapshot,
+    table: &Table,
+    (count, persistence): (Option<f32>, &str),
+    rows: &mut Rows,
+) -> Result<()> {
+    for index in indexes_of(table) {
+        let options = index.method.hnsw().into_iter().flat_map(Hnsw::options);
+        let options: Vec<String> = options
+            .map(|(name, value)| format!("{name}={value}"))
+            .chain(parameters(table, index.hinted(), 0))
+            .collect();
+        rows.add(&[
+            ("oid", index.oid.into()),
+            ("relname", index.name.into()),
+            ("relowner", table.access.owner.into()),
+            ("relnamespace", schema(catalog, table).into()),
+            ("relam", index.method_oid().into()),
+            ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
+            ("relfilenode", index.storage_id.into()),
+            // The row count of a partial index is unknown.
+            ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
+            ("relpersistence", persistence.into()),
+            ("relkind", if table.partitioning.is_some() { "I" } else { "i" }.into()),
+            ("relnatts", index.attributes().count().into()),
+            ("relreplident", "n".into()),
+            (
+                "relispartition",
+                partitions::parent_index(catalog, table, index.name).is_some().into(),
+            ),
+        ])?;
+    }
+    Ok(())
 }
 
 pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
@@ -396,6 +410,8 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("attgenerated", if column.generated.is_some() { "s" } else { "" }.into()),
                 ("attidentity", identity.into()),
                 ("attisdropped", column.is_dropped.into()),
+                ("attislocal", table.partition.is_none().into()),
+                ("attinhcount", i32::from(table.partition.is_some()).into()),
             ];
             let hints = of_column(table, attnum, &options);
             attribute(rows, table.oid, attnum.into(), column, more.into_iter().chain(hints))?;
@@ -468,6 +484,7 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("indisunique", index.is_unique.into()),
                 ("indnullsnotdistinct", index.nulls_are_equal.into()),
                 ("indisprimary", index.is_primary.into()),
+                ("indisvalid", partitions::is_complete(catalog, table, index.name).into()),
                 ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),
@@ -477,64 +494,6 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("indpred", condition.as_deref().into()),
             ])?;
         }
-    }
-    Ok(())
-}
-
-pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for table in catalog.tables() {
-        for index in indexes_of(table) {
-            let Some(oid) = index.constraint(table) else { continue };
-            rows.add(&[
-                ("oid", oid.into()),
-                ("conname", index.name.into()),
-                ("connamespace", schema(catalog, table).into()),
-                ("contype", if index.is_primary { "p" } else { "u" }.into()),
-                ("conrelid", table.oid.into()),
-                ("conindid", index.oid.into()),
-                ("conkey", index.numbers(|key, _| key.column.into())),
-            ])?;
-        }
-        for key in &table.foreign_keys {
-            let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
-            let index = referenced_index(key, parent).map_or(0, |index| index.oid);
-            let numbers = |of: &[u16]| Cell::Numbers(of.iter().map(|at| (*at).into()).collect());
-            let set_columns = match key.set_columns.as_slice() {
-                [] => Cell::Null,
-                columns => numbers(columns),
-            };
-            rows.add(&[
-                ("oid", key.oid.into()),
-                ("conname", (&key.name).into()),
-                ("connamespace", schema(catalog, table).into()),
-                ("contype", "f".into()),
-                ("conrelid", table.oid.into()),
-                ("conindid", index.into()),
-                ("confrelid", key.parent.into()),
-                ("confupdtype", letter(key.on_update).into()),
-                ("confdeltype", letter(key.on_delete).into()),
-                ("confmatchtype", if key.is_full { "f" } else { "s" }.into()),
-                ("conkey", numbers(&key.columns)),
-                ("confkey", numbers(&key.parent_columns)),
-                ("confdelsetcols", set_columns),
-                ("convalidated", (!key.is_unproven).into()),
-                ("condeferrable", (key.deferral != Deferral::Never).into()),
-                ("condeferred", (key.deferral == Deferral::Initial).into()),
-            ])?;
-        }
-    }
-    for (table, check) in checks(catalog) {
-        rows.add(&[
-            ("oid", check.oid.into()),
-            ("conname", (&check.name).into()),
-            ("connamespace", schema(catalog, table).into()),
-            ("contype", "c".into()),
-            ("conrelid", table.oid.into()),
-            ("connoinherit", false.into()),
-            ("convalidated", (!check.is_unproven).into()),
-            ("conkey", Cell::Numbers(check.columns().into_iter().map(i64::from).collect())),
-            ("conbin", (&check.text(table, false)).into()),
-        ])?;
     }
     Ok(())
 }
@@ -561,6 +520,7 @@ pub fn pg_tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("tablename", (&table.name).into()),
             ("tableowner", (&owner_of(catalog, table)).into()),
             ("hasindexes", has_index(table).into()),
+            ("rowsecurity", table.security.is_enabled.into()),
         ])
     })
 }
@@ -588,6 +548,19 @@ pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[
             ("schemaname", (&table.schema).into()),
             ("viewname", (&table.name).into()),
+            ("definition", view_definition(catalog, table).as_deref().into()),
+        ])
+    })
+}
+
+pub fn pg_matviews(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    catalog.tables().filter(|it| it.is_materialized()).try_for_each(|table| {
+        rows.add(&[
+            ("schemaname", (&table.schema).into()),
+            ("matviewname", (&table.name).into()),
+            ("matviewowner", (&owner_of(catalog, table)).into()),
+            ("hasindexes", has_index(table).into()),
+            ("ispopulated", table.is_populated.into()),
             ("definition", view_definition(catalog, table).as_deref().into()),
         ])
     })

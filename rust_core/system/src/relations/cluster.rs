@@ -149,7 +149,39 @@ pub fn pg_db_role_setting(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<
         let config = ("setconfig", config(&settings));
         rows.add(&[("setdatabase", 0.into()), ("setrole", role.oid.into()), config])?;
     }
+    for database in catalog.databases() {
+        let mut by_role: phantom_base::Map<u32, Vec<String>> = phantom_base::Map::new();
+        for (role, name, value) in &database.settings {
+            by_role.entry(*role).or_default().push(format!("{name}={value}"));
+        }
+        for (role, settings) in
+            by_role.into_iter().filter(|(it, _)| *it == 0 || catalog.role_by_oid(*it).is_some())
+        {
+            rows.add(&[
+                ("setdatabase", database.oid.into()),
+                ("setrole", role.into()),
+                ("setconfig", config(&settings)),
+            ])?;
+        }
+    }
     Ok(())
+}
+
+pub fn pg_default_acl(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    catalog
+        .database()
+        .default_access
+        .iter()
+        .filter(|it| it.described(catalog).is_some())
+        .try_for_each(|it| {
+            rows.add(&[
+                ("oid", it.oid.into()),
+                ("defaclrole", it.access.owner.into()),
+                ("defaclnamespace", it.schema.into()),
+                ("defaclobjtype", (&it.kind).into()),
+                ("defaclacl", texts(&it.access.shown(catalog).unwrap_or_default())),
+            ])
+        })
 }
 
 pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

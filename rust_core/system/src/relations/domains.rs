@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration};
 
-use super::{classes, information, sequences};
+use super::{constraints, information, sequences};
 
 fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Enumeration, &Column)> {
     catalog.enumerations().filter_map(|of| Some((&**of, of.base()?)))
@@ -38,7 +38,7 @@ pub(super) fn of_type<'a>(
 }
 
 pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    classes::pg_constraint(catalog, rows)?;
+    constraints::pg_constraint(catalog, rows)?;
     checks(catalog).try_for_each(|(of, check)| {
         rows.add(&[
             ("oid", check.oid.into()),

@@ -73,7 +73,7 @@ pub fn schemata(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 pub fn tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, kind| {
-        if kind == Kind::Sequence {
+        if matches!(kind, Kind::Sequence | Kind::MaterializedView) {
             return Ok(());
         }
         let table_type = match kind {
@@ -102,6 +102,9 @@ pub fn views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, kind| {
+        if kind == Kind::MaterializedView {
+            return Ok(());
+        }
         let columns = (1_i64..).zip(&table.columns);
         for (attnum, column) in columns.filter(|(_, column)| !column.is_dropped) {
             let ty = column.ty;

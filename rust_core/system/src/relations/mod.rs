@@ -8,6 +8,7 @@
 //! extensions  installed and available ones       live         sessions, locks, replicas, shards
 //! hints       storage parameters                 usage        pg_stat_user_tables and the like
 //! routines    functions and procedures of users  triggers     triggers
+//! policies    row security                       partitions   partition keys and bounds
 //! ```
 //!
 //! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
@@ -21,6 +22,7 @@ mod catalog;
 mod classes;
 mod cluster;
 mod composites;
+mod constraints;
 mod domains;
 mod extensions;
 mod functions;
@@ -29,6 +31,8 @@ mod information;
 
 mod inverted;
 mod live;
+mod partitions;
+mod policies;
 #[cfg(test)]
 mod role_tests;
 mod routines;
@@ -77,6 +81,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_constraint", domains::pg_constraint),
     ("pg_database", cluster::pg_database),
     ("pg_db_role_setting", cluster::pg_db_role_setting),
+    ("pg_default_acl", cluster::pg_default_acl),
     ("pg_depend", |catalog, rows| {
         sequences::pg_depend(catalog, rows)?;
         composites::add_dependencies(catalog, rows)
@@ -90,12 +95,17 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_group", cluster::pg_group),
     ("pg_index", classes::pg_index),
     ("pg_indexes", classes::pg_indexes),
+    ("pg_inherits", partitions::pg_inherits),
     ("pg_init_privs", cluster::pg_init_privs),
     ("pg_language", routines::pg_language),
+    ("pg_matviews", classes::pg_matviews),
     ("pg_namespace", cluster::pg_namespace),
     ("pg_opclass", inverted::pg_opclass),
     ("pg_operator", functions::pg_operator),
     ("pg_opfamily", types::pg_opfamily),
+    ("pg_partitioned_table", partitions::pg_partitioned_table),
+    ("pg_policies", policies::pg_policies),
+    ("pg_policy", policies::pg_policy),
     ("pg_proc", functions::pg_proc),
     ("pg_rewrite", classes::pg_rewrite),
     ("pg_roles", cluster::pg_roles),
@@ -215,6 +225,13 @@ pub fn definition(
         }
         Definition::View(oid) => {
             phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(oid)?)
+        }
+        Definition::PartitionKey(oid) => {
+            partitions::key_definition(catalog.table_by_oid(oid)?).map(|it| names.named(&it))
+        }
+        Definition::PartitionConstraint(oid) => {
+            partitions::constraint_definition(catalog, catalog.table_by_oid(oid)?)
+                .map(|it| names.named(&it))
         }
         Definition::Rule(oid) => {
             let view = catalog.table_by_oid(numbers::table_of_constraint(oid)?)?;

@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_query::catalog::system::numbers::{
-    CLASSES, CONSTRAINTS, DEFAULTS, RULES, constraint_of, default_of,
+    CLASSES, CONSTRAINTS, DEFAULTS, POLICIES, RULES, SCHEMAS, constraint_of, default_of,
 };
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{
@@ -127,6 +127,14 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 add((CONSTRAINTS, check.oid), (table.oid, column.into()), "a")?;
             }
         }
+        if let Some(partition) = &table.partition {
+            add((CLASSES, table.oid), (partition.parent, 0), "a")?;
+        }
+        for policy in &table.security.policies {
+            for read in policy.queries().flat_map(|it| &it.tables) {
+                add((POLICIES, policy.oid), (read.oid, 0), "n")?;
+            }
+        }
         if let Some(view) = &table.view {
             let rule = (RULES, constraint_of(table.oid));
             add(rule, (table.oid, 0), "i")?;
@@ -142,7 +150,30 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let kind = if is_part { "i" } else { "a" };
         add((CLASSES, sequence.oid), (table, attnum.into()), kind)?;
     }
-    // A dump then defines such a view only after the primary key.
+    add_grouping_keys(catalog, rows)?;
+    add_materialized_views(catalog, rows)?;
+    super::partitions::add_dependencies(catalog, rows)?;
+    super::routines::add_dependencies(catalog, rows)?;
+    super::extensions::add_members(catalog, rows)
+}
+
+/// The dependencies of materialized views on their schemas. A dump orders their refreshes only if it finds these.
+fn add_materialized_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    catalog.tables().filter(|it| it.is_materialized()).try_for_each(|view| {
+        rows.add(&[
+            ("classid", CLASSES.into()),
+            ("objid", view.oid.into()),
+            ("objsubid", 0.into()),
+            ("refclassid", SCHEMAS.into()),
+            ("refobjid", catalog.schema_oid(&view.schema).unwrap_or_default().into()),
+            ("refobjsubid", 0.into()),
+            ("deptype", "n".into()),
+        ])
+    })
+}
+
+/// The dependencies of views on primary keys. A dump then defines such a view only after the key.
+fn add_grouping_keys(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for view in catalog.tables() {
         for table in phantom_sql::bind::grouping_keys(catalog, view) {
             rows.add(&[
@@ -156,8 +187,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ])?;
         }
     }
-    super::routines::add_dependencies(catalog, rows)?;
-    super::extensions::add_members(catalog, rows)
+    Ok(())
 }
 
 pub fn pg_sequence(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

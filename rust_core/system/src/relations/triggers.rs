@@ -16,11 +16,15 @@ fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Trigger)> {
 
 pub fn pg_trigger(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (table, trigger) in all(catalog) {
+        let inherited = catalog.parent_of(table).and_then(|it| {
+            it.triggers.iter().find(|it| it.is_for_each_row && it.name == trigger.name)
+        });
         let arguments = trigger.arguments.iter().flat_map(|it| it.bytes().chain([0]));
         let columns = trigger.columns.iter().filter_map(|at| i64::try_from(at + 1).ok());
         rows.add(&[
             ("oid", trigger.oid.into()),
             ("tgrelid", table.oid.into()),
+            ("tgparentid", inherited.map_or(0, |it| it.oid).into()),
             ("tgname", (&trigger.name).into()),
             ("tgfoid", trigger.function.into()),
             ("tgtype", u16::from(trigger.type_bits()).into()),

@@ -42,7 +42,9 @@ pub(super) fn add_rows(view: &str, catalog: &CatalogSnapshot, rows: &mut Rows) -
                     &names().into_iter().chain([("n_live_tup", count.into())]).collect::<Vec<_>>(),
                 )
             }
-            ("tables", Kind::Table) | ("sequences", Kind::Sequence) => rows.add(&names()),
+            ("tables", Kind::Table | Kind::MaterializedView) | ("sequences", Kind::Sequence) => {
+                rows.add(&names())
+            }
             ("indexes", Kind::Table) => indexes_of(table).iter().try_for_each(|index| {
                 let own = [("indexrelid", index.oid.into()), ("indexrelname", index.name.into())];
                 rows.add(&names().into_iter().chain(own).collect::<Vec<_>>())

@@ -67,6 +67,6 @@ impl Catalog {
 
 fn is_analysed(table: &Table) -> bool {
     let has_rows =
-        table.colocation != NO_COLOCATION && table.sequence.is_none() && table.view.is_none();
+        table.colocation != NO_COLOCATION && table.sequence.is_none() && !table.is_view();
     has_rows && !is_temporary(&table.schema)
 }

@@ -217,6 +217,10 @@ impl Relations for Catalog {
         self.relations().brief(table, text)
     }
 
+    fn table_facts(&self, table: u32, role: u32) -> phantom_types::TableFacts {
+        self.relations().table_facts(table, role)
+    }
+
     fn sequence(&self, oid: u32) -> Option<SequenceBounds> {
         self.relations().sequence(oid)
     }

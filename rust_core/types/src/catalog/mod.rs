@@ -230,6 +230,16 @@ pub const IS_SAMPLED: u32 = 9720;
 pub const PACK_ROW: u32 = 9721;
 /// A value of a packed row, by its position from 0.
 pub const UNPACK_ROW: u32 = 9722;
+/// Marks the condition of row security, which runs before all others. A second argument ties it to its table.
+pub const POLICY: u32 = 9740;
+/// True if its condition is; otherwise fails with the SQLSTATE and the message that follow.
+pub const REQUIRE: u32 = 9741;
+/// The partition of a key, from the sorted starts of spans, their owners, and the key's values.
+pub const PARTITION_OF: u32 = 9742;
+/// Whether some spans, given by their edges, hold a key whose first value satisfies an operator with a value.
+pub const PARTITION_MATCHES: u32 = 9743;
+/// The remainder of a hash partition key, from the modulus and the key's values.
+pub const PARTITION_HASH: u32 = 9744;
 
 /// The cast from `cidr` to `inet`, which leaves the key of a value as it is.
 pub const CIDR_TO_INET: u32 = 9860;
@@ -241,6 +251,8 @@ pub fn addition_of(oid: u32) -> Option<Addition> {
     match oid {
         9575..=SET_LIMIT => Some(Addition::Inverted),
         3760 => Some(Addition::TextSearch),
+        3298 | 3299 | POLICY | REQUIRE => Some(Addition::RowSecurity),
+        3408 | 3424 | PARTITION_OF..=PARTITION_HASH => Some(Addition::Partitions),
         MAKE_ROW..=DOMAIN_TEST => Some(Addition::UserTypes),
         _ => None,
     }

@@ -87,10 +87,13 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(3259, "generate_series", &[T::NUMERIC, T::NUMERIC, T::NUMERIC], &[("", T::NUMERIC)], sets::GENERATE_SERIES_NUMERIC),
     set(3260, "generate_series", &[T::NUMERIC, T::NUMERIC], &[("", T::NUMERIC)], sets::GENERATE_SERIES_NUMERIC),
     set(3322, "unnest", &[T::TSVECTOR], &[("lexeme", T::TEXT), ("positions", T::INT2_ARRAY), ("weights", T::TEXT_ARRAY)], text_search::UNNEST),
-    // No table has partitions.
     SetProcedure {
         volatility: Volatility::Volatile,
-        ..set(3425, "pg_partition_ancestors", &[T::REGCLASS], &[("relid", T::REGCLASS)], sets::NOTHING)
+        ..set(3423, "pg_partition_tree", &[T::REGCLASS], &[("relid", T::REGCLASS), ("parentrelid", T::REGCLASS), ("isleaf", T::BOOL), ("level", T::INT4)], crate::functions::tables::TREE)
+    },
+    SetProcedure {
+        volatility: Volatility::Volatile,
+        ..set(3425, "pg_partition_ancestors", &[T::REGCLASS], &[("relid", T::REGCLASS)], crate::functions::tables::ANCESTORS)
     },
     set(3465, "jsonb_array_elements_text", &[T::JSONB], &[("value", T::TEXT)], json::JSONB_ARRAY_ELEMENTS),
     defined(3490, "jsonb_to_record", &[T::JSONB], records::TO_RECORD),

@@ -55,7 +55,7 @@ impl Algorithm {
 
 /// Bob Jenkins's lookup3 as PostgreSQL uses it on little-endian machines. With seed 0, the low half is
 /// the 32-bit hash.
-fn lookup3(bytes: &[u8], seed: u64) -> u64 {
+pub(super) fn lookup3(bytes: &[u8], seed: u64) -> u64 {
     fn add(state: &mut [u32; 3], block: &[u8]) {
         for (word, bytes) in state.iter_mut().zip(block.as_chunks().0) {
             *word = word.wrapping_add(u32::from_le_bytes(*bytes));

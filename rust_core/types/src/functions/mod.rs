@@ -33,6 +33,7 @@ pub(crate) mod regex;
 pub(crate) mod rows;
 pub(crate) mod session;
 pub mod sets;
+pub(crate) mod tables;
 pub(crate) mod text;
 pub(crate) mod times;
 pub(crate) mod unicode;

@@ -7,6 +7,12 @@ use super::{Category, Facts, TypeId};
 pub enum Addition {
     /// Row values and domains.
     UserTypes = 49,
+    /// Row security and MERGE.
+    RowSecurity = 54,
+    /// Partitioned tables.
+    Partitions = 55,
+    /// Materialized views.
+    MaterializedViews = 56,
     /// Inverted indexes and `pg_trgm`.
     Inverted = 50,
     /// Full-text search.

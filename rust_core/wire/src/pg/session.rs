@@ -398,6 +398,7 @@ impl PgSession {
         };
         let activity = std::mem::replace(&mut self.activity, Activity::None);
         if let Outcome::Staged(statement, parameters) = outcome {
+            self.settings.leave_step();
             return self.begin_call(statement, parameters, activity);
         }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };

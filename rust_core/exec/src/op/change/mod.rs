@@ -6,6 +6,7 @@ mod enforce;
 mod insert;
 mod lock;
 mod modify;
+mod partitioned;
 mod references;
 mod returning;
 mod several;
@@ -15,6 +16,9 @@ pub(crate) use enforce::{Enforce, EnforceParts};
 pub(crate) use insert::{InsertParts, InsertRows, NewRows, Taken};
 pub(crate) use lock::{LockRows, LockedRows, RowByRow, RowsOf, SkipLocked};
 pub(crate) use modify::{Change, Modify, ModifyParts};
+pub(crate) use partitioned::{
+    PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows, RowQueue,
+};
 pub(crate) use references::References;
 pub(crate) use returning::Returning;
 pub(crate) use several::{Part, SeveralWrites};

@@ -9,6 +9,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
 use phantom_query::bound::Checked;
 use phantom_query::catalog::{Table, layout_of};
+use phantom_query::scalar::Scope;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Batch, Column, Datum};
 
@@ -72,6 +73,10 @@ pub(crate) struct ModifyParts {
     pub earlier: EarlierWrites,
     /// Whether changed rows are reported to the session.
     pub is_watched: bool,
+    /// Whether it is an action of MERGE, for which a second partner of a row is an error.
+    pub is_merge: bool,
+    /// Receives the rows that leave this partition. Without it, they are errors.
+    pub leaving: Option<super::RowQueue>,
     /// The CHECK constraints.
     pub checks: Vec<Checked>,
     /// RETURNING, over the input with the new row in the place of the old one.
@@ -153,11 +158,15 @@ impl Modify {
             let old = old.get(row).map_or(&[][..], Vec::as_slice);
             let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
             if is_changed || self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
+                if self.parts.is_merge {
+                    return Err(crate::errors::merged_twice());
+                }
                 continue;
             }
             let seen = Seen::Version(Timestamp(version.cast_unsigned()));
             kept.push(row as u32);
-            let is_delete = matches!(self.parts.change, Change::Delete);
+            let is_delete =
+                matches!(self.parts.change, Change::Delete) || self.move_out(&batch, row, cx)?;
             if self.parts.is_watched {
                 let new = (!is_delete).then(|| self.values(&batch, row));
                 let table = (self.parts.table.oid, &self.layout);
@@ -181,6 +190,23 @@ impl Modify {
             columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
         Ok(Batch::new(columns, batch.rows()))
+    }
+
+    /// Passes an updated row on if it belongs to another partition now, and returns whether it does.
+    fn move_out(&mut self, batch: &Batch, row: usize, cx: &mut StepContext<'_>) -> Result<bool> {
+        let Some(leaving) = &self.parts.leaving else { return Ok(false) };
+        let Some(bound) = self.parts.checks.iter().find(|it| it.is_partition_bound()) else {
+            return Ok(false);
+        };
+        let values = self.values(batch, row);
+        if Scope::new(&[], cx.eval).value(&bound.condition, values.as_slice())?
+            != Datum::Bool(false)
+        {
+            return Ok(false);
+        }
+        let bytes = values.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum();
+        leaving.push(values);
+        self.hold(bytes, cx).map(|()| true)
     }
 
     fn hold(&mut self, bytes: usize, cx: &mut StepContext<'_>) -> Result<()> {

@@ -35,6 +35,8 @@ pub(crate) struct SeveralWrites {
     written: EarlierWrites,
     written_bytes: usize,
     count: u64,
+    /// Whether the count is that of the writes in WITH, as for MERGE.
+    counts_common: bool,
     moved: Map<TableKey, Arc<[u8]>>,
     replaced: Set<TableKey>,
     held: Reservation,
@@ -42,12 +44,13 @@ pub(crate) struct SeveralWrites {
 
 impl SeveralWrites {
     /// `parts` are in the order in which they run, and consult `written`.
-    pub fn new(parts: Vec<Part>, written: EarlierWrites) -> Self {
+    pub fn new(parts: Vec<Part>, written: EarlierWrites, counts_common: bool) -> Self {
         Self {
             parts: parts.into(),
             written,
             written_bytes: 0,
             count: 0,
+            counts_common,
             moved: Map::new(),
             replaced: Set::new(),
             held: Reservation::new("Writes in WITH"),
@@ -89,7 +92,9 @@ impl Operator for SeveralWrites {
                 (Progress::Yield, _) => return Ok(Progress::Yield),
                 (Progress::Done, _) => match self.parts.pop_front() {
                     Some(Part::Write(writer)) => self.count = self.adopt(writer, cx)?,
-                    Some(Part::Common(writer, ..)) => drop(self.adopt(writer, cx)?),
+                    Some(Part::Common(writer, ..)) => {
+                        self.count += self.adopt(writer, cx)? * u64::from(self.counts_common);
+                    }
                     Some(Part::Select(_)) | None => {}
                 },
             }

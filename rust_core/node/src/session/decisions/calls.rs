@@ -49,10 +49,7 @@ impl Sessions {
         let catalog = self.catalog_of(id);
         let session = self.live.get(&id).expect("its statement runs");
         let (name, role) = (call.function.shown(), session.pg.settings().role());
-        if planned
-            .tables
-            .iter()
-            .any(|table| table.colocation != NO_COLOCATION && table.view.is_none())
+        if planned.tables.iter().any(|table| table.colocation != NO_COLOCATION && !table.is_view())
         {
             return Err(Error::unsupported(format!("{name} beside other tables")));
         }

@@ -35,8 +35,6 @@ impl Sessions {
             catalog,
             cluster: &cluster,
         })?;
-        let resolved = SchemaChange::Distribution(Box::new(resolved));
-        session.pg.replace_steps(resolved.steps());
-        Ok(Some(resolved))
+        Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }
 }

@@ -12,6 +12,7 @@ mod calls;
 mod cursors;
 mod distribution;
 mod key_casts;
+mod request;
 pub mod routes;
 mod rows;
 pub mod schema;
@@ -162,7 +163,7 @@ pub fn encode_query(planned: &Planned, catalog_version: u64, facts: Option<&[u8]
         out.u32(PLAN_FORMAT)?.u64(catalog_version)?.u8(command)?;
         // A view over system relations alone is evaluated where those are, so it is not listed.
         let reads_systems = planned.tables.iter().any(|table| table.colocation == NO_COLOCATION);
-        let is_read = |table: &&Arc<Table>| !reads_systems || table.view.is_none();
+        let is_read = |table: &&Arc<Table>| !reads_systems || !table.is_view();
         let tables: Vec<_> = planned.tables.iter().filter(is_read).collect();
         out.array(tables.len() as u64)?;
         for table in tables {

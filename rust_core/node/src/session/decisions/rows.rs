@@ -111,13 +111,20 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
         let sequence = object.table().and_then(|table| table.sequence);
         let table = sequence.and_then(|it| catalog.table_by_oid(it.owner?.0));
         let owner = table.map_or(role, |table| table.access.owner);
+        let schema = object.schema().and_then(|it| catalog.schema_oid(it));
+        let access = |kind, owner| catalog.database().access_of_new(kind, owner, schema);
         match object {
-            Object::Table(table) => table.access.owner = owner,
+            Object::Table(table) => {
+                table.access = access(if sequence.is_some() { "S" } else { "r" }, owner);
+            }
             Object::Namespace(it) if SCHEMAS.iter().all(|(_, known)| *known != it.name) => {
-                it.access.get_or_insert_with(|| Access::of(owner));
+                let own = it.access.get_or_insert_with(|| Access::of(owner));
+                if own.grants.is_none() && !it.name.starts_with("pg_") {
+                    *own = access("n", own.owner);
+                }
             }
             Object::Enumeration(it) => it.access.owner = owner,
-            Object::Routine(it) => it.access.owner = owner,
+            Object::Routine(it) => it.access = access("f", owner),
             Object::Namespace(_) | Object::Role(_) | Object::Database(_) => {}
         }
     }

@@ -11,22 +11,17 @@
 //!   when they meet a name that they do not know. For a routine, a trigger or a table with key prefixes, the
 //!   control plane first waits for them too.
 
-use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{
-    CatalogSnapshot, Database, Distribution, Enumeration, ForeignKey, Index, Namespace, Object,
-    Role, Routine, Table,
-};
+use phantom_query::catalog::{CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table};
 use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, ROUTINES, SEARCH,
     SHARDS,
 };
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
-use phantom_sql::schema::foreign_keys::ResolvedKey;
-use phantom_sql::statement::{Body, Planned};
+use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_txn::catalog::OwnObjects;
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
 use phantom_txn::span::Request;
@@ -38,8 +33,8 @@ use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
 use super::super::state::{Again, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
-use super::WRITES;
 use super::cursors::check_unused;
+use super::request::encode;
 use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
 
 /// The state of a running schema change, or of the commit of a transaction that made some.
@@ -104,7 +99,7 @@ impl Sessions {
         let change = resolved.as_ref().unwrap_or(change);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return };
-        if !change.is_current(&catalog) {
+        if !change.is_current(&catalog) || has_other_partitions(&statement, change, &catalog) {
             // Another session has changed the table since it was bound.
             let (parameters, is_part) = (running.parameters.clone(), running.is_part);
             let rebound = running.rebound;
@@ -112,6 +107,17 @@ impl Sessions {
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
             self.prepare_again(services, id);
             return;
+        }
+        let of_partitions = statement.partition_steps.as_deref().unwrap_or_default();
+        if !session.pg.replace_steps([change.steps(), of_partitions].concat())
+            && !of_partitions.is_empty()
+        {
+            let message = "could not serialize access due to a concurrent change of partitions";
+            return self.fail_running(
+                services,
+                id,
+                Error::new(sqlstate::SERIALIZATION_FAILURE, message),
+            );
         }
         let role = role_of(&catalog, session.pg.settings().role());
         let may =
@@ -368,6 +374,24 @@ impl Sessions {
     }
 }
 
+/// Whether a change concerns partitions, and a table that it was bound to has appeared or changed.
+fn has_other_partitions(
+    statement: &Prepared,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+) -> bool {
+    let is_in_tree = |(schema, name): &(String, String)| {
+        catalog.holder(schema, name).is_some_and(|it| it.is_in_partition_tree())
+    };
+    match statement.partition_steps {
+        Some(_) => statement.rests_on.iter().any(|it| !catalog.holds(it)),
+        None => {
+            !matches!(change, SchemaChange::Distribution(_) | SchemaChange::Truncate(_))
+                && change.names().iter().any(is_in_tree)
+        }
+    }
+}
+
 /// `SEARCH_TYPES`, if a table needs it. The mapping's format is its first member.
 fn search_types(table: &phantom_query::catalog::Table) -> u64 {
     let has_new = table.search_mapping.as_ref().is_some_and(|it| it.starts_with(r#"{"format":"#))
@@ -415,6 +439,9 @@ fn needs(objects: &OwnObjects) -> u64 {
         // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(of) if of.ty().is_enum() => ENUMERATIONS,
         Object::Enumeration(_) => phantom_replication::features::USER_TYPES,
+        Object::Database(it) if it.has_defaults() => {
+            DATABASES | phantom_replication::features::DATABASE_DEFAULTS
+        }
         Object::Database(_) => DATABASES,
         // Likewise, a trigger or a stored call implies that its routine exists.
         Object::Routine(routine) => ROUTINES | routine.additions(),
@@ -423,14 +450,23 @@ fn needs(objects: &OwnObjects) -> u64 {
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
 }
 
-/// Whether one of the objects is or was a routine, or a table with key prefixes or triggers.
+/// Whether all nodes must apply a change before it returns, because no leader would notice a plan that lacks it.
 fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
     objects.iter().any(|(oid, object)| {
         let (old, new) = (catalog.table_by_oid(*oid), object.as_ref().and_then(Object::table));
-        let has_any = |it: &Table| !it.prefixes.is_empty() || !it.triggers.is_empty();
+        let has_any = |it: &Table| {
+            !it.prefixes.is_empty()
+                || !it.triggers.is_empty()
+                || it.security.is_used()
+                || it.is_in_partition_tree()
+                || it.is_materialized()
+        };
         old.is_some_and(|it| has_any(it))
             || new.is_some_and(has_any)
             || catalog.routine(*oid).is_some()
+            || catalog.role_by_oid(*oid).is_some()
+                && catalog.tables().any(|it| it.security.is_enabled)
+            || matches!(object, Some(Object::Database(it)) if it.has_defaults())
             || matches!(object, Some(Object::Routine(_)))
     })
 }
@@ -457,168 +493,9 @@ fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u
     objects.iter().filter_map(of_table).collect()
 }
 
-/// Encodes a schema change for the control plane: [change, [descriptor | null..], [descriptor..], [foreign
-/// key..], schema | null, [[routine, its signature]..]].
-///
-/// The first list has, for each name, the table that has the name or whose index has it. The second has the
-/// tables that foreign keys connect to those, and the types that move. Then follow the new foreign keys, and
-/// the temporary schema that the change creates, and the routines that it may reach.
-///
-/// # Errors
-/// For foreign keys whose target does not exist.
-fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<Vec<u8>> {
-    if let SchemaChange::Role(roles) = change {
-        return Ok(encode_roles(change, &roles.concerned(catalog), catalog));
-    }
-    if let Some(there) = change.databases_there(catalog) {
-        return Ok(encode_databases(change, &there, catalog));
-    }
-    change.check_types(catalog)?;
-    let foreign_keys = change.foreign_keys(catalog)?;
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    let names = change.names();
-    out.array(6).expect(WRITES);
-    change.write(catalog, &mut out).expect(WRITES);
-    out.array(names.len() as u64).expect(WRITES);
-    for (schema, name) in &names {
-        let namespace = catalog.namespace(name).filter(|_| schema.is_empty());
-        let namespace = namespace.map(|it| Object::from(Namespace::clone(it)).encode());
-        let of_types = || catalog.enumeration_named(schema, name);
-        let of_types = || of_types().map(|it| Object::from(Enumeration::clone(it)).encode());
-        let there = namespace.or_else(|| catalog.holder(schema, name).map(|it| it.encode()));
-        let routine = || catalog.routine_named(schema, name);
-        let routine = || routine().map(|it| Object::from(Routine::clone(it)).encode());
-        let there = there.or_else(of_types).or_else(routine);
-        match there {
-            Some(descriptor) => out.bytes(&descriptor).expect(WRITES),
-            None => out.null().expect(WRITES),
-        };
-    }
-    let there = names.iter().filter_map(|(schema, name)| catalog.holder(schema, name));
-    let contents = change.contents(catalog);
-    let all = there.map(|table| table.oid).chain(contents.iter().map(|table| table.oid));
-    let mut connected: Map<u32, &Table> =
-        connected(catalog, all, &foreign_keys).into_iter().map(|it| (it.oid, &**it)).collect();
-    connected.extend(contents.iter().map(|table| (table.oid, *table)));
-    let routines = reached_routines(change, catalog, &mut connected);
-    let types = change.types_concerned(catalog);
-    out.array((connected.len() + types.len()) as u64).expect(WRITES);
-    for table in connected.values() {
-        out.bytes(&table.encode()).expect(WRITES);
-    }
-    for ty in types {
-        out.bytes(&Object::from(ty.clone()).encode()).expect(WRITES);
-    }
-    out.array(foreign_keys.len() as u64).expect(WRITES);
-    for key in &foreign_keys {
-        key.write(&mut out).expect(WRITES);
-    }
-    match change.new_schema(catalog) {
-        Some(schema) => out.str(schema).expect(WRITES),
-        None => out.null().expect(WRITES),
-    };
-    out.array(routines.len() as u64).expect(WRITES);
-    for routine in routines {
-        let encoded = Object::from(Routine::clone(routine)).encode();
-        out.array(2).expect(WRITES).bytes(&encoded).expect(WRITES);
-        out.str(&routine.signature(catalog)).expect(WRITES);
-    }
-    Ok(bytes)
-}
-
-/// The routines that a change names, and those that depend on its objects. Adds their callers to `tables`.
-fn reached_routines<'c>(
-    change: &SchemaChange,
-    catalog: &'c CatalogSnapshot,
-    tables: &mut Map<u32, &'c Table>,
-) -> Vec<&'c Arc<Routine>> {
-    if !catalog.has_routines() || !change.reaches_routines() {
-        return Vec::new();
-    }
-    let mut reached: Set<u32> = change.taken(catalog).iter().map(Object::oid).collect();
-    reached.extend(change.named_routines(catalog).iter().map(|it| it.oid));
-    reached.extend(change.types_inside(catalog).iter().map(|it| it.oid));
-    loop {
-        reached.extend(tables.keys());
-        let callers = phantom_sql::schema::callers(catalog, &mut reached);
-        if callers.is_empty() {
-            return reached.into_iter().filter_map(|oid| catalog.routine(oid)).collect();
-        }
-        let more = connected(catalog, callers.iter().map(|it| it.oid), &[]);
-        tables.extend(more.into_iter().map(|it| (it.oid, &**it)));
-    }
-}
-
-/// Like `encode`, for a change of roles: it names no tables, and carries the roles concerned.
-fn encode_roles(change: &SchemaChange, roles: &[&Arc<Role>], catalog: &CatalogSnapshot) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    out.array(5).expect(WRITES);
-    change.write(catalog, &mut out).expect(WRITES);
-    out.array(0).expect(WRITES).array(roles.len() as u64).expect(WRITES);
-    for role in roles {
-        out.bytes(&Object::from(Role::clone(role)).encode()).expect(WRITES);
-    }
-    out.array(0).expect(WRITES).null().expect(WRITES);
-    bytes
-}
-
-/// Like `encode`, for a change of databases: it carries the databases that have the given names.
-fn encode_databases(
-    change: &SchemaChange,
-    there: &[Option<&Database>],
-    catalog: &CatalogSnapshot,
-) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut out = Encoder::new(&mut bytes);
-    out.array(5).expect(WRITES);
-    change.write(catalog, &mut out).expect(WRITES);
-    out.array(there.len() as u64).expect(WRITES);
-    for database in there {
-        match database {
-            Some(it) => out.bytes(&Object::from(Database::clone(it)).encode()).expect(WRITES),
-            None => out.null().expect(WRITES),
-        };
-    }
-    out.array(0).expect(WRITES).array(0).expect(WRITES).null().expect(WRITES);
-    bytes
-}
-
-/// The tables to which foreign keys lead from some, now or after a change, all that lead to those, and the
-/// views that read any of them.
-fn connected<'c>(
-    catalog: &'c CatalogSnapshot,
-    named: impl Iterator<Item = u32>,
-    new: &[ResolvedKey],
-) -> Vec<&'c Arc<Table>> {
-    let mut next: Vec<u32> = named.collect();
-    let mut found: Set<u32> = new.iter().map(|key| key.parent).collect();
-    let mut seen: Set<u32> = next.iter().copied().collect();
-    while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
-        found.extend(table.foreign_keys.iter().map(|key| key.parent));
-        found.extend(&table.referenced_by);
-        next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
-    }
-    found.extend(seen);
-    // Views that read any of these, and views that read those.
-    loop {
-        let reads = |table: &&Arc<Table>| {
-            let tables = table.view.iter().flat_map(|view| &view.tables);
-            !found.contains(&table.oid) && tables.map(|it| it.oid).any(|oid| found.contains(&oid))
-        };
-        let views: Vec<u32> = catalog.tables().filter(reads).map(|table| table.oid).collect();
-        if views.is_empty() {
-            break;
-        }
-        found.extend(views);
-    }
-    found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use phantom_query::catalog::{Deferral, Formula, Referential};
+    use phantom_query::catalog::{Deferral, Enumeration, Formula, Referential};
 
     use super::*;
 

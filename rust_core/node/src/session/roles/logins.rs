@@ -168,7 +168,8 @@ impl Sessions {
         if session.protocol == Protocol::PgRead {
             settings.extend(OF_READERS.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
-        settings.extend(role.into_iter().flat_map(|role| role.settings.clone()));
+        let entered = catalog.database_by_oid(database.unwrap_or(FIRST_DATABASE));
+        settings.extend(initial_settings(entered.map(|it| &**it), role.map(|it| &**it)));
         let refusal = match role {
             None => {
                 let message = format!("role \"{name}\" does not exist");
@@ -206,7 +207,8 @@ impl Sessions {
 
     /// Describes a role for the control plane's authentication, as CBOR.
     ///
-    /// The form is [true, [OID, verifier, whether it is a superuser, [roles whose rights it inherits..]]].
+    /// The form is [true, [OID, verifier, whether it is a superuser, [roles whose rights it inherits..],
+    /// whether it lacks BYPASSRLS while a table has row security]].
     /// The OID is 0 unless the role exists and may log in from the address `from`.
     pub fn role(&self, services: &TxnServices<'_>, name: &str, from: &str) -> Vec<u8> {
         let catalog = self.snapshot();
@@ -217,8 +219,11 @@ impl Sessions {
         let names: Vec<&str> =
             inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
         let verifier = self.verifier(services, name, role).to_string();
+        let bypasses =
+            catalog.is_superuser(oid) || role.is_some_and(|it| it.has(Attribute::BypassRls));
+        let is_restricted = !bypasses && catalog.tables().any(|it| it.security.is_enabled);
         control::encode_ok(|out| {
-            out.encode((oid, verifier, catalog.is_superuser(oid), names)).map(drop)
+            out.encode((oid, verifier, catalog.is_superuser(oid), names, is_restricted)).map(drop)
         })
     }
 
@@ -283,6 +288,16 @@ fn may_come_from(role: &Role, from: &str) -> bool {
 /// The host of a client's address. The port is dropped because it differs for each connection.
 fn place_of(from: &str) -> String {
     from.rsplit_once(':').map_or(from, |(host, _)| host).to_owned()
+}
+
+/// The settings of a database, of a role, and of that role in that database, in this order.
+fn initial_settings(database: Option<&Database>, role: Option<&Role>) -> Vec<(String, String)> {
+    let Some(role) = role else { return Vec::new() };
+    let of = |role: u32| {
+        let all = database.into_iter().flat_map(|it| &it.settings).filter(move |it| it.0 == role);
+        all.map(|(_, name, value)| (name.clone(), value.clone()))
+    };
+    of(0).chain(role.settings.clone()).chain(of(role.oid)).collect()
 }
 
 #[cfg(test)]

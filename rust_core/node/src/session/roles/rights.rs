@@ -4,9 +4,9 @@
 //! objects that it touches. GRANT and REVOKE create a new version of the table, which invalidates plans
 //! bound to the old one. A privilege revoked on one node is thus revoked on all.
 
-use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::CatalogSnapshot;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::{CatalogSnapshot, schema_shown};
 use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
 
@@ -16,6 +16,36 @@ use super::super::{SessionId, Sessions};
 pub type SuperuserCache = Option<(u64, Arc<str>)>;
 
 impl Sessions {
+    /// Removes a row's values from the violation of a constraint, if policies may hide that row from the session.
+    pub(in crate::session) fn without_hidden_values(
+        &mut self,
+        id: SessionId,
+        error: Error,
+    ) -> Error {
+        let session = self
+            .live
+            .get(&id)
+            .filter(|_| !error.table.is_empty() && error.sqlstate.0.starts_with(b"23"));
+        let Some(role) = session.map(|it| it.pg.settings().role().to_owned()) else { return error };
+        let catalog = self.catalog_of(id);
+        let mut table = catalog.table(schema_shown(&error.schema), &error.table);
+        let tail = [" is not present in table ", " is still referenced from table "]
+            .map(|it| error.detail.rfind(it));
+        if tail[1].is_some() {
+            let key = table
+                .and_then(|it| it.foreign_keys.iter().find(|key| key.name == error.constraint));
+            table = key.and_then(|it| catalog.table_by_oid(it.parent)).or(table);
+        }
+        let mut tables = table.into_iter().flat_map(|it| catalog.ancestors(it).chain([it]));
+        if !tables.any(|it| catalog.is_restricted(it, role_of(&catalog, &role))) {
+            return error;
+        }
+        let tail =
+            tail[0].max(tail[1]).filter(|_| error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION);
+        let detail = tail.map_or_else(String::new, |at| format!("Key{}", &error.detail[at..]));
+        error.with_detail(detail)
+    }
+
     /// Checks that a session's role has the privileges that a statement needs.
     ///
     /// # Errors

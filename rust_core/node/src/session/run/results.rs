@@ -152,7 +152,11 @@ impl Sessions {
                 other => unreachable!("no statement ends with {other:?}"),
             };
             session.timing.end(services.now, how);
-            session.pg.resume(end);
+            let end = match end {
+                Outcome::Failed(error) => Outcome::Failed(self.without_hidden_values(id, error)),
+                done => done,
+            };
+            self.live.get_mut(&id).expect("looked up above").pg.resume(end);
             if let Some(deadline) = deadline {
                 self.deadlines.remove(&(deadline, id));
             }

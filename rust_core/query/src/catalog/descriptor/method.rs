@@ -231,6 +231,9 @@ impl Table {
         let types = self.columns.iter().map(|it| it.ty).chain(expressions.map(|it| it.ty));
         let additions = types
             .filter_map(TypeId::addition)
+            .chain(self.security.is_used().then_some(Addition::RowSecurity))
+            .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
+            .chain(self.is_materialized().then_some(Addition::MaterializedViews))
             .chain(self.has_inverted().then_some(Addition::Inverted));
         additions.fold(0, |bits, addition| bits | addition.bit())
     }

@@ -62,6 +62,11 @@ impl CatalogSnapshot {
                 let message = format!("table \"{}\" cannot have {name}", table.name);
                 Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).with_detail(why))
             };
+            if table.security.is_enabled && name == KeyPrefixes::NAMES[1] {
+                return invalid(
+                    "It has row security, and all roles share the values of such keys.",
+                );
+            }
             if table.primary_key.len() > 1 {
                 return invalid("Its primary key has more than one column.");
             }

@@ -1,7 +1,9 @@
 //! The stored form of descriptors.
 
 use super::*;
-use crate::catalog::{Formula, Grant, IndexKey, KeyExpression, Referential, ViewTable, ViewType};
+use crate::catalog::{
+    Collation, Formula, Grant, IndexKey, KeyExpression, Referential, ViewTable, ViewType,
+};
 
 pub(crate) fn flights() -> Table {
     let column = |name: &str, ty, not_null| Column { not_null, ..Column::new(name, ty) };

@@ -188,6 +188,16 @@ impl CatalogSnapshot {
         });
         let objects = schemas.chain(tables).chain(types).chain(databases).chain(routines);
         let mut all: Vec<(u32, String)> = objects.collect();
+        for table in self.tables() {
+            let policies = table.security.policies.iter().filter(|it| it.roles.contains(&role));
+            all.extend(policies.map(|it| {
+                (it.oid, format!("target of policy {} on table {}", it.name, table.name))
+            }));
+        }
+        for default in self.databases().flat_map(|it| &it.default_access) {
+            let described = how(&default.access).zip(default.described(self));
+            all.extend(described.map(|(how, it)| (default.oid, format!("{how} {it}"))));
+        }
         all.sort_unstable();
         all.into_iter().map(|(_, shown)| shown).collect()
     }

@@ -13,6 +13,7 @@ use phantom_base::sync::Arc;
 use phantom_types::{Right, is_temporary};
 
 use super::access::{Access, Grant, PUBLIC_ROLE};
+use crate::catalog::CatalogSnapshot;
 use crate::catalog::descriptor::{counted, skip};
 use crate::catalog::namespace::CATALOG_SET;
 use crate::catalog::object::{DATABASE, Object};
@@ -35,6 +36,53 @@ pub struct Database {
     pub comment: Option<String>,
     /// Its owner and grants.
     pub access: Access,
+    /// The initial settings of its sessions: the role, or 0 for all, then the name and the value.
+    pub settings: Vec<(u32, String, String)>,
+    /// The privileges on new objects.
+    pub default_access: Vec<DefaultAccess>,
+}
+
+/// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DefaultAccess {
+    /// Its OID; never reused.
+    pub oid: u32,
+    /// The schema's OID. With 0 the grants replace the built-in ones, and otherwise they are added.
+    pub schema: u32,
+    /// The kind of object, as in `pg_default_acl.defaclobjtype`.
+    pub kind: String,
+    /// The creating role, and the grants.
+    pub access: Access,
+}
+
+impl DefaultAccess {
+    /// The privileges of the owner and of PUBLIC on a new object of a kind.
+    pub fn built_in(kind: &str, owner: u32) -> Vec<Grant> {
+        let grant = |grantee, rights| Grant { grantee, grantor: owner, rights, options: 0 };
+        match kind {
+            "f" => [PUBLIC_ROLE, owner].map(|it| grant(it, Right::Execute as u16)).into(),
+            "S" => vec![grant(owner, Right::OF_SEQUENCES)],
+            "n" => vec![grant(owner, Right::OF_SCHEMAS)],
+            _ => vec![grant(owner, Right::OF_TABLES)],
+        }
+    }
+
+    /// Its description for messages; `None` once its schema has been dropped.
+    pub fn described(&self, catalog: &CatalogSnapshot) -> Option<String> {
+        let kind = match &*self.kind {
+            "f" => "functions",
+            "S" => "sequences",
+            "n" => "schemas",
+            _ => "relations",
+        };
+        let role = &catalog.role_by_oid(self.access.owner)?.name;
+        let text = format!("default privileges on new {kind} belonging to role {role}");
+        if self.schema == 0 {
+            return Some(text);
+        }
+        let (_, schema) = catalog.schemas().find(|(oid, _)| *oid == self.schema)?;
+        Some(format!("{text} in schema {}", schema_shown(schema)))
+    }
 }
 
 impl Database {
@@ -47,7 +95,16 @@ impl Database {
     pub fn first() -> &'static Arc<Self> {
         static FIRST: LazyLock<Arc<Database>> = LazyLock::new(|| {
             let (name, access) = ("postgres".to_owned(), Access::default());
-            Arc::new(Database { oid: FIRST_DATABASE, version: 0, name, comment: None, access })
+            let (settings, default_access) = Default::default();
+            Arc::new(Database {
+                oid: FIRST_DATABASE,
+                version: 0,
+                name,
+                comment: None,
+                access,
+                settings,
+                default_access,
+            })
         });
         &FIRST
     }
@@ -56,6 +113,35 @@ impl Database {
     pub fn first_name() -> Arc<str> {
         static NAME: LazyLock<Arc<str>> = LazyLock::new(|| Database::first().name.as_str().into());
         Arc::clone(&NAME)
+    }
+
+    /// Whether it has settings or default privileges.
+    pub fn has_defaults(&self) -> bool {
+        !self.settings.is_empty() || !self.default_access.is_empty()
+    }
+
+    /// The access of an object that a role creates, in a schema if it has one.
+    pub fn access_of_new(&self, kind: &str, owner: u32, schema: Option<u32>) -> Access {
+        let stored = |schema| {
+            let mut all = self.default_access.iter();
+            all.find(|it| (it.schema, &*it.kind, it.access.owner) == (schema, kind, owner))?
+                .access
+                .grants
+                .clone()
+        };
+        let built_in = DefaultAccess::built_in(kind, owner);
+        let mut grants = stored(0).unwrap_or_else(|| built_in.clone());
+        for added in schema.and_then(stored).unwrap_or_default() {
+            match grants.iter_mut().find(|it| it.grantee == added.grantee) {
+                Some(it) => {
+                    (it.rights, it.options) =
+                        (it.rights | added.rights, it.options | added.options);
+                }
+                None => grants.push(added),
+            }
+        }
+        grants.sort_by_key(|it| it.grantee);
+        Access { owner, grants: (grants != built_in).then_some(grants) }
     }
 
     /// Its effective access. Until the first GRANT or REVOKE, PUBLIC has the default privileges.
@@ -71,13 +157,21 @@ impl Database {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(8 + Self::OWN_FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
+        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(self.has_defaults()))?;
+        out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(DATABASE)?.str("")?.str(&self.name)?;
         match &self.comment {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        self.access.write(out)
+        self.access.write(out)?;
+        if self.has_defaults() {
+            out.encode(&self.settings)?.array(self.default_access.len() as u64)?;
+        }
+        for it in &self.default_access {
+            it.access.write(out.array(4)?.u32(it.oid)?.u32(it.schema)?.str(&it.kind)?)?;
+        }
+        Ok(())
     }
 
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -96,8 +190,22 @@ impl Database {
             comment = Some(input.str()?.to_owned());
         }
         let access = Access::read(input)?;
-        skip(input, fields, 8 + Self::OWN_FIELDS)?;
-        Ok(Self { oid, version, name, comment, access })
+        let (mut settings, mut default_access) = (Vec::new(), Vec::new());
+        if fields > 8 + Self::OWN_FIELDS {
+            settings = input.decode()?;
+            for _ in 0..counted(input)? {
+                let (fields, oid, schema) = (counted(input)?, input.u32()?, input.u32()?);
+                default_access.push(DefaultAccess {
+                    oid,
+                    schema,
+                    kind: input.decode()?,
+                    access: Access::read(input)?,
+                });
+                skip(input, fields, 4)?;
+            }
+        }
+        skip(input, fields, 10 + Self::OWN_FIELDS)?;
+        Ok(Self { oid, version, name, comment, access, settings, default_access })
     }
 }
 

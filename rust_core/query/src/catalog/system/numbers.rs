@@ -17,6 +17,8 @@ pub const TYPES: u32 = 1247;
 pub const ROUTINES: u32 = 1255;
 /// `pg_trigger`
 pub const TRIGGERS: u32 = 2620;
+/// `pg_policy`
+pub const POLICIES: u32 = 3256;
 /// `pg_authid`
 pub const AUTHIDS: u32 = 1260;
 /// `pg_namespace`

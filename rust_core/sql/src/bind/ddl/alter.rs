@@ -26,6 +26,7 @@ pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
         ObjectType::ObjectTable => Some(Kind::Table),
         ObjectType::ObjectSequence => Some(Kind::Sequence),
         ObjectType::ObjectView => Some(Kind::View),
+        ObjectType::ObjectMatview => Some(Kind::MaterializedView),
         _ => None,
     }
 }
@@ -147,6 +148,12 @@ impl Binder<'_> {
         let mut names = Vec::with_capacity(truncate.relations.len());
         for relation in &truncate.relations {
             match inner(Some(relation)) {
+                Some(Node::RangeVar(range))
+                    if !range.inh
+                        && self.look_up(range).is_ok_and(|it| it.partitioning.is_some()) =>
+                {
+                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table").with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
+                }
                 Some(Node::RangeVar(range)) => names.push(self.changed_name(range)?),
                 other => return Err(Error::unsupported(words::of(other))),
             }
@@ -209,7 +216,7 @@ impl Binder<'_> {
                 let of = (table.schema.clone(), table.name.clone());
                 Ok(vec![Action::SetType(self.new_type(definition, &command.name, &of)?)])
             }
-            (At::AtSetRelOptions | At::AtResetRelOptions, _) if table.view.is_some() => {
+            (At::AtSetRelOptions | At::AtResetRelOptions, _) if table.is_view() => {
                 Err(Error::unsupported("options of a view"))
             }
             (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
@@ -225,6 +232,7 @@ impl Binder<'_> {
                 )
             }
             (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
+            (At::AtAddInherit, _) if self.is_maintained(0) => Ok(Vec::new()),
             (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
             _ => Ok(vec![self.action(command, table)?]),
         }
@@ -252,6 +260,13 @@ impl Binder<'_> {
             }
             At::AtDropIdentity => Action::DropIdentity { column: name(), if_exists },
             At::AtDropExpression => Action::DropExpression { column: name(), if_exists },
+            how @ (At::AtEnableRowSecurity | At::AtDisableRowSecurity) => {
+                Action::EnableSecurity(how == At::AtEnableRowSecurity)
+            }
+            how @ (At::AtForceRowSecurity | At::AtNoForceRowSecurity) => {
+                Action::ForceSecurity(how == At::AtForceRowSecurity)
+            }
+            At::AtAttachPartition | At::AtDetachPartition => self.set_partition(command, table)?,
             At::AtDropNotNull => Action::DropNotNull(name()),
             At::AtSetNotNull => Action::SetNotNull(name()),
             At::AtAlterConstraint => match inner(command.def.as_deref()) {

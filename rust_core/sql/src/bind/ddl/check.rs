@@ -162,6 +162,10 @@ impl Binder<'_> {
             let exprs = conditions.iter_mut().map(|check| &mut check.condition);
             self.over_table(table, |binder| binder.assign_each(exprs))?;
         }
+        conditions.extend(
+            self.partition_bound(table)?
+                .map(|condition| Checked { name: String::new(), condition }),
+        );
         Ok(conditions)
     }
 }

@@ -113,6 +113,38 @@ impl Binder<'_> {
         if !absent.is_empty() {
             return Err(self.unsupported(definition.location, absent));
         }
+        self.with_constraints(defined, definition, table, found)
+    }
+
+    /// A column of a new partition, with the constraints that its definition adds to those of the parent.
+    pub(super) fn inherited_column(
+        &mut self,
+        column: Column,
+        definition: &protobuf::ColumnDef,
+        table: &str,
+        found: &mut Constraints,
+    ) -> Result<Column> {
+        let defined = Defined {
+            column: Column { default: None, ..column.clone() },
+            sequence: None,
+            generation: None,
+            takes_null: false,
+        };
+        let Defined { column: own, sequence: None, generation: None, .. } =
+            self.with_constraints(defined, definition, table, found)?
+        else {
+            return Err(Error::unsupported("an identity or a generated column in PARTITION OF"));
+        };
+        Ok(Column { default: own.default.or(column.default), ..own })
+    }
+
+    fn with_constraints(
+        &mut self,
+        mut defined: Defined,
+        definition: &protobuf::ColumnDef,
+        table: &str,
+        found: &mut Constraints,
+    ) -> Result<Defined> {
         let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
         for constraint in &definition.constraints {
             let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };

@@ -16,7 +16,8 @@ use crate::statement::Body;
 fn check_kind(table: &Table, kind: ObjectType) -> Result<()> {
     let (wanted, matches) = match kind {
         ObjectType::ObjectSequence => ("sequence", table.sequence.is_some()),
-        ObjectType::ObjectView => ("view", table.view.is_some()),
+        ObjectType::ObjectView => ("view", table.is_view()),
+        ObjectType::ObjectMatview => ("materialized view", table.is_materialized()),
         _ => ("table", table.sequence.is_none() && table.view.is_none()),
     };
     if !matches {
@@ -55,6 +56,7 @@ impl Binder<'_> {
             ObjectType::ObjectTable
             | ObjectType::ObjectSequence
             | ObjectType::ObjectIndex
+            | ObjectType::ObjectMatview
             | ObjectType::ObjectView => None,
             _ => return Err(absent()),
         };

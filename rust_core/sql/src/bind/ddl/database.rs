@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::PLACE_MARK;
 
 use crate::bind::{Binder, Node, inner, strings_of, words};
-use crate::schema::{DatabaseAction, DatabaseChange, SchemaChange};
+use crate::schema::{DatabaseAction, DatabaseChange, DefaultGrant, Granted, SchemaChange};
 use crate::statement::Body;
 
 /// PostgreSQL's template databases. Here every new database starts empty.
@@ -21,6 +21,9 @@ impl Binder<'_> {
     pub(in crate::bind) fn database_statement(&self, node: &Node) -> Result<Option<Body>> {
         Ok(Some(match node {
             Node::CreatedbStmt(create) => self.create_database(create)?,
+            Node::AlterDatabaseSetStmt(alter) => {
+                self.set_in_database(&alter.dbname, None, alter.setstmt.as_ref())?
+            }
             Node::DropdbStmt(drop) => self.drop_database(drop)?,
             Node::AlterOwnerStmt(alter) if alter.object_type() == ObjectType::ObjectDatabase => {
                 let (Some(Node::String(name)), Some(owner)) =
@@ -50,6 +53,77 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         }))
+    }
+
+    /// ALTER DATABASE .. SET, or ALTER ROLE .. IN DATABASE .. SET.
+    pub(super) fn set_in_database(
+        &self,
+        name: &str,
+        role: Option<String>,
+        set: Option<&protobuf::VariableSetStmt>,
+    ) -> Result<Body> {
+        let setting = self.initial_setting(set)?;
+        // Login rules belong to roles, and a database's owner must not choose the role of other sessions.
+        if let Some((name, _)) = &setting
+            && [crate::settings::LOGIN_FROM, "role", "session_authorization"]
+                .contains(&name.as_str())
+        {
+            return Err(Error::unsupported(format!("parameter \"{name}\" for a database")));
+        }
+        Ok(change(name, DatabaseAction::Set(role, setting)))
+    }
+
+    /// ALTER DEFAULT PRIVILEGES, which the current database stores.
+    pub(super) fn default_privileges(
+        &mut self,
+        alter: &protobuf::AlterDefaultPrivilegesStmt,
+    ) -> Result<Body> {
+        let Body::Schema(SchemaChange::Grant(grant)) =
+            self.grant_rights(alter.action.as_ref().expect("the grammar gives a grant"))?
+        else {
+            unreachable!("a grant is bound as one")
+        };
+        let (mut owners, mut schemas) = (Vec::new(), Vec::new());
+        for option in &alter.options {
+            let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+            let Some(Node::List(list)) = inner(option.arg.as_deref()) else { continue };
+            for item in &list.items {
+                match &item.node {
+                    Some(Node::RoleSpec(role)) => {
+                        self.known_role(Some(role))?;
+                        owners.push(self.role_name(role)?);
+                    }
+                    Some(Node::String(name)) => {
+                        self.check_schema(&name.sval)?;
+                        schemas.extend(self.context.catalog.schema_oid(&name.sval));
+                    }
+                    other => return Err(Error::unsupported(words::of(other.as_ref()))),
+                }
+            }
+        }
+        let refusal = match grant.to {
+            Granted::Schemas if !schemas.is_empty() => {
+                "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS"
+            }
+            to if grant.rights & !to.all() != 0 => "invalid privilege type USAGE for relation",
+            _ if grant.is_option
+                && !grant.revokes
+                && grant.grantees.iter().any(String::is_empty) =>
+            {
+                "grant options can only be granted to roles"
+            }
+            _ => "",
+        };
+        if !refusal.is_empty() {
+            return Err(Error::new(sqlstate::INVALID_GRANT_OPERATION, refusal));
+        }
+        owners.extend(owners.is_empty().then(|| self.context.role.to_owned()));
+        schemas.extend(schemas.is_empty().then_some(0));
+        self.is_single_use = true;
+        Ok(change(
+            self.database(),
+            DatabaseAction::DefaultGrant(DefaultGrant { owners, schemas, grant: *grant }),
+        ))
     }
 
     fn create_database(&self, create: &protobuf::CreatedbStmt) -> Result<Body> {

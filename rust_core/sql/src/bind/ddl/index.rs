@@ -50,13 +50,13 @@ impl Key {
 }
 
 /// A bound index expression or predicate.
-struct Over {
+pub(super) struct Over {
     /// The form that is evaluated.
-    expr: Expr,
-    collation: Collation,
-    is_call: bool,
+    pub expr: Expr,
+    pub collation: Collation,
+    pub is_call: bool,
     /// The stored form.
-    formula: Formula,
+    pub formula: Formula,
 }
 
 impl Binder<'_> {
@@ -188,7 +188,7 @@ impl Binder<'_> {
     ///
     /// # Errors
     /// `42P17` if it is not immutable.
-    fn index_formula(
+    pub(super) fn index_formula(
         &mut self,
         table: &Arc<Table>,
         node: &Node,
@@ -243,7 +243,7 @@ impl Binder<'_> {
         Ok((bare(&expr, 0), collation))
     }
 
-    fn bound_formula(
+    pub(in crate::bind) fn bound_formula(
         &mut self,
         table: &Arc<Table>,
         formula: &Formula,

@@ -11,7 +11,7 @@ use phantom_types::{TypeId, quoted};
 use super::table::refuse_absent_options;
 use crate::bind::query::nested::Selected;
 use crate::bind::temporary::on_commit;
-use crate::bind::{Binder, inner, strings_of, words};
+use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, SchemaChange, Step};
 use crate::statement::Body;
 
@@ -22,7 +22,7 @@ impl Binder<'_> {
         create: &protobuf::CreateTableAsStmt,
     ) -> Result<Body> {
         if create.objtype() != ObjectType::ObjectTable {
-            return Err(Error::unsupported(format!("CREATE {}", words::object(create.objtype()))));
+            return self.create_materialized(create);
         }
         let into = create.into.as_ref().expect("the grammar says where to");
         let query = inner(create.query.as_deref()).expect("the grammar gives a query");
@@ -91,6 +91,7 @@ impl Binder<'_> {
             comments: Vec::new(),
             hints: super::hints::of_new_table(&like.options)?,
             is_invalid: false,
+            partitioning: None,
             name,
             columns: made,
             primary_key: Vec::new(),

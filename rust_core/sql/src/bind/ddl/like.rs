@@ -24,6 +24,15 @@ enum Including {
     Indexes = 1 << 6,
 }
 
+/// The clause that copies the columns and CHECK constraints of its parent to a new partition.
+pub(super) fn of_parent(parent: &protobuf::RangeVar) -> protobuf::Node {
+    let options =
+        Including::Constraints as u32 | Including::Defaults as u32 | Including::Generated as u32;
+    let clause =
+        protobuf::TableLikeClause { relation: Some(parent.clone()), options, ..Default::default() };
+    protobuf::Node { node: Some(protobuf::node::Node::TableLikeClause(clause)) }
+}
+
 /// A LIKE clause.
 pub(in crate::bind) struct Like {
     source: Arc<Table>,

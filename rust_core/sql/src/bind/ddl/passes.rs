@@ -188,6 +188,10 @@ impl Binder<'_> {
                 (At::AtChangeOwner | At::AtSetTableSpace, _) => {
                     self.actions(command, table, &mut Vec::new())?
                 }
+                (At::AtAttachPartition, Some(Node::PartitionCmd(attach))) => {
+                    self.check_attached_index(attach, table, name)?;
+                    Vec::new()
+                }
                 (other @ At::AtSetStatistics, _) => return Err(absent_command("INDEX", other)),
                 _ => {
                     return Err(Error::new(

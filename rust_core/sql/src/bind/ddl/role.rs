@@ -32,6 +32,7 @@ impl Binder<'_> {
             Node::DropRoleStmt(drop) => self.drop_roles(drop)?,
             Node::GrantRoleStmt(grant) => self.grant_roles(grant)?,
             Node::GrantStmt(grant) => self.grant_rights(grant)?,
+            Node::AlterDefaultPrivilegesStmt(alter) => self.default_privileges(alter)?,
             _ => return Ok(None),
         }))
     }
@@ -102,25 +103,32 @@ impl Binder<'_> {
     }
 
     fn alter_role_settings(&self, alter: &protobuf::AlterRoleSetStmt) -> Result<Body> {
-        let Some(role) = &alter.role else { return Err(Error::unsupported("ALTER ROLE ALL")) };
+        let name = alter.role.as_ref().map(|role| self.role_name(role)).transpose()?;
+        name.iter().try_for_each(|it| check_systems(it))?;
         if !alter.database.is_empty() {
-            return Err(Error::unsupported("ALTER ROLE .. IN DATABASE"));
+            self.known_role(alter.role.as_ref())?;
+            return self.set_in_database(&alter.database, name, alter.setstmt.as_ref());
         }
-        let name = self.role_name(role)?;
-        check_systems(&name)?;
-        let set = alter.setstmt.as_ref().expect("it sets something");
+        let name = name.ok_or_else(|| Error::unsupported("ALTER ROLE ALL"))?;
+        Ok(self.role_change(RoleAction::Set(name, self.initial_setting(alter.setstmt.as_ref())?)))
+    }
+
+    /// The name and the value of a setting that sessions begin with; `None` for RESET ALL.
+    pub(super) fn initial_setting(
+        &self,
+        set: Option<&protobuf::VariableSetStmt>,
+    ) -> Result<Option<(String, Option<String>)>> {
+        let set = set.expect("it sets something");
         let setting = set.name.to_ascii_lowercase();
         let value = match set.kind() {
-            VariableSetKind::VarResetAll => {
-                return Ok(self.role_change(RoleAction::Set(name, None)));
-            }
+            VariableSetKind::VarResetAll => return Ok(None),
             VariableSetKind::VarReset | VariableSetKind::VarSetDefault => None,
             VariableSetKind::VarSetValue => Some(setting_words(set, &setting)?.join(", ")),
-            _ => return Err(Error::unsupported("ALTER ROLE .. SET .. FROM CURRENT")),
+            _ => return Err(Error::unsupported("SET .. FROM CURRENT for a role or a database")),
         };
         // Report an unknown setting or an invalid value now, not at the next login.
         self.context.settings.check_for_role(&setting, value.as_deref())?;
-        Ok(self.role_change(RoleAction::Set(name, Some((setting, value)))))
+        Ok(Some((setting, value)))
     }
 
     pub(super) fn rename_role(&self, rename: &protobuf::RenameStmt) -> Body {

@@ -180,7 +180,7 @@ impl Binder<'_> {
             return Ok(());
         };
         let [schema, name, .., last] = item.columns.as_mut_slice() else { return Ok(()) };
-        (self.is_single_use, self.lists_sequences) = (true, true);
+        (self.is_single_use, self.follows_catalog) = (true, true);
         let catalog = self.context.catalog;
         let role = self
             .views

@@ -47,12 +47,13 @@ impl Binder<'_> {
             search_mapping,
             hints: hints::of_new_table(&create.options)?,
             is_invalid: false,
+            partitioning: None,
             like: Vec::new(),
             comments: Vec::new(),
             position: parse::position_of(self.text, range.location),
         };
         let empty = table.if_not_exists.then(|| table.clone());
-        if let Err(error) = self.table_elements(&mut table, &create.table_elts) {
+        if let Err(error) = self.table_definition(&mut table, create) {
             // PostgreSQL skips an existing relation before it reads the definition.
             let empty =
                 empty.filter(|it| self.context.catalog.holder(&it.name.0, &it.name.1).is_some());
@@ -60,6 +61,31 @@ impl Binder<'_> {
             self.is_single_use = true;
         }
         Ok(Body::Schema(SchemaChange::CreateTable(table)))
+    }
+
+    /// Adds the elements and the partition key of a new table. A step attaches a partition to its parent.
+    fn table_definition(
+        &mut self,
+        table: &mut CreateTable,
+        create: &protobuf::CreateStmt,
+    ) -> Result<()> {
+        let mut elements = create.table_elts.clone();
+        if let (Some(bound), Some(Node::RangeVar(range))) =
+            (&create.partbound, inner(create.inh_relations.first()))
+        {
+            let parent = self.triggered(Some(range))?;
+            if self.context.catalog.holder(&table.name.0, &table.name.1).is_none() {
+                self.new_bound(bound, &parent, &table.name.1)?;
+            }
+            elements.insert(0, super::like::of_parent(range));
+        }
+        self.table_elements(table, &elements)?;
+        table.partitioning = create
+            .partspec
+            .as_ref()
+            .map(|it| self.partitioning(it, table.described()))
+            .transpose()?;
+        Ok(())
     }
 
     /// Adds the columns, constraints and LIKE clauses of a new table.
@@ -72,6 +98,22 @@ impl Binder<'_> {
         let (mut generations, mut copies) = (Vec::new(), Vec::new());
         for element in elements {
             match inner(Some(element)) {
+                Some(Node::ColumnDef(definition)) if definition.type_name.is_none() => {
+                    let name = &definition.colname;
+                    let column =
+                        table.columns.iter_mut().find(|it| it.name == *name).ok_or_else(|| {
+                            Error::new(
+                                sqlstate::UNDEFINED_COLUMN,
+                                format!("column \"{name}\" does not exist"),
+                            )
+                        })?;
+                    *column = self.inherited_column(
+                        column.clone(),
+                        definition,
+                        &table.name.1,
+                        &mut found,
+                    )?;
+                }
                 Some(Node::ColumnDef(definition)) => {
                     let defined = self.column_definition(definition, &table.name.1, &mut found)?;
                     generations.extend(defined.generation.map(|node| (table.columns.len(), node)));
@@ -269,6 +311,7 @@ impl Binder<'_> {
             ObjectType::ObjectSequence => Kind::Sequence,
             ObjectType::ObjectIndex => Kind::Index,
             ObjectType::ObjectView => Kind::View,
+            ObjectType::ObjectMatview => Kind::MaterializedView,
             other => return Err(Error::unsupported(format!("DROP {}", words::object(other)))),
         };
         let cascades = drop.behavior() == DropBehavior::DropCascade;
@@ -354,9 +397,7 @@ fn other_database(names: &[&str]) -> Error {
 /// UNLOGGED is accepted and ignored: every write is replicated.
 pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
     let absent = match create {
-        _ if create.partbound.is_some() => "PARTITION OF",
-        _ if create.partspec.is_some() => "PARTITION BY",
-        _ if !create.inh_relations.is_empty() => "INHERITS",
+        _ if !create.inh_relations.is_empty() && create.partbound.is_none() => "INHERITS",
         _ if create.of_typename.is_some() => "CREATE TABLE OF",
         _ if !create.tablespacename.is_empty() => "TABLESPACE",
         _ if !create.access_method.is_empty() => "USING an access method",

@@ -180,7 +180,7 @@ impl Binder<'_> {
         Ok(Some(Body::Schema(SchemaChange::Trigger(Box::new(change)))))
     }
 
-    fn triggered(&self, range: Option<&protobuf::RangeVar>) -> Result<Arc<Table>> {
+    pub(super) fn triggered(&self, range: Option<&protobuf::RangeVar>) -> Result<Arc<Table>> {
         let range = range.expect("the grammar gives a table");
         let found = self.relation(&range.schemaname, &range.relname);
         found.map_or_else(|| self.look_up(range), Ok).map_err(|error| error.with_position(0))
@@ -357,7 +357,7 @@ impl Binder<'_> {
 }
 
 /// Splits `schema.table.trigger` into the table's words and the trigger's name.
-fn trigger_name(node: Option<&protobuf::Node>) -> (Vec<&str>, &str) {
+pub(super) fn trigger_name(node: Option<&protobuf::Node>) -> (Vec<&str>, &str) {
     let Some(Node::List(list)) = inner(node) else { unreachable!("the grammar gives a list") };
     let mut words = strings_of(&list.items);
     let name = words.pop().unwrap_or_default();

@@ -183,5 +183,5 @@ impl Wanted {
 
 /// The arbiters to record. A table with only a primary key needs none.
 fn arbiters_of(table: &Table, named: Vec<u32>) -> Vec<u32> {
-    if table.indexes.is_empty() { Vec::new() } else { named }
+    if table.indexes.is_empty() && table.partitioning.is_none() { Vec::new() } else { named }
 }

@@ -92,6 +92,7 @@ impl Binder<'_> {
                 let table = self.look_up(range)?;
                 // Recreating or altering the table changes the columns that the same text means.
                 self.rests_on.push(table.clone());
+                self.check_copied(&table, copy.is_from)?;
                 let mut columns = Vec::with_capacity(table.columns.len());
                 for name in &copy.attlist {
                     let name = string_of(name).unwrap_or_default();
@@ -144,6 +145,31 @@ impl Binder<'_> {
             }
         };
         Ok(Body::Copy(Arc::new(Copy { form, with })))
+    }
+
+    /// Refuses the relations that PostgreSQL does not copy.
+    fn check_copied(&mut self, table: &Table, is_from: bool) -> Result<()> {
+        let (catalog, name) = (self.context.catalog, &table.name);
+        let is_restricted =
+            catalog.role(self.context.role).is_some_and(|it| catalog.is_restricted(table, it.oid));
+        self.follows_catalog |= table.security.is_enabled;
+        let wrong = |what| {
+            Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy {what} \"{name}\""))
+        };
+        let hint = "Try the COPY (SELECT ...) TO variant.";
+        Err(match is_from {
+            true if table.is_materialized() => wrong("to materialized view"),
+            true if is_restricted => Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "COPY FROM not supported with row-level security",
+            )
+            .with_hint("Use INSERT statements instead."),
+            false if table.is_materialized() => wrong("from materialized view").with_hint(hint),
+            false if table.partitioning.is_some() => {
+                wrong("from partitioned table").with_hint(hint)
+            }
+            _ => return Ok(()),
+        })
     }
 
     /// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.

@@ -4,3 +4,4 @@ mod change;
 mod conflict;
 mod copy;
 pub(super) mod insert;
+mod merge;

@@ -119,8 +119,15 @@ impl Folder<'_> {
     /// Folds a filter condition, and removes it if it is always true.
     fn condition(&self, condition: &mut Option<Expr>) -> Result<()> {
         let Some(expr) = condition else { return Ok(()) };
+        // A policy stays even beside FALSE, because other conditions may later move to its scan.
+        let first = if let ExprKind::And(of) = &expr.kind { of.first() } else { None };
+        let policy = first.filter(|it| it.is_policy()).cloned();
         self.fold(expr)?;
         without_unknown(expr);
+        if let Some(mut policy) = policy.filter(|_| is_constant(expr)) {
+            self.fold(&mut policy)?;
+            expr.kind = ExprKind::And(vec![policy, Expr::truth(false)]);
+        }
         if is_true(expr) {
             *condition = None;
         }

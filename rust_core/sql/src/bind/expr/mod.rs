@@ -97,8 +97,14 @@ impl Binder<'_> {
     pub(super) fn is_kept(&self) -> bool {
         let clause = self.no_aggregates_in;
         clause.is_some_and(|it| {
-            [check::WHERE, index::EXPRESSIONS, index::PREDICATES, super::ddl::generated::CLAUSE]
-                .contains(&it)
+            [
+                super::ddl::partition::KEY_CLAUSE,
+                check::WHERE,
+                index::EXPRESSIONS,
+                index::PREDICATES,
+                super::ddl::generated::CLAUSE,
+            ]
+            .contains(&it)
         })
     }
 
@@ -418,6 +424,11 @@ impl Binder<'_> {
                 let ty = if is_time { TypeId::TIME } else { TypeId::TIMESTAMP };
                 let now = self.call_by_name(&["now"], Vec::new(), function.location)?;
                 self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
+            }
+            Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser | Op::SvfopSessionUser
+                if self.keeps_role_words =>
+            {
+                Expr { kind: ExprKind::Param(op as u16), ty: TypeId::NAME, typmod: NO_TYPMOD }
             }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
                 self.asks_session = true;

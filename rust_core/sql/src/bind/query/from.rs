@@ -105,6 +105,9 @@ impl Binder<'_> {
     ) -> Result<Arc<Table>> {
         let table = self.look_up(range)?;
         self.reads(range, &table);
+        if !range.inh && table.partitioning.is_some() {
+            self.without_partitions.insert(self.relations.len() as u16);
+        }
         self.add_relation(&table)?;
         self.note_gathered_view(&table)?;
         Ok(table)
@@ -127,6 +130,17 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// The table of one of the statement's relations.
+    pub(in crate::bind) fn table_of(&self, relation: u16) -> Arc<Table> {
+        let table = self.context.catalog.table_by_oid(self.relations[usize::from(relation)].table);
+        Arc::clone(table.expect("the binder found it in this snapshot"))
+    }
+
+    /// Whether a relation is the table whose rows a step of a schema change copies or validates.
+    pub(in crate::bind) fn is_maintained(&self, relation: u16) -> bool {
+        relation == 0 && self.context.settings.step() == crate::settings::StepKind::Maintenance
+    }
+
     pub(in crate::bind) fn look_up(&self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {
         let shown = if range.schemaname.is_empty() {
             range.relname.clone()
@@ -147,7 +161,7 @@ impl Binder<'_> {
         if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
             return Err(self.unsupported(range.location, "a sequence in the place of a table"));
         }
-        if table.as_ref().is_some_and(|table| table.view.is_some()) {
+        if table.as_ref().is_some_and(|table| table.is_view()) {
             return Err(self.unsupported(range.location, "a view in the place of a table"));
         }
         table.ok_or_else(|| {

@@ -95,7 +95,7 @@ impl Routines {
     }
 
     /// Whether the statement calls a volatile routine.
-    fn may_write(&self) -> bool {
+    pub fn may_write(&self) -> bool {
         let mut routines = self.callees.iter().filter_map(|it| it.routine());
         routines.any(|it| it.volatility == phantom_query::catalog::Volatility::Volatile)
     }
@@ -259,7 +259,7 @@ impl Binder<'_> {
 }
 
 /// Calls `visit` for a query and for all queries inside it.
-fn for_all_queries(query: &mut Query, visit: &mut dyn FnMut(&mut Query)) {
+pub(super) fn for_all_queries(query: &mut Query, visit: &mut dyn FnMut(&mut Query)) {
     visit(query);
     query.for_each_query_mut(&mut |inside| for_all_queries(inside, visit));
 }

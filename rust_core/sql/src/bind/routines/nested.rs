@@ -77,6 +77,7 @@ fn bind_text(
         Node::SelectStmt(_)
             | Node::InsertStmt(_)
             | Node::UpdateStmt(_)
+            | Node::MergeStmt(_)
             | Node::DeleteStmt(_)
             | Node::CallStmt(_)
             | Node::CreateTableAsStmt(_)

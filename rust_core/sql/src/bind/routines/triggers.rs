@@ -5,7 +5,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Query};
-use phantom_query::catalog::{Firing as Enabled, ForeignKey, Referential, Table, Timing, Trigger};
+use phantom_query::catalog::{
+    CatalogSnapshot, Firing as Enabled, ForeignKey, Referential, Table, Timing, Trigger,
+};
 use phantom_types::{TypeId, always_quoted};
 
 use super::inline::{Symbolic, either, is_repeatable};
@@ -13,6 +15,7 @@ use super::rows::RowValue;
 use super::variables::{Held, Variables};
 use crate::bind::Binder;
 use crate::bind::ddl::{check::parsed, generated};
+use crate::bind::rewrite::REFERENCING;
 use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
@@ -37,7 +40,7 @@ impl Binder<'_> {
         let catalog = self.context.catalog;
         let table_of =
             |at: u16| catalog.table_by_oid(query.relations.get(usize::from(at))?.table).cloned();
-        let has_triggers = |at| table_of(at).is_some_and(|it| !it.triggers.is_empty());
+        let has_triggers = |at| table_of(at).is_some_and(|it| may_fire(catalog, &it));
         if !query.is_write() || !(0..query.relations.len() as u16).any(has_triggers) {
             return Default::default();
         }
@@ -46,10 +49,15 @@ impl Binder<'_> {
             return Default::default();
         }
         self.routines.is_used = true;
-        let mut changes = Vec::new();
+        let (mut changes, mut written, mut routed) = (Vec::new(), Set::new(), Set::new());
         for write in query.writes() {
             let Some(table) = table_of(write.target) else { continue };
+            written.insert(table.oid);
             for (event, assigned) in events_of(&write.command) {
+                for change in of_partitions(catalog, &table, event, &assigned) {
+                    routed.insert(change.table.oid);
+                    add_change(&mut changes, change);
+                }
                 add_change(
                     &mut changes,
                     Change { table: Arc::clone(&table), event, assigned, is_cascade: false },
@@ -59,7 +67,15 @@ impl Binder<'_> {
         let actions = self.add_cascades(&mut changes);
         let mut watched: Vec<Watched> = changes.iter().map(|it| self.watched(it)).collect();
         for of in &mut watched {
-            self.inline_triggers(of, query);
+            // Partitions fire row triggers, and the table that the statement names fires statement triggers.
+            if of.table.partitioning.is_some() {
+                of.firings.retain(|it| !it.trigger.is_for_each_row);
+            } else if routed.contains(&of.table.oid) {
+                of.firings
+                    .retain(|it| it.trigger.is_for_each_row || written.contains(&of.table.oid));
+            } else {
+                self.inline_triggers(of, query);
+            }
         }
         watched.retain(|it| !it.firings.is_empty());
         (watched, actions)
@@ -286,9 +302,12 @@ fn key_action(table: &Arc<Table>, key: &ForeignKey) -> KeyAction {
     let each = |text: fn(&String) -> String, between| {
         names.iter().map(text).collect::<Vec<_>>().join(between)
     };
-    let target =
-        format!("{}.{} AS child", always_quoted(&table.schema), always_quoted(&table.name));
-    let filter = each(|it| format!("child.{it} = old.{it}"), " AND ");
+    let target = format!(
+        "{}.{} AS \"{REFERENCING}\"",
+        always_quoted(&table.schema),
+        always_quoted(&table.name)
+    );
+    let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
     let assignments = each(|it| format!("{it} = new.{it}"), ", ");
     let callee = |text: String| {
         Arc::new(Callee::new(
@@ -389,4 +408,39 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
     assignments.extend(values);
     generated::add_affected(assignments, table);
     true
+}
+
+/// Whether a table or one of its partitions has triggers, or such a partition is referenced by a table that may.
+fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
+    catalog
+        .partition_tree(table)
+        .iter()
+        .any(|it| !it.triggers.is_empty() || it.oid != table.oid && !it.referenced_by.is_empty())
+}
+
+/// The changes that one of a partitioned table makes to its partitions. A moved row is deleted and inserted.
+fn of_partitions(
+    catalog: &CatalogSnapshot,
+    table: &Arc<Table>,
+    event: Event,
+    assigned: &Set<u16>,
+) -> Vec<Change> {
+    let tree = catalog.partition_tree(table);
+    let assigned_in = |member: &Table| {
+        assigned.iter().filter_map(|it| member.column_like(table, *it)).collect::<Set<u16>>()
+    };
+    let moves = tree.iter().any(|member| {
+        let mut keys =
+            member.partitioning.iter().flat_map(|it| &it.keys).flat_map(|it| it.formula.columns());
+        keys.any(|it| assigned_in(member).contains(&it))
+    });
+    let events = if moves { &[event, Event::Delete, Event::Insert][..] } else { &[event] };
+    let leaves = tree.iter().skip(1).filter(|it| it.partitioning.is_none());
+    let change = |leaf: &Arc<Table>, event| Change {
+        table: Arc::clone(leaf),
+        event,
+        assigned: assigned_in(leaf),
+        is_cascade: false,
+    };
+    leaves.flat_map(|leaf| events.iter().map(move |event| change(leaf, *event))).collect()
 }

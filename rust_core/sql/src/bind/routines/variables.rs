@@ -195,7 +195,7 @@ impl<'a> Binder<'a> {
 
     /// Runs `bind` for a text of its own, such as a routine's body. It sees `variables`, and nothing of the
     /// statement around it.
-    pub(super) fn isolated<T>(
+    pub(in crate::bind) fn isolated<T>(
         &mut self,
         variables: Option<Variables>,
         bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,

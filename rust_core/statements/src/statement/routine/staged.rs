@@ -65,6 +65,8 @@ pub enum Verb {
     Select,
     /// A statement that changes a table.
     Write(Event),
+    /// MERGE.
+    Merge,
     /// CALL.
     Call,
     /// DO.
@@ -79,6 +81,7 @@ impl Verb {
             Self::Write(Event::Insert) => format!("INSERT 0 {rows}"),
             Self::Write(Event::Truncate) => "TRUNCATE TABLE".to_owned(),
             Self::Write(event) => format!("{} {rows}", event.name()),
+            Self::Merge => format!("MERGE {rows}"),
             Self::Call => "CALL".to_owned(),
             Self::Do => "DO".to_owned(),
         }

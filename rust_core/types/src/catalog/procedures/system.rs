@@ -4,6 +4,7 @@ use super::{Procedure, Volatility, immutable, loose, stable, volatile};
 use crate::TypeId as T;
 use crate::catalog::introspection;
 use crate::functions::names::system;
+use crate::functions::tables;
 
 /// By OID.
 #[rustfmt::skip] // A line a row.
@@ -123,8 +124,12 @@ pub(super) const ROWS: &[Procedure] = &[
     volatile(3096, "pg_try_advisory_xact_lock_shared", &[T::INT4, T::INT4], T::BOOL, system::INTERNAL_REQUEST),
     stable(3163, "pg_trigger_depth", &[], T::INT4, system::SETTING),
     stable(3294, "current_setting", &[T::TEXT, T::BOOL], T::TEXT, system::SETTING),
-    stable(3352, "pg_get_partkeydef", &[T::OID], T::TEXT, system::NOTHING),
+    stable(3298, "row_security_active", &[T::OID], T::BOOL, tables::ROW_SECURITY_ACTIVE),
+    stable(3299, "row_security_active", &[T::TEXT], T::BOOL, tables::ROW_SECURITY_ACTIVE),
+    stable(3352, "pg_get_partkeydef", &[T::OID], T::TEXT, tables::KEY_DEFINITION),
     stable(3403, "pg_statistics_obj_is_visible", &[T::OID], T::BOOL, system::NOTHING),
+    stable(3408, "pg_get_partition_constraintdef", &[T::OID], T::TEXT, tables::CONSTRAINT_DEFINITION),
+    stable(3424, "pg_partition_root", &[T::REGCLASS], T::REGCLASS, tables::ROOT),
     stable(3756, "pg_ts_parser_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3757, "pg_ts_dict_is_visible", &[T::OID], T::BOOL, system::NOTHING),
     stable(3758, "pg_ts_config_is_visible", &[T::OID], T::BOOL, system::NOTHING),

@@ -81,6 +81,10 @@ pub enum Definition {
     View(u32),
     /// The rule that defines a view, by the rule's OID.
     Rule(u32),
+    /// The partition key of a table.
+    PartitionKey(u32),
+    /// The condition that the rows of a partition satisfy.
+    PartitionConstraint(u32),
     /// A part of the definition of a user's routine.
     Routine(u32, RoutinePart),
     /// A trigger.
@@ -181,6 +185,9 @@ pub trait Relations: Send + Sync {
     /// A stored index expression of a table without redundant parentheses; `None` for any other
     /// text.
     fn brief(&self, table: u32, text: &str) -> Option<String>;
+
+    /// The row security and the partitions of a table, as they apply to a role.
+    fn table_facts(&self, table: u32, role: u32) -> TableFacts;
 
     /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
@@ -446,6 +453,11 @@ impl CatalogView {
         self.relations.as_ref()?.brief(table, text)
     }
 
+    pub(crate) fn table_facts(&self, table: u32) -> TableFacts {
+        let role = self.role.unwrap_or(FIRST_ROLE);
+        self.relations.as_ref().map(|it| it.table_facts(table, role)).unwrap_or_default()
+    }
+
     /// Replaces the numbers of sequences, user-defined types and labels in a stored expression with
     /// their names.
     pub fn named(&self, text: &str) -> String {
@@ -636,4 +648,15 @@ pub struct Attribute {
     pub ty: TypeId,
     /// Its type's modifier.
     pub typmod: i32,
+}
+
+/// The row security and the partitions of a table.
+#[derive(Debug, Default)]
+pub struct TableFacts {
+    /// Whether policies apply to the role.
+    pub is_restricted: bool,
+    /// The table of which it is a partition.
+    pub parent: Option<u32>,
+    /// Its partitions, if it is partitioned.
+    pub partitions: Option<Vec<u32>>,
 }

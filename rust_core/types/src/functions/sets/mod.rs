@@ -85,10 +85,6 @@ pub(crate) const OPTIONS: RowsFn = |_, arguments, _| {
     Ok(Whole::of(columns.into()))
 };
 
-/// Returns no rows for any arguments.
-pub(crate) const NOTHING: RowsFn =
-    |types, _, _| Ok(Whole::of(types.iter().map(|ty| Column::new(*ty)).collect()));
-
 /// `unnest(array)`
 pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
     let elements = arrays::array(&arguments[0]).map(|array| array.elements().clone());

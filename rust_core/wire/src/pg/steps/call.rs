@@ -7,11 +7,10 @@ use crate::pg::activity::Activity;
 use crate::pg::session::PgSession;
 
 impl PgSession {
-    /// Sets the steps of the running schema change, which depend on the values of its arguments.
-    pub fn replace_steps(&mut self, new: &[Step]) {
-        if let Some(steps) = &mut self.steps {
-            steps.left = new.iter().cloned().collect();
-        }
+    /// Sets the steps of the running schema change, which depend on its arguments and on the newest catalog.
+    /// Returns false if the change began without steps, and so can run none.
+    pub fn replace_steps(&mut self, new: Vec<Step>) -> bool {
+        self.steps.as_mut().map(|steps| steps.added = new).is_some()
     }
 
     /// Returns the one row of a call that has succeeded.

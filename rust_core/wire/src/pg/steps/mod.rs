@@ -14,6 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{SchemaChange, Step};
+use phantom_sql::settings::{Replaced, Settings, StepKind};
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::Datum;
 
@@ -27,6 +28,10 @@ pub(super) use clearing::Clearing;
 #[derive(Debug)]
 pub(super) struct Steps {
     left: VecDeque<Step>,
+    /// The steps of the running change, which may be a step itself. They go before the others once it has ended.
+    added: Vec<Step>,
+    /// The settings to restore after a step that runs as another role.
+    replaced: Option<Replaced>,
     /// The activity to resume after the last step.
     of: Activity,
     notices: Vec<Error>,
@@ -39,6 +44,20 @@ pub(super) struct Steps {
 }
 
 impl Steps {
+    fn kind_of(&self, step: &Step) -> StepKind {
+        match step.owner {
+            Some(_) => StepKind::Refresh,
+            None if self.reads_newest => StepKind::Maintenance,
+            None => StepKind::None,
+        }
+    }
+
+    fn restore_role(&mut self, settings: &mut Settings) {
+        if let Some(replaced) = self.replaced.take() {
+            settings.leave_routine(replaced);
+        }
+    }
+
     /// The request that binds a step.
     fn binding(&self, text: Arc<str>) -> Request {
         match self.variables.as_ref().and_then(|(nested, _)| nested.environment.clone()) {
@@ -62,7 +81,8 @@ impl Steps {
     /// The error for a failed step. A duplicate key is reworded in terms of the schema change.
     fn failure(&self, error: &Error) -> Error {
         let step = self.left.front();
-        if step.is_some_and(|step| step.is_copy) && error.sqlstate == sqlstate::UNIQUE_VIOLATION {
+        let fills = |step: &Step| step.is_copy || step.owner.is_some() && step.refusal.is_none();
+        if step.is_some_and(fills) && error.sqlstate == sqlstate::UNIQUE_VIOLATION {
             let message = format!("could not create unique index \"{}\"", error.constraint);
             return Error::new(error.sqlstate, message)
                 .with_detail(error.detail.replace("already exists.", "is duplicated."))
@@ -90,6 +110,8 @@ impl PgSession {
         let steps = Steps {
             left,
             is_call: false,
+            added: Vec::new(),
+            replaced: None,
             of: Activity::None,
             notices: Vec::new(),
             reads_newest: false,
@@ -106,14 +128,18 @@ impl PgSession {
             return !statement.is_analysis();
         }
         let Body::Schema(change) = &statement.body else { return false };
-        let left: VecDeque<Step> = change.steps().iter().cloned().collect();
+        let added = change.steps().to_vec();
         // The steps of a call are not known yet.
         let is_call = statement.returns_rows();
-        let has_some = matches!(change, SchemaChange::Distribution(_)) || !left.is_empty();
+        let has_some = matches!(change, SchemaChange::Distribution(_))
+            || !added.is_empty()
+            || statement.partition_steps.is_some();
         let reads_newest = change.reads_newest_rows();
         let variables = statement.nested.clone().map(|it| (it, parameters.to_vec()));
         let steps = Steps {
-            left,
+            left: VecDeque::new(),
+            added,
+            replaced: None,
             is_call,
             of: Activity::None,
             notices: Vec::new(),
@@ -132,7 +158,8 @@ impl PgSession {
         outcome: Outcome,
     ) -> Option<(Activity, Outcome)> {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
-        self.settings.begin_step(&[], false);
+        self.settings.begin_step(&[], false, StepKind::None);
+
         let is_step = matches!(activity, Activity::Stepping);
         let outcome = match outcome {
             Outcome::Bound(Bound::Statement(statement)) if is_step => {
@@ -148,24 +175,14 @@ impl PgSession {
                 } else {
                     (steps.of, steps.notices) = (activity, notices);
                 }
-                let Some(next) = steps.left.front() else {
-                    if steps.is_call {
-                        self.return_void(&steps.of);
-                    }
-                    return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
-                };
-                let request = steps.binding(next.text.as_str().into());
-                self.settings.begin_step(&next.untouched, next.is_copy);
-                self.steps = Some(steps);
-                self.ask(request, Activity::Stepping);
-                return None;
+                return self.next_step(steps, rows);
             }
             Outcome::Prepared(statement, _) if statement.plan_error.is_some() => {
                 statement.plan_error.clone().expect("matched above")
             }
             Outcome::Prepared(statement, _) => {
                 let step = steps.left.front().expect("the statement is that of a step");
-                self.settings.begin_step(&step.untouched, step.is_copy);
+                self.settings.begin_step(&step.untouched, step.is_copy, steps.kind_of(step));
                 let parameters = steps.parameters_of(&statement);
                 self.steps = Some(steps);
                 let is_last = statement.is_analysis()
@@ -182,6 +199,30 @@ impl PgSession {
             }
             outcome => return Some((activity, outcome)),
         };
+        steps.restore_role(&mut self.settings);
         Some((steps.of, Outcome::Failed(failure)))
+    }
+
+    /// Binds the next step, or ends the steps with the row count of the last.
+    fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
+        steps.restore_role(&mut self.settings);
+        while let Some(step) = steps.added.pop() {
+            steps.left.push_front(step);
+        }
+        let Some(next) = steps.left.front() else {
+            if steps.is_call {
+                self.return_void(&steps.of);
+            }
+            return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
+        };
+        if let Some(owner) = &next.owner {
+            let entered = self.settings.enter_routine(Some(owner), &[]);
+            steps.replaced = Some(entered.expect("only a SET clause can fail"));
+        }
+        let request = steps.binding(next.text.as_str().into());
+        self.settings.begin_step(&next.untouched, next.is_copy, steps.kind_of(next));
+        self.steps = Some(steps);
+        self.ask(request, Activity::Stepping);
+        None
     }
 }

@@ -61,6 +61,7 @@ fn standard_body(body: &Node) -> Result<(String, String)> {
             Node::SelectStmt(_)
             | Node::InsertStmt(_)
             | Node::UpdateStmt(_)
+            | Node::MergeStmt(_)
             | Node::DeleteStmt(_) => {
                 let text = statement.deparse(DeparseOptions::default());
                 let text = text.map_err(|error| Error::internal(format!("a body: {error}")))?;

@@ -1,6 +1,7 @@
 //! Views: CREATE VIEW, and expanding a view reference into its query.
 
 mod definition;
+mod materialized;
 mod notes;
 mod print;
 mod tokens;
@@ -15,7 +16,7 @@ use phantom_query::catalog::{Column, FIRST_USER_OID, Table, View, ViewTable};
 use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
 use crate::bind::query::nested::Selected;
-use crate::bind::scope::Scope;
+use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, string_of};
 use crate::needs::Need;
 use crate::parse;
@@ -36,6 +37,10 @@ const VIEWS_NESTED_MAX: usize = 64;
 
 impl Binder<'_> {
     pub(in crate::bind) fn create_view(&mut self, create: &protobuf::ViewStmt) -> Result<Body> {
+        Ok(Body::Schema(SchemaChange::CreateView(Box::new(self.new_view(create)?))))
+    }
+
+    fn new_view(&mut self, create: &protobuf::ViewStmt) -> Result<CreateView> {
         let range = create.view.as_ref().expect("CREATE VIEW names one");
         let absent = match create {
             _ if create.with_check_option() > ViewCheckOption::NoCheckOption => "WITH CHECK OPTION",
@@ -49,13 +54,13 @@ impl Binder<'_> {
         if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
             return Err(Error::unsupported("SELECT INTO in a view"));
         }
-        let Selected { query, columns } =
-            self.for_printing(|binder| binder.inner_select(node, true))?;
+        let (view, columns) = self.stored_query(node)?;
         if !self.parameters.is_empty() {
             return Err(Error::unsupported("a parameter in CREATE VIEW"));
         }
         let is_lasting = range.relpersistence == "p";
-        let mut read = self.read.iter().filter_map(|it| self.context.catalog.table_by_oid(it.oid));
+        let mut read =
+            view.tables.iter().filter_map(|it| self.context.catalog.table_by_oid(it.oid));
         let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
         let mut range = range.clone();
         if becomes_temporary {
@@ -78,24 +83,43 @@ impl Binder<'_> {
             let (typmod, collation) = (column.typmod, column.collation);
             made.push(Column { typmod, collation, ..Column::new(name, ty) });
         }
-        let (tables, types) = (self.seen_tables(&query), self.seen_types());
-        let view = View { text: self.view_text()?, tables, types };
+
         let bound = self.context.catalog.table(&name.0, &name.1).cloned();
-        if let Some(old) = bound.as_ref().filter(|old| create.replace && old.view.is_some()) {
+        if let Some(old) = bound.as_ref().filter(|old| create.replace && old.is_view()) {
             self.check_columns(&old.columns, &made)?;
         }
         let (columns, replaces) = (made, create.replace);
-        let create = CreateView { name, columns, view, replaces, becomes_temporary, bound };
-        Ok(Body::Schema(SchemaChange::CreateView(Box::new(create))))
+        Ok(CreateView {
+            name,
+            columns,
+            view,
+            replaces,
+            becomes_temporary,
+            bound,
+            filling: None,
+            hints: Vec::new(),
+            if_not_exists: false,
+        })
     }
 
-    /// The query of the CREATE VIEW that was bound.
+    /// Binds the statement's query, and returns its stored form and its columns.
+    pub(super) fn stored_query(&mut self, node: &Node) -> Result<(View, Vec<RangeColumn>)> {
+        let Selected { query, columns } =
+            self.for_printing(|binder| binder.inner_select(node, true))?;
+        let (tables, types) = (self.seen_tables(&query), self.seen_types());
+        Ok((View { text: self.view_text()?, tables, types }, columns))
+    }
+
+    /// The query of the statement that was bound.
     fn view_text(&mut self) -> Result<String> {
         let calls = std::mem::take(&mut self.routines.written);
-        let Node::ViewStmt(create) = self.with_schemas_and(&calls)? else {
-            return Err(Error::internal("CREATE VIEW with schemas is another statement"));
+        let statement = self.with_schemas_and(&calls)?;
+        let query = match &statement {
+            Node::ViewStmt(create) => inner(create.query.as_deref()),
+            Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
+            query => Some(query),
         };
-        let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+        let query = query.expect("the grammar gives a query");
         let text = query.deparse(DeparseOptions::default());
         text.map_err(|error| Error::internal(format!("a query: {error}")))
     }
@@ -234,7 +258,9 @@ impl Binder<'_> {
         range: &protobuf::RangeVar,
     ) -> Result<Option<(JoinTree, Scope)>> {
         let found = self.relation(&range.schemaname, &range.relname);
-        let Some(table) = found.filter(|table| table.view.is_some()) else { return Ok(None) };
+        let Some(table) = found.filter(|it| it.is_view() || self.is_refreshed(it, range)) else {
+            return Ok(None);
+        };
         let view = table.view.as_ref().expect("it was just looked at");
         self.reads(range, &table);
         self.check_views(&table)?;

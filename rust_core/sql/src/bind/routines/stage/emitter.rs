@@ -13,6 +13,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::{compact_parameters, for_all_nodes, query_has_call};
 use crate::bind::Binder;
 use crate::bind::query::rows::column;
+use crate::bind::rewrite::policies::is_session_check;
 use crate::bind::routines::for_all_queries;
 use crate::bind::routines::variables::packed_rows;
 use crate::routine::Callee;
@@ -42,6 +43,10 @@ pub(super) struct Emitter<'b, 'a> {
     pub reported: Vec<u32>,
     /// Whether the write that is being emitted is the statement's own, and not one of its WITH.
     pub counts: bool,
+    /// Whether writes only read their input rows, into `prefetched`. The actions of a MERGE all read before any writes.
+    pub is_prefetching: bool,
+    /// The input rows of the next writes.
+    pub prefetched: std::collections::VecDeque<Buffer>,
 }
 
 /// A visible target without a name.
@@ -94,6 +99,8 @@ impl<'b, 'a> Emitter<'b, 'a> {
             watched,
             reported,
             counts: false,
+            is_prefetching: false,
+            prefetched: [].into(),
         }
     }
 
@@ -169,7 +176,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
 
     /// Runs a query without calls, and appends its rows to a buffer.
     pub fn run(&mut self, query: Query, into: Buffer) -> Result<()> {
-        let counts = self.counts && query.command != Command::Select;
+        let counts = self.counts && (query.command != Command::Select || query.is_merge());
         let part = self.part(query)?;
         self.push(Op::Run { part, into, counts });
         Ok(())
@@ -179,10 +186,16 @@ impl<'b, 'a> Emitter<'b, 'a> {
     pub fn compute(&mut self, exprs: Vec<Expr>) -> Result<Vec<Expr>> {
         let (first, values) = self.slots(&exprs.iter().map(|it| it.ty).collect::<Vec<_>>())?;
         if !exprs.is_empty() {
-            let part = self.part(select(Vec::new(), exprs))?;
-            self.push(Op::Compute { part, first });
+            self.assign(first, exprs)?;
         }
         Ok(values)
+    }
+
+    /// Computes expressions without calls into the slots from `first` on.
+    pub fn assign(&mut self, first: Slot, exprs: Vec<Expr>) -> Result<()> {
+        let part = self.part(select(Vec::new(), exprs))?;
+        self.push(Op::Compute { part, first });
+        Ok(())
     }
 
     /// Empties a buffer into a new slot, and returns its value.
@@ -224,6 +237,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
 
     /// Makes an ordinary statement of a query, with its own numbers for tables and parameters.
     fn part(&mut self, mut query: Query) -> Result<Part> {
+        query.checks.retain(|it| !is_session_check(it));
         if query_has_call(&query) {
             return Err(misplaced());
         }

@@ -142,6 +142,12 @@ pub(super) fn hoist(emitter: &mut Emitter<'_, '_>, query: &mut Query) -> Result<
 }
 
 fn hoist_from(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()> {
+    if let ExprKind::Case { whens, .. } = &mut expr.kind
+        && let [(guard, _)] = whens.as_mut_slice()
+        && guard.is_policy()
+    {
+        return hoist_from(emitter, guard);
+    }
     if matches!(expr.kind, ExprKind::Case { .. } | ExprKind::Coalesce(_)) {
         return Ok(());
     }

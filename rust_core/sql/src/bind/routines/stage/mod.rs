@@ -22,6 +22,7 @@ use phantom_query::bound::{Command, Expr, ExprKind, FIRST_ROUTINE_CALL, Query, R
 use super::for_all_queries;
 use crate::bind::Binder;
 use crate::bind::expr::collation;
+use crate::bind::rewrite::policies::is_session_check;
 use crate::routine::staged::{Event, Op, Part, RESULT, Staged, Verb, Watched};
 use crate::schema::{SchemaChange, Truncate};
 use crate::statement::{Body, Prepared};
@@ -49,7 +50,7 @@ fn query_has_call(query: &Query) -> bool {
 }
 
 /// Calls `visit` for each node of each expression in a query, at any depth.
-fn for_all_nodes(query: &mut Query, visit: &mut dyn FnMut(&mut Expr)) {
+pub(in crate::bind) fn for_all_nodes(query: &mut Query, visit: &mut dyn FnMut(&mut Expr)) {
     fn walk(expr: &mut Expr, visit: &mut dyn FnMut(&mut Expr)) {
         visit(expr);
         expr.for_each_operand_mut(&mut |operand| walk(operand, visit));
@@ -86,9 +87,11 @@ impl Binder<'_> {
         if self.routines.is_explained {
             watched.clear();
             actions.clear();
+            for_all_queries(&mut query, &mut |it| it.checks.retain(|it| !is_session_check(it)));
         }
+        let has_checks = query.writes().any(|it| it.checks.iter().any(is_session_check));
         let has_calls = !self.routines.callees.is_empty() && query_has_call(&query);
-        if watched.is_empty() && actions.is_empty() && !has_calls {
+        if watched.is_empty() && actions.is_empty() && !has_calls && !has_checks {
             let (planned, error) = self.planned(query)?;
             return Ok((Body::Query(Arc::new(planned)), error));
         }
@@ -100,6 +103,7 @@ impl Binder<'_> {
             Command::Insert(_) => Verb::Write(Event::Insert),
             Command::Update { .. } => Verb::Write(Event::Update),
             Command::Delete => Verb::Write(Event::Delete),
+            _ if query.is_merge() => Verb::Merge,
             _ if outputs.is_some() => Verb::Call,
             _ => Verb::Select,
         };
@@ -118,8 +122,11 @@ impl Binder<'_> {
             return body;
         };
         let catalog = self.context.catalog;
-        let mut tables: Vec<_> =
-            names.iter().filter_map(|(schema, name)| catalog.table(schema, name)).collect();
+        let mut tables: Vec<_> = names
+            .iter()
+            .filter_map(|(schema, name)| catalog.table(schema, name))
+            .flat_map(|it| catalog.partition_tree(it))
+            .collect();
         let (mut seen, mut next) = (tables.iter().map(|it| it.oid).collect::<Set<u32>>(), 0);
         while let Some(table) = tables.get(next).copied().filter(|_| *cascades) {
             let children = table.referenced_by.iter().filter(|it| seen.insert(**it));

@@ -74,9 +74,18 @@ fn all_of(emitter: &mut Emitter<'_, '_>, types: &[TypeId], rows: Rows) -> Query 
 
 /// Computes each query of WITH once, since several parts may read it.
 pub(super) fn materialize_with(emitter: &mut Emitter<'_, '_>, query: &mut Query) -> Result<()> {
+    materialize_while(emitter, query, |_| true)
+}
+
+/// Computes the leading queries of WITH for which `is_due` holds.
+pub(super) fn materialize_while(
+    emitter: &mut Emitter<'_, '_>,
+    query: &mut Query,
+    is_due: fn(&Query) -> bool,
+) -> Result<()> {
     let mut written: Set<u32> = Set::new();
     let counts = std::mem::replace(&mut emitter.counts, false);
-    while !query.with.is_empty() {
+    while query.with.first().is_some_and(|it| is_due(&it.query)) {
         let Common { number, query: own, recursion } = query.with.remove(0);
         check_unwritten(emitter, &own, &written)?;
         written.extend((own.command != Command::Select).then(|| emitter.table(own.target).oid));

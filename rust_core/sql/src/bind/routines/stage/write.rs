@@ -4,7 +4,7 @@
 //! its values and conditions. Then a query finds and locks the rows, and a loop writes them one by one, by key.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
     Command, Expr, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows, SubqueryKind,
     Upsert, WhenTaken,
@@ -17,6 +17,8 @@ use super::lift::{self, evaluate, lift};
 use super::rows::{self, Inputs, conjunction, conjuncts, placeholder, row_of};
 use super::{has_call, query_has_call, sources};
 use crate::bind::ddl::generated;
+use crate::bind::rewrite::policies::SESSION_CHECKS;
+use crate::bind::rewrite::substituted;
 use crate::routine::staged::{Buffer, Event, Op, Reduction, When};
 use crate::simplify::{Values, replace_in};
 
@@ -26,8 +28,14 @@ pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer
         return rows::emit(emitter, query, into);
     }
     lift::hoist(emitter, &mut query)?;
-    if !query_has_call(&query) && !query.writes().any(|write| has_triggers(emitter, write)) {
+    if !is_whole(emitter, &query) {
+        sources::materialize_while(emitter, &mut query, |it| !it.is_write())?;
+    }
+    if is_whole(emitter, &query) {
         return emitter.run(query, into);
+    }
+    if query.is_merge() {
+        return merge(emitter, query, into);
     }
     sources::materialize_with(emitter, &mut query)?;
     if query.command == Command::Select {
@@ -37,27 +45,92 @@ pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer
         sources::materialize_from(emitter, &mut query)?;
     }
     let without_returning = Query { targets: Vec::new(), ..query.clone() };
-    if !has_triggers(emitter, &query) && !query_has_call(&without_returning) {
+    if !acts_before_rows(emitter, &query) && !query_has_call(&without_returning) {
         return whole(emitter, query, into);
     }
-    if matches!(query.command, Command::Insert(_)) {
-        insert(emitter, query, into)
+    row_loop(emitter, query, into)
+}
+
+fn row_loop(emitter: &mut Emitter<'_, '_>, write: Query, into: Buffer) -> Result<()> {
+    if matches!(write.command, Command::Insert(_)) {
+        insert(emitter, write, into)
     } else {
-        modify(emitter, query, into)
+        modify(emitter, write, into)
     }
 }
 
-/// The position in `watched` of a change whose BEFORE ROW triggers the session fires.
-fn before_rows(emitter: &Emitter<'_, '_>, write: &Query, event: Event) -> Option<usize> {
-    let table = emitter.table(write.target).oid;
-    let mut all = emitter.watched.iter();
-    all.position(|it| {
-        it.table.oid == table && it.event == event && it.before_rows().next().is_some()
-    })
+/// Whether a query can be one part.
+fn is_whole(emitter: &Emitter<'_, '_>, query: &Query) -> bool {
+    !query_has_call(query) && !query.writes().any(|write| acts_before_rows(emitter, write))
 }
 
-fn has_triggers(emitter: &Emitter<'_, '_>, write: &Query) -> bool {
-    let has = |event| before_rows(emitter, write, event).is_some();
+/// Finds the rows of all actions of a MERGE, and only then writes them.
+fn merge(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer) -> Result<()> {
+    for action in &mut query.with {
+        sources::materialize_from(emitter, &mut action.query)?;
+    }
+    for is_prefetching in [true, false] {
+        emitter.is_prefetching = is_prefetching;
+        query
+            .with
+            .iter()
+            .rev()
+            .try_for_each(|action| row_loop(emitter, action.query.clone(), into))?;
+    }
+    Ok(())
+}
+
+/// The positions in `watched` of the changes whose BEFORE ROW triggers the session fires: that of the target, or
+/// those of its partitions.
+fn before_rows(emitter: &Emitter<'_, '_>, write: &Query, event: Event) -> Vec<usize> {
+    let (oid, catalog) = (emitter.table(write.target).oid, emitter.binder.context.catalog);
+    let is_written =
+        |table: &Table| table.oid == oid || catalog.ancestors(table).any(|it| it.oid == oid);
+    let all = emitter.watched.iter().enumerate();
+    all.filter(|(_, it)| {
+        it.event == event && is_written(&it.table) && it.before_rows().next().is_some()
+    })
+    .map(|(at, _)| at)
+    .collect()
+}
+
+/// The checks of policies that the session makes on the new rows of one kind of change.
+fn policy_checks(write: &Query, event: Event) -> impl Iterator<Item = &Expr> {
+    let name = SESSION_CHECKS[usize::from(event != Event::Insert)];
+    write
+        .checks
+        .iter()
+        .filter(move |it| it.is_of_statement() && it.name == name)
+        .map(|it| &it.condition)
+}
+
+/// Makes those checks on one row.
+fn check_policies(
+    emitter: &mut Emitter<'_, '_>,
+    write: &Query,
+    event: Event,
+    row: &[Expr],
+) -> Result<()> {
+    for check in policy_checks(write, event) {
+        let (given, mut values) = (row_of(0, row.to_vec()), row_of(write.target, row.to_vec()));
+        values.extend(
+            write
+                .generated
+                .iter()
+                .map(|(at, it)| ((write.target, *at), substituted(it.clone(), &given))),
+        );
+        evaluate(emitter, vec![substituted(check.clone(), &values)])?;
+    }
+    Ok(())
+}
+
+/// Whether the session fires triggers or checks policies before each row of one kind of change.
+fn acts_before(emitter: &Emitter<'_, '_>, write: &Query, event: Event) -> bool {
+    !before_rows(emitter, write, event).is_empty() || policy_checks(write, event).next().is_some()
+}
+
+fn acts_before_rows(emitter: &Emitter<'_, '_>, write: &Query) -> bool {
+    let has = |event| acts_before(emitter, write, event);
     match &write.command {
         Command::Insert(insert) => {
             has(Event::Insert) || insert.update.is_some() && has(Event::Update)
@@ -75,21 +148,95 @@ fn whole(emitter: &mut Emitter<'_, '_>, write: Query, into: Buffer) -> Result<()
     rows::project(emitter, write, &mut |emitter, values| rows::output(emitter, values, into))
 }
 
-/// Fires BEFORE ROW triggers for rows that `Emitter::compute` has stored.
-fn fire(emitter: &mut Emitter<'_, '_>, watched: usize, old: &[Expr], new: &[Expr]) -> Jump {
-    let (old, new) = (old.first().map(slot_of), new.first().map(slot_of));
-    emitter.forward(Op::Before { watched, old, new, to: 0 })
+/// Fires BEFORE ROW triggers for rows that `Emitter::compute` has stored, and checks policies on the result.
+/// Returns the jumps that skip the row.
+fn fire(
+    emitter: &mut Emitter<'_, '_>,
+    (write, event): (&Query, Event),
+    old: &[Expr],
+    new: &[Expr],
+) -> Result<Vec<Jump>> {
+    let (table, mut skips, mut ends) = (emitter.table(write.target), Vec::new(), Vec::new());
+    let before = |watched, old: &[Expr], new: &[Expr]| Op::Before {
+        watched,
+        old: old.first().map(slot_of),
+        new: new.first().map(slot_of),
+        to: 0,
+    };
+    for watched in before_rows(emitter, write, event) {
+        let partition = Arc::clone(&emitter.watched[watched].table);
+        if partition.oid == table.oid {
+            skips.push(emitter.forward(before(watched, old, new)));
+            continue;
+        }
+        let [own_old, own_new] = [old, new].map(|row| converted(row, &table, &partition));
+        let row = row_of(0, if old.is_empty() { &own_new } else { &own_old }.clone());
+        let bound = emitter.binder.partition_bound(&partition)?.map(|it| substituted(it, &row));
+        let elsewhere = lift::unless(emitter, bound)?;
+        let (own_old, own_new) = (emitter.compute(own_old)?, emitter.compute(own_new)?);
+        skips.push(emitter.forward(before(watched, &own_old, &own_new)));
+        if let Some(first) = new.first() {
+            emitter.assign(slot_of(first), converted(&own_new, &partition, &table))?;
+        }
+        ends.push(emitter.jump(When::Always));
+        emitter.land(elsewhere);
+    }
+    emitter.land(ends);
+    check_policies(emitter, write, event, new).map(|()| skips)
+}
+
+/// A row, unless it is empty, in the column order of another table of its partition tree.
+fn converted(row: &[Expr], from: &Table, to: &Table) -> Vec<Expr> {
+    let columns = to.columns.iter().filter(|_| !row.is_empty());
+    columns
+        .map(|it| {
+            from.attnum(&it.name).map_or(Expr::null(it.ty), |at| row[usize::from(at) - 1].clone())
+        })
+        .collect()
+}
+
+/// The slots that identify a row without a primary key, and the condition that finds it. A key is unique only in
+/// its partition.
+fn by_row_key(
+    emitter: &mut Emitter<'_, '_>,
+    target: u16,
+    key: (Expr, Expr),
+    old: &[Expr],
+) -> Result<(Vec<u16>, Option<Expr>)> {
+    let (table, mut pairs) = (emitter.table(target), vec![key]);
+    if table.partitioning.is_some() {
+        let route = emitter.binder.partition_route(&table, &table)?;
+        let columns = old.iter().enumerate().map(|(at, it)| column_at(target, at, it.ty)).collect();
+        let [stored, found] =
+            [columns, old.to_vec()].map(|row| substituted(route.clone(), &row_of(0, row)));
+        pairs.push((stored, emitter.compute(vec![found])?.remove(0)));
+    }
+    let slots = pairs.iter().map(|(_, value)| slot_of(value)).collect();
+    let equal = pairs
+        .into_iter()
+        .map(|(stored, value)| emitter.binder.binary_operator("=", stored, value, -1));
+    Ok((slots, conjunction(equal.collect::<Result<_>>()?)))
 }
 
 /// Emits `each` for the rows that a write takes its values from. If no call is volatile, all calls come first,
 /// because a stable function must not see the statement's own writes.
 fn for_each_input(emitter: &mut Emitter<'_, '_>, source: Query, each: Each<'_>) -> Result<()> {
-    if emitter.binder.routines.may_write() || source.from.is_empty() || !query_has_call(&source) {
-        return rows::for_each_row(emitter, source, each);
-    }
     let types: Vec<TypeId> = source.targets.iter().map(|it| it.expr.ty).collect();
+    if !emitter.is_prefetching {
+        if let Some(from) = emitter.prefetched.pop_front() {
+            return emitter.for_each(from, &types, each);
+        }
+        if emitter.binder.routines.may_write() || source.from.is_empty() || !query_has_call(&source)
+        {
+            return rows::for_each_row(emitter, source, each);
+        }
+    }
     let from = emitter.buffer();
     rows::emit(emitter, source, from)?;
+    if emitter.is_prefetching {
+        emitter.prefetched.push_back(from);
+        return Ok(());
+    }
     emitter.for_each(from, &types, each)
 }
 
@@ -126,8 +273,8 @@ fn new_rows(
 }
 
 fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
-    let triggers = before_rows(emitter, &write, Event::Insert);
-    let updates_by_row = before_rows(emitter, &write, Event::Update).is_some();
+    let [inserts_by_row, updates_by_row] =
+        [Event::Insert, Event::Update].map(|it| acts_before(emitter, &write, it));
     let Command::Insert(mut insert) = std::mem::replace(&mut write.command, Command::Select) else {
         unreachable!("the caller matched it");
     };
@@ -140,15 +287,12 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
             || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(has_call)
     });
     for_each_input(emitter, source, &mut |emitter, mut row| {
-        if triggers.is_some()
-            || key.is_some()
-            || upsert.is_some()
-            || row.iter().any(Expr::has_subquery)
+        if inserts_by_row || key.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery)
         {
             row = evaluate(emitter, row)?;
         }
         row.iter_mut().try_for_each(|value| lift(emitter, value))?;
-        let skip = triggers.map(|watched| fire(emitter, watched, &[], &row));
+        let skip = fire(emitter, (&write, Event::Insert), &[], &row)?;
         let skip_conflicts = insert.skip_conflicts || upsert.is_some();
         let command =
             Command::Insert(Insert { rows: vec![row.clone()], skip_conflicts, ..insert.clone() });
@@ -277,7 +421,7 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         let mut old = evaluate(emitter, values)?;
         let (key, filter) = if let Some(column) = hidden_key.clone() {
             let value = old.pop().expect("the key was selected");
-            (vec![slot_of(&value)], Some(emitter.binder.binary_operator("=", column, value, -1)?))
+            by_row_key(emitter, target, (column, value), &old)?
         } else {
             let columns = &change.table.primary_key;
             let slots = columns.iter().map(|attnum| slot_of(&old[usize::from(*attnum) - 1]));
@@ -287,7 +431,17 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         // A row that has several partners in a join is changed once.
         let repeated = (!others.is_empty()).then(|| emitter.jump(When::Repeated(key)));
         change.emit(emitter, (Query { filter, ..write.clone() }, &row), (&old, assigned), into)?;
+        let end = write.is_merge().then(|| emitter.jump(When::Always));
         emitter.land(repeated);
+        if end.is_some() {
+            let message = "MERGE command cannot affect row a second time";
+            emitter.compute(vec![Expr::truth(false).or_fail(
+                sqlstate::CARDINALITY_VIOLATION,
+                message,
+                None,
+            )])?;
+        }
+        emitter.land(end);
         Ok(())
     })
 }
@@ -296,6 +450,7 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
 struct RowChange {
     table: Arc<Table>,
     event: Event,
+
     /// The columns of SET.
     assigned: Vec<u16>,
 }
@@ -310,7 +465,6 @@ impl RowChange {
         into: Buffer,
     ) -> Result<()> {
         let Self { table, event, assigned } = self;
-        let triggers = before_rows(emitter, &write, *event);
         let mut new = Vec::new();
         if *event == Event::Update {
             new = old.to_vec();
@@ -319,19 +473,27 @@ impl RowChange {
                 .zip(values)
                 .for_each(|(attnum, value)| new[usize::from(*attnum) - 1] = value);
             new = evaluate(emitter, new)?;
-            let mut columns =
-                triggers.map(|at| emitter.watched[at].assignable()).unwrap_or_default();
-            columns.extend(assigned);
+            let mut columns: Set<u16> = assigned.iter().copied().collect();
+            for watched in
+                before_rows(emitter, &write, *event).into_iter().map(|at| &emitter.watched[at])
+            {
+                columns.extend(
+                    watched
+                        .assignable()
+                        .into_iter()
+                        .filter_map(|it| table.column_like(&watched.table, it)),
+                );
+            }
             let mut assignments =
                 columns.into_iter().map(|it| (it, new[usize::from(it) - 1].clone())).collect();
             generated::add_affected(&mut assignments, table);
             write.command = Command::Update { assignments };
         }
-        let skip = triggers.map(|watched| fire(emitter, watched, old, &new));
+        let skip = fire(emitter, (&write, *event), old, &new)?;
         write.from = vec![JoinTree::Relation(write.target)];
         replace_in(&mut write, joined);
         // The table's own foreign keys may change a later row, and that is no error.
-        let verifies = !table.referenced_by.contains(&table.oid);
+        let verifies = !table.referenced_by.contains(&table.oid) && table.partitioning.is_none();
         if verifies && !emitter.reported.contains(&table.oid) {
             emitter.reported.push(table.oid);
         }

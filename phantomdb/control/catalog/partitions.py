@@ -1,0 +1,57 @@
+"""The rules that the descriptor of a partitioned table obeys.
+
+The core checks bounds, and repeats a change on each partition as a statement of its own
+(`rust_core/sql/src/bind/ddl/inherit.rs`).
+"""
+
+from collections.abc import Collection
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog.decisions import InvalidDefinition
+from phantomdb.control.catalog.descriptors import KeyExpression, Table, columns_in
+
+
+def check_partitioned(table: Table) -> None:
+    """Raise `NotSupported` if a partitioned table has something that needs rows of its own."""
+    if table.partitioning is None:
+        return
+    absent = {
+        "a foreign key that references": table.referenced_by,
+        "a key prefix on": any(table.prefixes),
+        "a search mapping on": table.search_mapping,
+    }
+    for what, is_used in absent.items():
+        if is_used:
+            raise NotSupported(f'{what} partitioned table "{table.name}" is not supported')
+    for key in table.partitioning.keys:
+        if table.primary_key:
+            _check_unique(table, "PRIMARY KEY", table.primary_key, key)
+        for index in table.indexes:
+            if index.is_unique:
+                _check_unique(table, "UNIQUE", dict(index.keys), key)
+
+
+def _check_unique(table: Table, kind: str, columns: Collection[int], key: KeyExpression) -> None:
+    """Refuse a unique key whose equal values could lie in different partitions."""
+    number = key.formula.text.removeprefix("$")
+    if not number.isdigit():
+        raise NotSupported(
+            f"unsupported {kind} constraint with partition key definition",
+            detail=f"{kind} constraints cannot be used when partition keys include expressions.",
+        )
+    if int(number) not in columns:
+        raise NotSupported(
+            "unique constraint on partitioned table must include all partitioning columns",
+            detail=f'{kind} constraint on table "{table.name}" lacks column '
+            f'"{table.columns[int(number) - 1].name}" which is part of the partition key.',
+        )
+
+
+def check_not_in_key(table: Table, at: int, verb: str) -> None:
+    """Raise `InvalidDefinition` if the partition key reads the column at index `at`."""
+    keys = table.partitioning.keys if table.partitioning else ()
+    if any(at + 1 in columns_in(key.formula.text) for key in keys):
+        raise InvalidDefinition(
+            f'cannot {verb} column "{table.columns[at].name}" because it is part of the '
+            f'partition key of relation "{table.name}"'
+        )

@@ -1,0 +1,46 @@
+"""The actions of ALTER TABLE on row security and policies."""
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any
+
+from phantomdb.base.errors import Remark
+from phantomdb.control.catalog.decisions import DuplicateObject, UndefinedObject, skipped
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.stored_queries import Policy
+
+
+def with_security(table: Table, **changed: Any) -> Table:
+    """Return `table` with some fields of its row security changed."""
+    return replace(table, security=replace(table.security, **changed))
+
+
+def without_policies(table: Table, gone: Collection[Policy]) -> Table:
+    """Return `table` without some policies and their comments."""
+    oids = {policy.oid for policy in gone}
+    policies = tuple(it for it in table.security.policies if it.oid not in oids)
+    comments = tuple(it for it in table.comments if it.oid not in oids)
+    return with_security(replace(table, comments=comments), policies=policies)
+
+
+def put_policy(table: Table, fields: list[Any], oid: int = 0) -> tuple[Table, None]:
+    """Add a policy under a new `oid`, or else replace one. Raises `DuplicateObject`."""
+    policy = Policy.read([oid or fields[0], *fields[1:]])
+    others = [it for it in table.security.policies if it.oid != policy.oid]
+    if any(it.name == policy.name for it in others):
+        raise DuplicateObject(f'policy "{policy.name}" for table "{table.name}" already exists')
+    policies = sorted([*others, policy], key=lambda it: it.name)
+    return with_security(table, policies=tuple(policies)), None
+
+
+def drop_policy(
+    table: Table,
+    name: str,
+    if_exists: bool,  # noqa: FBT001 - a field of a message
+) -> tuple[Table, Remark | None]:
+    """Remove a policy. Raises `UndefinedObject`."""
+    if gone := [it for it in table.security.policies if it.name == name]:
+        return without_policies(table, gone), None
+    if not if_exists:
+        raise UndefinedObject(f'policy "{name}" for table "{table.name}" does not exist')
+    return table, skipped(f'policy "{name}" for relation "{table.name}" does not exist')

@@ -1,0 +1,116 @@
+"""The parts of a table's descriptor that hold queries: its view, and its policies."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True, slots=True)
+class ViewTable:
+    """A table that a view reads, with its name and columns as of the view's creation.
+
+    `used` has the numbers of the columns that the query reads.
+    """
+
+    schema: str
+    name: str
+    oid: int
+    columns: tuple[tuple[int, str], ...]
+    used: tuple[int, ...]
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "ViewTable":
+        """Decode the stored form."""
+        schema, name, oid, columns, used = fields[:5]
+        return cls(schema, name, oid, tuple((it[0], it[1]) for it in columns), tuple(used))
+
+
+@dataclass(frozen=True, slots=True)
+class ViewType:
+    """An enum type that a view uses, with its name and labels as of the view's creation."""
+
+    schema: str
+    name: str
+    oid: int
+    labels: tuple[tuple[int, str], ...]
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "ViewType":
+        """Decode the stored form."""
+        schema, name, oid, labels = fields[:4]
+        return cls(schema, name, oid, tuple((it[0], it[1]) for it in labels))
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A view's definition: its query, and the tables and types that the query names."""
+
+    text: str
+    tables: tuple[ViewTable, ...]
+    types: tuple[ViewType, ...] = ()
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "View":
+        """Decode the stored form."""
+        text, tables, *types = fields[:3]
+        of_types = tuple(map(ViewType.read, types[0])) if types else ()
+        return cls(text, tuple(map(ViewTable.read, tables)), of_types)
+
+    def fields(self) -> list[Any]:
+        """Return the stored form."""
+        tables = ([it.schema, it.name, it.oid, it.columns, it.used] for it in self.tables)
+        types = [[it.schema, it.name, it.oid, it.labels] for it in self.types]
+        return [self.text, list(tables), *([types] if types else [])]
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """A policy. `definition` has its command, kind, roles, USING and WITH CHECK, as stored."""
+
+    oid: int
+    name: str
+    definition: tuple[Any, ...]
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Policy":
+        """Decode the stored form."""
+        return cls(fields[0], fields[1], tuple(fields[2:]))
+
+    @property
+    def queries(self) -> list[View]:
+        """The queries that hold its conditions."""
+        return [View.read(condition[0]) for condition in self.definition[3:5] if condition]
+
+    def reads(self, oid: int, column: int | None = None) -> bool:
+        """Whether a condition reads a relation, or one of its columns."""
+        tables = (it for query in self.queries for it in query.tables if it.oid == oid)
+        return any(column is None or column in it.used for it in tables)
+
+    def spells(self, routine: str) -> bool:
+        """Whether a condition that is printed like a view calls a routine, and so has its name."""
+        conditions = filter(None, self.definition[3:5])
+        return any(routine in View.read(it[0]).text for it in conditions if it[1] is None)
+
+    def names(self, stored_name: str) -> bool:
+        """Whether a condition uses the type or routine that has this name in stored expressions."""
+        types = (f'pg_type."{it.oid}"' for query in self.queries for it in query.types)
+        return stored_name in types or any(stored_name in it.text for it in self.queries)
+
+
+@dataclass(frozen=True, slots=True)
+class RowSecurity:
+    """A table's row security: ENABLE, FORCE, and its policies in the order of their names."""
+
+    is_enabled: bool = False
+    is_forced: bool = False
+    policies: tuple[Policy, ...] = ()
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "RowSecurity":
+        """Decode the stored form."""
+        return cls(fields[0], fields[1], tuple(map(Policy.read, fields[2])))
+
+    def fields(self) -> list[Any]:
+        """Return the stored form."""
+        policies = [[it.oid, it.name, *it.definition] for it in self.policies]
+        return [self.is_enabled, self.is_forced, policies]

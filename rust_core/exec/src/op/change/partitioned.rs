@@ -1,0 +1,238 @@
+//! A write into a partitioned table, which drives one ordinary writer for each partition.
+//!
+//! Updates and deletes run one partition after the other. New rows, and rows that an update has moved out of
+//! their partition, are routed to the inserters in their order, so RETURNING keeps that order too.
+
+use std::collections::VecDeque;
+
+use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::bound::Expr;
+use phantom_query::catalog::Table;
+use phantom_query::scalar::Scope;
+use phantom_types::{Batch, Datum, TypeId};
+
+use crate::check::outside_partition;
+use crate::entries::EarlierWrites;
+use crate::errors::shown_values;
+use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::storage::RowWrite;
+
+/// The most rows that are routed in one step.
+const RUN_ROWS: usize = 256;
+
+/// Rows of one partition, on their way into its inserter or out of its updater.
+#[derive(Clone, Default)]
+pub(crate) struct RowQueue(Arc<JobMutex<Queued>>);
+
+#[derive(Default)]
+struct Queued {
+    rows: Vec<Vec<Datum>>,
+    /// Whether the reader has asked for more since the last row arrived.
+    is_drained: bool,
+    is_closed: bool,
+}
+
+impl RowQueue {
+    pub fn push(&self, row: Vec<Datum>) {
+        let mut queued = self.0.lock();
+        queued.rows.push(row);
+        queued.is_drained = false;
+    }
+}
+
+/// The operator that reads a queue, whose rows have these types.
+pub(crate) struct QueuedRows(pub RowQueue, pub Vec<TypeId>);
+
+impl Operator for QueuedRows {
+    fn step(&mut self, _: &mut StepContext<'_>) -> Result<Progress> {
+        let mut queued = self.0.0.lock();
+        if queued.rows.is_empty() {
+            queued.is_drained = true;
+            return Ok(if queued.is_closed { Progress::Done } else { Progress::Yield });
+        }
+        let mut batch = Batch::with_types(&self.1);
+        queued.rows.drain(..).for_each(|row| batch.push_row(&row));
+        Ok(Progress::Batch(batch))
+    }
+}
+
+/// The writer of one partition.
+pub(crate) struct PartitionWriter {
+    pub writer: Box<dyn Writer>,
+    pub queue: RowQueue,
+    /// For each column of a queued row's destination, its number in the row's origin.
+    pub columns: Vec<Option<u16>>,
+}
+
+impl PartitionWriter {
+    fn converted(&self, row: &[Datum]) -> Vec<Datum> {
+        let value = |at: &Option<u16>| row.get(usize::from((*at)?) - 1).cloned();
+        self.columns.iter().map(|at| value(at).unwrap_or(Datum::Null)).collect()
+    }
+}
+
+/// The configuration of a `PartitionedWrite`.
+pub(crate) struct PartitionedParts {
+    pub table: Arc<Table>,
+    /// The partitioned tables of the statement, for errors.
+    pub parents: Vec<Arc<Table>>,
+    /// The partition of a new row (`Query::checks`).
+    pub route: Expr,
+    /// The rows of an INSERT.
+    pub source: Option<Box<dyn Operator>>,
+    pub modifiers: Vec<PartitionWriter>,
+    pub inserters: Map<u32, PartitionWriter>,
+    /// Set if rows may move. The inserters must then see the writes of the updaters.
+    pub shared: Option<EarlierWrites>,
+}
+
+/// The operator of a write into a partitioned table.
+pub(crate) struct PartitionedWrite {
+    parts: PartitionedParts,
+    /// The number of modifiers that have ended.
+    ended: usize,
+    unrouted: VecDeque<Vec<Datum>>,
+    /// The inserter that has rows left.
+    busy: Option<u32>,
+    /// The inserters that have not ended.
+    open: Vec<u32>,
+    count: u64,
+}
+
+impl PartitionedWrite {
+    pub fn new(parts: PartitionedParts) -> Self {
+        let open = parts.inserters.keys().copied().collect();
+        Self { parts, ended: 0, unrouted: VecDeque::new(), busy: None, open, count: 0 }
+    }
+
+    fn writers(&mut self) -> impl Iterator<Item = &mut Box<dyn Writer>> {
+        self.parts
+            .modifiers
+            .iter_mut()
+            .chain(self.parts.inserters.values_mut())
+            .map(|it| &mut it.writer)
+    }
+
+    /// Passes on the next rows that belong to one partition.
+    fn route(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        for _ in 0..RUN_ROWS {
+            let Some(row) = self.unrouted.front() else { break };
+            let Datum::Oid(oid) =
+                Scope::new(&[], cx.eval).value(&self.parts.route, row.as_slice())?
+            else {
+                return Err(outside_partition(&self.parts.table, row, cx.eval));
+            };
+            if *self.busy.get_or_insert(oid) != oid {
+                break;
+            }
+            let inserter =
+                self.parts.inserters.get(&oid).ok_or_else(|| self.no_partition(oid, row, cx))?;
+            inserter.queue.push(inserter.converted(row));
+            self.unrouted.pop_front();
+        }
+        Ok(())
+    }
+
+    fn no_partition(&self, parent: u32, row: &[Datum], cx: &StepContext<'_>) -> Error {
+        let table = &self.parts.table;
+        let parent = self.parts.parents.iter().find(|it| it.oid == parent).unwrap_or(table);
+        let keys =
+            parent.partitioning.iter().flat_map(|it| &it.keys).flat_map(|it| it.formula.columns());
+        let columns: Vec<u16> = keys.filter_map(|it| table.column_like(parent, it)).collect();
+        let key = shown_values(table, &columns, row, &cx.eval.format).replacen(")=(", ") = (", 1);
+        Error::new(
+            sqlstate::CHECK_VIOLATION,
+            format!("no partition of relation \"{}\" found for row", parent.name),
+        )
+        .with_detail(format!("Partition key of the failing row contains {key}."))
+        .with_table(&parent.schema, &parent.name)
+    }
+}
+
+impl Operator for PartitionedWrite {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        while let Some(modifier) = self.parts.modifiers.get_mut(self.ended) {
+            match modifier.writer.step(cx)? {
+                Progress::Done => self.ended += 1,
+                other => return Ok(other),
+            }
+            if let Some(shared) = &self.parts.shared {
+                let (count, writes) = modifier.writer.finish();
+                self.count += count;
+                for write in writes {
+                    shared.add(write);
+                }
+                let left = std::mem::take(&mut modifier.queue.0.lock().rows);
+                self.unrouted.extend(left.iter().map(|row| modifier.converted(row)));
+            }
+        }
+        loop {
+            if let Some(inserter) = self.busy.and_then(|oid| self.parts.inserters.get_mut(&oid)) {
+                if let Progress::Batch(batch) = inserter.writer.step(cx)? {
+                    return Ok(Progress::Batch(batch));
+                }
+                self.busy.take_if(|_| inserter.queue.0.lock().is_drained);
+                if cx.take(1) == 0 {
+                    return Ok(Progress::Yield);
+                }
+            } else if !self.unrouted.is_empty() {
+                self.route(cx)?;
+            } else if let Some(source) = &mut self.parts.source {
+                match source.step(cx)? {
+                    Progress::Batch(batch) => {
+                        self.unrouted.extend((0..batch.rows()).map(|at| batch.row(at)));
+                    }
+                    Progress::Yield => return Ok(Progress::Yield),
+                    Progress::Done => self.parts.source = None,
+                }
+            } else if let Some(inserter) =
+                self.open.last().and_then(|oid| self.parts.inserters.get_mut(oid))
+            {
+                inserter.queue.0.lock().is_closed = true;
+                match inserter.writer.step(cx)? {
+                    Progress::Done => _ = self.open.pop(),
+                    other => return Ok(other),
+                }
+            } else {
+                return Ok(Progress::Done);
+            }
+        }
+    }
+}
+
+impl Writer for PartitionedWrite {
+    fn written_bytes(&self) -> usize {
+        self.parts
+            .modifiers
+            .iter()
+            .chain(self.parts.inserters.values())
+            .map(|it| it.writer.written_bytes())
+            .sum()
+    }
+
+    fn take_writes(&mut self) -> Vec<RowWrite> {
+        if self.parts.shared.is_some() {
+            return Vec::new();
+        }
+        self.writers().flat_map(|it| it.take_writes()).collect()
+    }
+
+    fn finish(&mut self) -> (u64, Vec<RowWrite>) {
+        let Some(shared) = &self.parts.shared else {
+            let (counts, writes): (Vec<u64>, Vec<_>) = self.writers().map(|it| it.finish()).unzip();
+            return (counts.iter().sum(), writes.into_iter().flatten().collect());
+        };
+        // The updaters have counted the moved rows.
+        self.parts
+            .inserters
+            .values_mut()
+            .flat_map(|it| it.writer.finish().1)
+            .for_each(|it| shared.add(it));
+        (self.count, shared.take())
+    }
+
+    fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {
+        self.writers().flat_map(|it| it.moved()).collect()
+    }
+}

@@ -1,0 +1,79 @@
+//! Row security in bound queries: the marks on policies, and the conditions that may run before them.
+
+use std::sync::LazyLock;
+
+use phantom_base::{Set, SqlState};
+use phantom_types::catalog::{self, POLICY, REQUIRE};
+use phantom_types::{Datum, TypeId};
+
+use super::{Checked, Expr, ExprKind, Query};
+
+/// Whether a function compares two scalars, and so never fails.
+fn is_comparison(procedure: u32) -> bool {
+    static ALL: LazyLock<Set<u32>> = LazyLock::new(|| {
+        let all = ["=", "<>", "<", "<=", ">", ">="].into_iter().flat_map(catalog::operators_named);
+        let is_safe = |left: TypeId, right: TypeId| {
+            crate::equality::same_keys(left, right)
+                && (!right.is_pseudo() || right == TypeId::ANYENUM)
+                && !right.is_row()
+        };
+        all.filter(|it| it.left.is_some_and(|left| is_safe(left, it.right)))
+            .map(|it| it.procedure)
+            .collect()
+    });
+    ALL.contains(&procedure)
+}
+
+impl Expr {
+    /// Whether it is the condition by which policies hide rows.
+    pub fn is_policy(&self) -> bool {
+        matches!(self.kind, ExprKind::Call(POLICY, _))
+    }
+
+    /// Whether it can neither fail nor have an effect in a way that depends on the values of columns.
+    pub fn is_leakproof(&self) -> bool {
+        !self.any(&mut |it| match it.kind {
+            ExprKind::Call(oid, _)
+            | ExprKind::Distinct(oid, ..)
+            | ExprKind::NullIf(oid, ..)
+            | ExprKind::In { equal: oid, .. }
+            | ExprKind::AnyOf { procedure: oid, .. } => !is_comparison(oid) && it.reads_columns(),
+            ExprKind::Pure(..)
+            | ExprKind::CastByText(_)
+            | ExprKind::Subquery(_)
+            | ExprKind::Steps(_)
+            | ExprKind::Case { .. } => it.reads_columns(),
+            _ => false,
+        })
+    }
+
+    /// A condition that fails with an error unless this one is true. It is evaluated for each value of `witness`.
+    #[must_use]
+    pub fn or_fail(self, code: SqlState, message: &str, witness: Option<Self>) -> Self {
+        let texts = [&*String::from_utf8_lossy(&code.0), message]
+            .map(|it| Self::constant(Datum::text(it), TypeId::TEXT));
+        Self::call(REQUIRE, [self].into_iter().chain(texts).chain(witness).collect(), TypeId::BOOL)
+    }
+}
+
+impl Checked {
+    /// Whether the statement imposes it, for a policy or for MERGE. Such a check raises its own error.
+    pub fn is_of_statement(&self) -> bool {
+        matches!(self.condition.kind, ExprKind::Call(REQUIRE, _))
+    }
+
+    /// Whether it is the bound of a partition, which has no name.
+    pub fn is_partition_bound(&self) -> bool {
+        self.name.is_empty()
+    }
+}
+
+impl Query {
+    /// Whether its filter has a policy with a subquery or a volatile call. A scan may not check that first, so
+    /// only leakproof conditions may move into the query.
+    pub fn is_security_barrier(&self) -> bool {
+        self.filter
+            .as_ref()
+            .is_some_and(|it| it.any(&mut |it| it.is_policy() && (it.has_subquery() || it.draws())))
+    }
+}

@@ -1,0 +1,265 @@
+//! Partitions in descriptors. A partitioned table has a key and no rows; a partition is a table with a bound.
+//!
+//! Columns, constraints and triggers of a partition correspond to its parent's by name, and indexes by definition.
+
+use std::convert::Infallible;
+
+use minicbor::data::Type;
+use minicbor::decode::Error as DecodeError;
+use minicbor::{Decoder, Encoder};
+use phantom_base::sync::Arc;
+use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
+
+use super::descriptor::{counted, skip};
+use super::{CatalogSnapshot, Index, KeyExpression, Table};
+
+type Written = Result<(), minicbor::encode::Error<Infallible>>;
+
+/// How rows are assigned to partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Strategy {
+    /// PARTITION BY RANGE.
+    Range,
+    /// PARTITION BY LIST.
+    List,
+    /// PARTITION BY HASH.
+    Hash,
+}
+
+impl Strategy {
+    /// Its keyword, in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Range => "range",
+            Self::List => "list",
+            Self::Hash => "hash",
+        }
+    }
+}
+
+/// The key and the partitions of a partitioned table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Partitioning {
+    /// The strategy.
+    pub strategy: Strategy,
+    /// The parts of the key. The formula of a plain column is only its reference.
+    pub keys: Vec<KeyExpression>,
+    /// The OIDs of its direct partitions.
+    pub partitions: Vec<u32>,
+}
+
+/// The place of a partition in its parent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Partition {
+    /// The parent's OID.
+    pub parent: u32,
+    /// The keys that it holds.
+    pub bound: PartitionBound,
+}
+
+/// FOR VALUES.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PartitionBound {
+    /// All keys that no other partition holds.
+    Default,
+    /// IN.
+    List(Vec<BoundValue>),
+    /// FROM and TO.
+    Range(Vec<BoundValue>, Vec<BoundValue>),
+    /// MODULUS and REMAINDER.
+    Hash(u32, u32),
+}
+
+/// A value in a bound.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BoundValue {
+    /// MINVALUE.
+    Min,
+    /// MAXVALUE.
+    Max,
+    /// NULL.
+    Null,
+    /// A value in PostgreSQL's binary format.
+    Binary(Vec<u8>),
+}
+
+impl BoundValue {
+    /// The value, given the type of its key; NULL for MINVALUE and MAXVALUE.
+    pub fn datum(&self, ty: TypeId) -> Datum {
+        let Self::Binary(bytes) = self else { return Datum::Null };
+        format::read_binary(ty, NO_TYPMOD, bytes, 1)
+            .expect("the type of a partition key never changes")
+    }
+
+    fn write_all(values: &[Self], out: &mut Encoder<&mut Vec<u8>>) -> Written {
+        out.array(values.len() as u64)?;
+        for value in values {
+            match value {
+                Self::Min | Self::Max => out.bool(*value == Self::Max)?,
+                Self::Null => out.null()?,
+                Self::Binary(bytes) => out.bytes(bytes)?,
+            };
+        }
+        Ok(())
+    }
+
+    fn read_all(input: &mut Decoder<'_>) -> Result<Vec<Self>, DecodeError> {
+        let values = (0..counted(input)?).map(|_| match input.datatype()? {
+            Type::Bool => Ok(if input.bool()? { Self::Max } else { Self::Min }),
+            Type::Null => input.null().map(|()| Self::Null),
+            _ => Ok(Self::Binary(input.bytes()?.to_vec())),
+        });
+        values.collect()
+    }
+}
+
+impl KeyExpression {
+    /// The column's number, if this part of a partition key is a plain column.
+    pub fn column(&self) -> Option<u16> {
+        self.formula.text.strip_prefix('$')?.parse().ok()
+    }
+}
+
+impl Partitioning {
+    /// Writes [strategy, [key..], [partition..]].
+    ///
+    /// # Errors
+    /// None: a `Vec` takes every write.
+    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
+        out.array(3)?.str(self.strategy.name())?.array(self.keys.len() as u64)?;
+        self.keys.iter().try_for_each(|key| key.write(out))?;
+        out.encode(&self.partitions).map(drop)
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let (fields, name) = (counted(input)?, input.str()?);
+        let strategy = [Strategy::Range, Strategy::List, Strategy::Hash]
+            .into_iter()
+            .find(|it| it.name() == name);
+        let strategy =
+            strategy.ok_or_else(|| DecodeError::message("unknown partition strategy"))?;
+        let keys =
+            (0..counted(input)?).map(|_| KeyExpression::read(input)).collect::<Result<_, _>>()?;
+        let partitions = input.decode()?;
+        skip(input, fields, 3).map(|()| Self { strategy, keys, partitions })
+    }
+}
+
+impl Partition {
+    /// Writes [parent, kind, the fields of the bound..].
+    ///
+    /// # Errors
+    /// None: a `Vec` takes every write.
+    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
+        match &self.bound {
+            PartitionBound::Default => out.encode((self.parent, "default")).map(drop),
+            PartitionBound::Hash(modulus, remainder) => {
+                out.encode((self.parent, "hash", modulus, remainder)).map(drop)
+            }
+            PartitionBound::List(values) => {
+                BoundValue::write_all(values, out.array(3)?.u32(self.parent)?.str("list")?)
+            }
+            PartitionBound::Range(from, to) => {
+                BoundValue::write_all(from, out.array(4)?.u32(self.parent)?.str("range")?)?;
+                BoundValue::write_all(to, out)
+            }
+        }
+    }
+
+    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+        let (fields, parent) = (counted(input)?, input.u32()?);
+        let (bound, known) = match input.str()? {
+            "default" => (PartitionBound::Default, 2),
+            "hash" => (PartitionBound::Hash(input.u32()?, input.u32()?), 4),
+            "list" => (PartitionBound::List(BoundValue::read_all(input)?), 3),
+            "range" => (
+                PartitionBound::Range(BoundValue::read_all(input)?, BoundValue::read_all(input)?),
+                4,
+            ),
+            _ => return Err(DecodeError::message("unknown kind of partition bound")),
+        };
+        skip(input, fields, known).map(|()| Self { parent, bound })
+    }
+}
+
+impl Table {
+    /// The number of the column that has the name of a column of `other`.
+    pub fn column_like(&self, other: &Self, attnum: u16) -> Option<u16> {
+        self.attnum(&other.column(attnum)?.name)
+    }
+
+    /// The index that has the definition of an index of `other`. Equal indexes pair up in order.
+    pub fn index_like(&self, other: &Self, index: &Index) -> Option<&Index> {
+        let definition = |table: &Self, it: &Index| {
+            let columns = it.columns().chain(it.included.iter().copied());
+            let names: Vec<_> =
+                columns.map(|at| table.column(at).map(|it| it.name.clone())).collect();
+            let formulas: Vec<_> = it.formulas().map(|it| it.text(table, false)).collect();
+            (
+                names,
+                formulas,
+                it.keys.len(),
+                it.method.clone(),
+                it.is_unique,
+                it.is_constraint,
+                it.nulls_are_equal,
+            )
+        };
+        let wanted = definition(other, index);
+        let position = other
+            .indexes
+            .iter()
+            .filter(|it| definition(other, it) == wanted)
+            .position(|it| it.oid == index.oid)?;
+        self.indexes.iter().filter(|it| definition(self, it) == wanted).nth(position)
+    }
+
+    /// Whether both tables have a primary key, and it has the same columns.
+    pub fn has_key_like(&self, other: &Self) -> bool {
+        let columns = other.primary_key.iter().map(|it| self.column_like(other, *it));
+        !self.primary_key.is_empty() && columns.eq(self.primary_key.iter().copied().map(Some))
+    }
+
+    /// The name of the index or constraint that corresponds to a named one of `other`.
+    pub fn name_like<'t>(&'t self, other: &Self, name: &'t str) -> Option<&'t str> {
+        match other.indexes.iter().find(|it| it.name == name) {
+            Some(index) => self.index_like(other, index).map(|it| it.name.as_str()),
+            None if other.primary_key_name == name => {
+                self.has_key_like(other).then_some(&self.primary_key_name)
+            }
+            None => (self.has_constraint(name) && other.has_constraint(name)).then_some(name),
+        }
+    }
+}
+
+impl CatalogSnapshot {
+    /// The table of which this one is a partition.
+    pub fn parent_of(&self, table: &Table) -> Option<&Arc<Table>> {
+        self.table_by_oid(table.partition.as_ref()?.parent)
+    }
+
+    /// A table's parent, the parent of that, and so on.
+    pub fn ancestors(&self, table: &Table) -> impl Iterator<Item = &Arc<Table>> + use<'_> {
+        std::iter::successors(self.parent_of(table), |it| self.parent_of(it))
+    }
+
+    /// The direct partitions of a table.
+    pub fn partitions(&self, table: &Table) -> Vec<&Arc<Table>> {
+        table
+            .partitioning
+            .iter()
+            .flat_map(|it| &it.partitions)
+            .filter_map(|oid| self.table_by_oid(*oid))
+            .collect()
+    }
+
+    /// A table and its partitions at all levels, each after its parent.
+    pub fn partition_tree<'c>(&'c self, table: &'c Arc<Table>) -> Vec<&'c Arc<Table>> {
+        let (mut all, mut next) = (vec![table], 0);
+        while let Some(table) = all.get(next).copied() {
+            all.extend(self.partitions(table));
+            next += 1;
+        }
+        all
+    }
+}

@@ -1,0 +1,217 @@
+//! Maps the keys of one partitioned table to its partitions, and builds the expressions that route and prune.
+//!
+//! Every bound is a set of spans of encoded keys. The key of a hash partition is the remainder of the hash by
+//! the greatest modulus. No value's encoding begins with `0xFF`, which is that of NULL.
+
+use phantom_base::Map;
+use phantom_base::sync::Arc;
+use phantom_types::catalog::{self, PARTITION_HASH, PARTITION_MATCHES, PARTITION_OF};
+use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId, codec};
+
+use crate::bound::{Expr, ExprKind, Test};
+use crate::catalog::{BoundValue, CatalogSnapshot, PartitionBound, Partitioning, Strategy, Table};
+use crate::equality::{is_equality, same_keys};
+
+/// Sorts after the encoding of every value.
+const AFTER: u8 = 0xFF;
+
+/// The partitions of one table, by their keys.
+pub struct PartitionMap<'c> {
+    partitioning: &'c Partitioning,
+    /// The greatest modulus of hash partitions.
+    modulus: u32,
+    /// The first key of each span, with its partition. The spans cover all keys.
+    owners: Map<Vec<u8>, u32>,
+    /// The owner of unclaimed keys: the default partition, or else the table itself.
+    pub rest: u32,
+}
+
+fn list(ty: TypeId, values: impl Iterator<Item = Datum>) -> Expr {
+    let (array, values) = (ty.array().expect("the type has arrays"), values.collect::<Vec<_>>());
+    let list = if values.is_empty() {
+        Array::empty(array)
+    } else {
+        Array::list(array, Column::from_datums(ty, &values))
+    };
+    Expr::constant(Datum::Array(Arc::new(list)), array)
+}
+
+fn without_label(expr: &Expr) -> &Expr {
+    match &expr.kind {
+        ExprKind::Relabel(of) if same_keys(of.ty, expr.ty) => without_label(of),
+        _ => expr,
+    }
+}
+
+impl<'c> PartitionMap<'c> {
+    /// The map of a table, if it is partitioned.
+    pub fn of(catalog: &CatalogSnapshot, table: &'c Table) -> Option<Self> {
+        let partitioning = table.partitioning.as_ref()?;
+        let partitions = catalog.partitions(table);
+        let bounds =
+            || partitions.iter().filter_map(|it| Some((it.oid, &it.partition.as_ref()?.bound)));
+        let rest = bounds()
+            .find(|(_, it)| **it == PartitionBound::Default)
+            .map_or(table.oid, |(oid, _)| oid);
+        let moduli = bounds()
+            .map(|(_, it)| if let PartitionBound::Hash(modulus, _) = it { *modulus } else { 1 });
+        let mut map = Self {
+            partitioning,
+            modulus: moduli.max().unwrap_or(1),
+            owners: [(Vec::new(), rest)].into(),
+            rest,
+        };
+        for (oid, bound) in bounds() {
+            for (from, to) in map.spans(bound) {
+                map.owners.insert(from, oid);
+                map.owners.entry(to).or_insert(rest);
+            }
+        }
+        Some(map)
+    }
+
+    /// The spans of a bound, each with its first key and the first key after it.
+    pub fn spans(&self, bound: &PartitionBound) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let keys = &self.partitioning.keys;
+        let only = |value: Datum| {
+            let mut key = Vec::new();
+            codec::key::encode_column(&value, &mut key);
+            (key.clone(), [key, vec![AFTER]].concat())
+        };
+        let edge = |values: &[BoundValue]| {
+            let mut edge = Vec::new();
+            for (value, key) in
+                values.iter().zip(keys).take_while(|(it, _)| matches!(it, BoundValue::Binary(_)))
+            {
+                codec::key::encode_column(&value.datum(key.ty), &mut edge);
+            }
+            edge.extend(values.contains(&BoundValue::Max).then_some(AFTER));
+            edge
+        };
+        match bound {
+            PartitionBound::Default => Vec::new(),
+            PartitionBound::List(values) => {
+                values.iter().map(|it| only(it.datum(keys[0].ty))).collect()
+            }
+            PartitionBound::Range(from, to) => vec![(edge(from), edge(to))],
+            PartitionBound::Hash(modulus, remainder) => {
+                let remainders =
+                    (remainder % self.modulus..self.modulus).step_by(*modulus as usize);
+                remainders.map(|it| only(Datum::Int8(it.into()))).collect()
+            }
+        }
+    }
+
+    /// The first partition, other than the default one, that holds a key of a span.
+    pub fn overlapping(&self, (from, to): &(Vec<u8>, Vec<u8>)) -> Option<u32> {
+        let around = self.owners.range(..=from.clone()).next_back();
+        let all = around.into_iter().chain(self.owners.range(from.clone()..to.clone()));
+        all.map(|(_, oid)| *oid).find(|oid| *oid != self.rest)
+    }
+
+    fn hashed(&self, keys: Vec<Expr>) -> Expr {
+        let modulus = Expr::constant(Datum::Int8(self.modulus.into()), TypeId::INT8);
+        Expr::call(PARTITION_HASH, [vec![modulus], keys].concat(), TypeId::INT8)
+    }
+
+    /// The OID of the partition of a key. With `only`, all other partitions count as 0.
+    pub fn partition_of(&self, keys: Vec<Expr>, only: Option<u32>) -> Expr {
+        let shown = |oid: u32| Datum::Oid(if only.is_none_or(|it| it == oid) { oid } else { 0 });
+        let mut spans: Vec<_> =
+            self.owners.iter().map(|(start, oid)| (start, shown(*oid))).collect();
+        spans.dedup_by(|next, before| next.1 == before.1);
+        let starts =
+            list(TypeId::BYTEA, spans.iter().map(|(it, _)| Datum::Bytes(it.as_slice().into())));
+        let owners = list(TypeId::OID, spans.into_iter().map(|(_, it)| it));
+        let keys = if self.partitioning.strategy == Strategy::Hash {
+            vec![self.hashed(keys)]
+        } else {
+            keys
+        };
+        // No range holds a key with a NULL.
+        let if_null = |key: &Expr| {
+            (key.clone().is(Test::Null), Expr::constant(shown(self.rest), TypeId::OID))
+        };
+        let whens: Vec<_> = keys.iter().skip(1).map(if_null).collect();
+        let found = Expr::call(PARTITION_OF, [vec![starts, owners], keys].concat(), TypeId::OID);
+        if whens.is_empty() {
+            return found;
+        }
+        Expr {
+            kind: ExprKind::Case { whens, otherwise: Some(Box::new(found)) },
+            ty: TypeId::OID,
+            typmod: NO_TYPMOD,
+        }
+    }
+
+    /// The partitions in the order of their bounds, each with the starts and ends of its spans, for `gate`.
+    pub fn edges(&self) -> Vec<(u32, Expr)> {
+        let (mut all, mut before) = (Map::<u32, Vec<&[u8]>>::new(), None);
+        for (start, oid) in &self.owners {
+            for owner in before.replace(*oid).into_iter().chain([*oid]) {
+                all.entry(owner).or_default().push(start);
+            }
+        }
+        // A NULL in a later column sends any first value to the default partition.
+        if self.partitioning.keys.len() > 1 {
+            all.insert(self.rest, vec![&[]]);
+        }
+        let mut all: Vec<_> = all.into_iter().collect();
+        all.sort_by_key(|(oid, edges)| (*oid == self.rest, edges[0]));
+        let constant = |edges: Vec<&[u8]>| {
+            list(TypeId::BYTEA, edges.into_iter().map(|it| Datum::Bytes(it.into())))
+        };
+        all.into_iter().map(|(oid, edges)| (oid, constant(edges))).collect()
+    }
+
+    /// A condition without columns that is false if no row of a partition satisfies `condition`. `key` is the
+    /// first part of the partition key. `None` if the condition says nothing about it.
+    pub fn gate(&self, condition: &Expr, key: &Expr, edges: &Expr) -> Option<Expr> {
+        let is_key = |it: &Expr| without_label(it).kind == without_label(key).kind;
+        let test = |operator: &str, value: &Expr| {
+            let ty = if operator == "any" { value.ty.element()? } else { value.ty };
+            if !same_keys(ty, key.ty)
+                || value.reads_columns()
+                || value.draws()
+                || value.has_subquery()
+            {
+                return None;
+            }
+            let value = match (self.partitioning.strategy, operator, self.partitioning.keys.len()) {
+                (Strategy::Hash, "=", 1) => self.hashed(vec![value.clone()]),
+                (Strategy::Hash, ..) => return None,
+                _ => value.clone(),
+            };
+            let operator = Expr::constant(Datum::text(operator), TypeId::TEXT);
+            Some(Expr::call(PARTITION_MATCHES, vec![edges.clone(), operator, value], TypeId::BOOL))
+        };
+        let any = |of: Option<Vec<Expr>>| of.map(|it| Expr::condition(ExprKind::Or(it)));
+        match &condition.kind {
+            ExprKind::And(of) => {
+                Expr::all(of.iter().filter_map(|it| self.gate(it, key, edges)).collect())
+            }
+            ExprKind::Or(of) => any(of.iter().map(|it| self.gate(it, key, edges)).collect()),
+            ExprKind::Is(Test::Null, of) if is_key(of) => test("=", &Expr::null(key.ty)),
+            ExprKind::In { equal, needle, list } if is_equality(*equal) && is_key(needle) => {
+                any(list.iter().map(|it| test("=", it)).collect())
+            }
+            ExprKind::AnyOf { procedure, all: false, needle, array }
+                if is_equality(*procedure) && is_key(needle) =>
+            {
+                test("any", array)
+            }
+            ExprKind::Call(procedure, sides) if sides.len() == 2 && sides.iter().any(is_key) => {
+                const NAMES: [&str; 5] = ["<", "<=", "=", ">=", ">"];
+                let at = NAMES.iter().position(|name| {
+                    catalog::operators_named(name).any(|it| it.procedure == *procedure)
+                })?;
+                if is_key(&sides[0]) {
+                    test(NAMES[at], &sides[1])
+                } else {
+                    test(NAMES[4 - at], &sides[0])
+                }
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,514 @@
+//! Keeps partitions like their parents, by steps that follow a schema change.
+//!
+//! A change of columns, or a drop, is repeated on each partition. After an addition, each partition gets the step
+//! `ALTER TABLE partition INHERIT parent`, whose own steps add whatever it lacks. Steps have steps in turn, so
+//! they reach all levels. Only steps may change the inherited parts of a partition.
+
+use pg_query::protobuf::node::Node;
+use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::system::numbers::constraint_of;
+use phantom_query::catalog::{CatalogSnapshot, PartitionBound, Table, Trigger};
+use phantom_types::{CatalogView, Definition, quoted};
+
+use crate::bind::cursor::text_of;
+use crate::bind::rewrite::MISPLACED;
+use crate::bind::{Binder, inner};
+use crate::parse;
+use crate::schema::{Action, Drop, Kind, SchemaChange, Step, TriggerAction, TriggerChange};
+use crate::statement::Body;
+
+/// A table's qualified name, as SQL.
+pub(super) fn name_of(table: &Table) -> String {
+    format!("{}.{}", quoted(&table.schema), quoted(&table.name))
+}
+
+/// Parses a statement that the binder has written.
+pub(super) fn statement_of(text: &str) -> Result<Node> {
+    parse::parse(text)?.pop().map(|it| it.node).ok_or_else(|| Error::internal("a step is empty"))
+}
+
+fn range_of(table: &Table) -> protobuf::RangeVar {
+    let (schemaname, relname) = (table.schema.clone(), table.name.clone());
+    protobuf::RangeVar {
+        schemaname,
+        relname,
+        inh: true,
+        relpersistence: "p".to_owned(),
+        ..Default::default()
+    }
+}
+
+/// A statement as a step on another table. An index loses its name.
+fn repeated(mut node: Node, table: &Table) -> Result<Step> {
+    let relation = Some(range_of(table));
+    match &mut node {
+        Node::IndexStmt(it) => (it.relation, it.idxname) = (relation, String::new()),
+        Node::CreateTrigStmt(it) => it.relation = relation,
+        Node::RenameStmt(it) => it.relation = relation,
+        Node::AlterTableStmt(it) => it.relation = relation,
+        _ => return Err(Error::internal("a statement of this kind is not repeated")),
+    }
+    text_of(&node).map(Step::of)
+}
+
+fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<Step> {
+    let cmds = commands
+        .into_iter()
+        .map(|it| protobuf::Node { node: Some(Node::AlterTableCmd(Box::new(it))) })
+        .collect();
+    let objtype = protobuf::ObjectType::ObjectTable.into();
+    repeated(
+        Node::AlterTableStmt(protobuf::AlterTableStmt { cmds, objtype, ..Default::default() }),
+        table,
+    )
+}
+
+fn inheriting(child: &Table, parent: &Table) -> Step {
+    Step::of(format!("ALTER TABLE {} INHERIT {}", name_of(child), name_of(parent)))
+}
+
+/// The step that distributes a local partition like its parent, unless that is local too.
+fn distributing(table: &Table, parent: &Table) -> Option<Step> {
+    if table.is_distributed() || table.is_reference() {
+        return None;
+    }
+    let [own, of] = [table, parent].map(|it| name_of(it).replace('\'', "''"));
+    let call = if parent.is_reference() {
+        format!("create_reference_table('{own}')")
+    } else {
+        let column = parent.column(parent.sharding()?.column)?.name.replace('\'', "''");
+        format!("create_distributed_table('{own}', '{column}', colocate_with => '{of}')")
+    };
+    Some(Step::of(format!("SELECT pg_catalog.{call}")))
+}
+
+fn row_triggers(table: &Table) -> impl Iterator<Item = &Trigger> {
+    table.triggers.iter().filter(|it| it.is_for_each_row)
+}
+
+fn dropping_trigger(name: &str, table: &Table) -> Step {
+    Step::of(format!("DROP TRIGGER IF EXISTS {} ON {}", quoted(name), name_of(table)))
+}
+
+fn required_by(own: &str, parents: &str) -> Error {
+    Error::new(
+        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+        format!("cannot drop {own} because {parents} requires it"),
+    )
+    .with_hint(format!("You can drop {parents} instead."))
+}
+
+/// The steps for the partitions that a schema change concerns; `None` if it names no table of a partition tree.
+pub(in crate::bind) fn steps(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    body: &Body,
+) -> Result<Option<Vec<Step>>> {
+    let (Body::Schema(change), catalog) = (body, binder.context.catalog) else { return Ok(None) };
+    if let (Node::CreateStmt(create), SchemaChange::CreateTable(new)) = (node, change)
+        && let Some(Node::RangeVar(parent)) = inner(create.inh_relations.first())
+        && catalog.holder(&new.name.0, &new.name.1).is_none()
+    {
+        let attach = protobuf::PartitionCmd {
+            name: Some(range_of(&new.described())),
+            bound: create.partbound.clone(),
+            concurrent: false,
+        };
+        let def = Some(Box::new(protobuf::Node { node: Some(Node::PartitionCmd(attach)) }));
+        let behavior = protobuf::DropBehavior::DropRestrict.into();
+        let command = AlterTableCmd {
+            subtype: At::AtAttachPartition.into(),
+            def,
+            behavior,
+            ..Default::default()
+        };
+        binder.is_single_use = true;
+        return Ok(Some(vec![altering(&*binder.look_up(parent)?, vec![command])?]));
+    }
+    let mut found: Option<Vec<Step>> = None;
+    for (at, (schema, name)) in change.names().iter().enumerate() {
+        let Some(table) = catalog.holder(schema, name).filter(|it| it.is_in_partition_tree())
+        else {
+            continue;
+        };
+        binder.rests_on.extend(catalog.partition_tree(table).into_iter().cloned());
+        binder.is_single_use = true;
+        let guarded_by =
+            catalog.parent_of(table).map(|it| &**it).filter(|_| !binder.is_maintained(0));
+        let family =
+            Family { catalog, names: &binder.context.eval.format.names, table, guarded_by };
+        found.get_or_insert_default().extend(match (change, node) {
+            (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
+                family.drop_index(name, drop)?
+            }
+            _ if at > 0 || table.name != *name => Vec::new(),
+            (SchemaChange::AlterTable(alter), _) => family.alter(&alter.actions, node)?,
+            (SchemaChange::Trigger(change), _) => family.trigger(change, node)?,
+            (_, Node::IndexStmt(create)) => family.create_index(create)?,
+            _ => Vec::new(),
+        });
+    }
+    Ok(found)
+}
+
+/// A changed table among its parent and its partitions.
+struct Family<'c> {
+    catalog: &'c CatalogSnapshot,
+    names: &'c CatalogView,
+    table: &'c Table,
+    /// The parent, unless the change is a step.
+    guarded_by: Option<&'c Table>,
+}
+
+impl Family<'_> {
+    fn each(&self, step: impl Fn(&Table) -> Result<Step>) -> Result<Vec<Step>> {
+        self.catalog.partitions(self.table).into_iter().map(|it| step(it)).collect()
+    }
+
+    fn create_index(&self, create: &protobuf::IndexStmt) -> Result<Vec<Step>> {
+        if create.concurrent && self.table.partitioning.is_some() {
+            let message = format!(
+                "cannot create index on partitioned table \"{}\" concurrently",
+                self.table.name
+            );
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        if create.relation.as_ref().is_some_and(|it| it.inh) {
+            self.each(|it| Ok(inheriting(it, self.table)))
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    fn drop_index(&self, name: &str, drop: &Drop) -> Result<Vec<Step>> {
+        if let Some(parents) = self.guarded_by.and_then(|it| it.name_like(self.table, name)) {
+            return Err(required_by(&format!("index {name}"), &format!("index {parents}")));
+        }
+        let cascade = if drop.cascades { " CASCADE" } else { "" };
+        let steps = self.catalog.partitions(self.table).into_iter().filter_map(|it| {
+            Some(Step::of(format!(
+                "DROP INDEX {}.{}{cascade}",
+                quoted(&it.schema),
+                quoted(it.name_like(self.table, name)?)
+            )))
+        });
+        Ok(steps.collect())
+    }
+
+    fn trigger(
+        &self,
+        TriggerChange { name, action, .. }: &TriggerChange,
+        node: &Node,
+    ) -> Result<Vec<Step>> {
+        let has_it = |table: &Table| row_triggers(table).any(|it| it.name == *name);
+        let on = |table: &Table| format!("trigger {name} on table {}", table.name);
+        match (action, self.guarded_by.filter(|it| has_it(it))) {
+            (TriggerAction::Drop(_), Some(parent)) => {
+                Err(required_by(&on(self.table), &on(parent)))
+            }
+            (
+                TriggerAction::Rename(_) | TriggerAction::Create { replaces: true, .. },
+                Some(parent),
+            ) => Err(Error::unsupported(format!("changing inherited {}", on(self.table)))
+                .with_hint(format!("Change {} instead.", on(parent)))),
+            (TriggerAction::Create { trigger, .. }, _)
+                if (trigger.old_table.is_some() || trigger.new_table.is_some())
+                    && self.table.partitioning.is_some() =>
+            {
+                Err(Error::unsupported("a transition table of a partitioned table"))
+            }
+            (TriggerAction::Create { trigger, .. }, _) if trigger.is_for_each_row => {
+                self.each(|it| repeated(node.clone(), it))
+            }
+            (TriggerAction::Rename(_), _) if has_it(self.table) => {
+                self.each(|it| repeated(node.clone(), it))
+            }
+            (TriggerAction::Drop(_) | TriggerAction::Create { .. }, _) if has_it(self.table) => {
+                self.each(|it| Ok(dropping_trigger(name, it)))
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn alter(&self, actions: &[Action], node: &Node) -> Result<Vec<Step>> {
+        actions.iter().try_for_each(|it| self.check(it))?;
+        let alter = match (actions, node) {
+            ([Action::SetPartition(oid, place)], _) => {
+                let child = self.catalog.table_by_oid(*oid).expect("the binder found it");
+                return Ok(match place {
+                    Some(_) => [self.probes(*oid), vec![inheriting(child, self.table)]].concat(),
+                    None => row_triggers(self.table)
+                        .map(|it| dropping_trigger(&it.name, child))
+                        .collect(),
+                });
+            }
+            ([Action::RenameConstraint(name, _)], _) if !self.is_inherited_by_name(name) => {
+                return Ok(Vec::new());
+            }
+            ([Action::RenameColumn(..) | Action::RenameConstraint(..)], _) => {
+                return self.each(|it| repeated(node.clone(), it));
+            }
+            (_, Node::AlterTableStmt(alter)) => alter,
+            _ => return Ok(Vec::new()),
+        };
+        let commands = alter.cmds.iter().filter_map(|it| {
+            if let Some(Node::AlterTableCmd(it)) = &it.node { Some(&**it) } else { None }
+        });
+        if commands.clone().any(|it| it.subtype() == At::AtAddInherit) {
+            return self
+                .catalog
+                .parent_of(self.table)
+                .map_or(Ok(Vec::new()), |it| self.missing_parts(it));
+        }
+        if self.catalog.partitions(self.table).is_empty() {
+            return Ok(Vec::new());
+        }
+        if alter.relation.as_ref().is_some_and(|it| !it.inh) {
+            return actions.iter().try_for_each(|it| self.check_only(it)).map(|()| Vec::new());
+        }
+        if actions.iter().any(|it| matches!(it, Action::AddIdentity { fills_rows: true, .. })) {
+            return Err(Error::unsupported(
+                "adding a serial or identity column to a table with partitions",
+            ));
+        }
+        let adds = actions.iter().any(|it| {
+            matches!(
+                it,
+                Action::AddCheck(_)
+                    | Action::AddIndex(_)
+                    | Action::AddKey { .. }
+                    | Action::AddForeignKey(_)
+            )
+        });
+        let mut steps = Vec::new();
+        for child in self.catalog.partitions(self.table) {
+            let own: Vec<_> =
+                commands.clone().filter_map(|it| self.command_for(child, it)).collect();
+            if !own.is_empty() {
+                steps.push(altering(child, own)?);
+            }
+            steps.extend(adds.then(|| inheriting(child, self.table)));
+        }
+        Ok(steps)
+    }
+
+    fn is_inherited_by_name(&self, constraint: &str) -> bool {
+        self.table.checks.iter().any(|it| it.name == constraint)
+            || self.table.foreign_keys.iter().any(|it| it.name == constraint)
+    }
+
+    /// Refuses an action that would make a partition differ from its parent.
+    fn check(&self, action: &Action) -> Result<()> {
+        if matches!(action, Action::UseIndex { .. }) && self.table.partitioning.is_some() {
+            return Err(Error::unsupported("ADD CONSTRAINT .. USING INDEX on a partitioned table"));
+        }
+        let Some(parent) = self.guarded_by else { return Ok(()) };
+        let column = |name| parent.column(parent.attnum(name)?);
+        let is_inherited = |name| parent.name_like(self.table, name).is_some();
+        let message = match action {
+            Action::AddColumn { .. } => {
+                return Err(Error::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    "cannot add column to a partition",
+                ));
+            }
+            Action::DropColumn { name, .. } if column(name).is_some() => {
+                format!("cannot drop inherited column \"{name}\"")
+            }
+            Action::RenameColumn(name, _) if column(name).is_some() => {
+                format!("cannot rename inherited column \"{name}\"")
+            }
+            Action::SetType(new) => format!("cannot alter inherited column \"{}\"", new.column),
+            Action::DropExpression { .. } => {
+                "cannot drop generation expression from inherited column".to_owned()
+            }
+            Action::DropNotNull(name) if column(name).is_some_and(|it| it.not_null) => {
+                format!("column \"{name}\" is marked NOT NULL in parent table")
+            }
+            Action::DropConstraint { name, .. } if is_inherited(name) => format!(
+                "cannot drop inherited constraint \"{name}\" of relation \"{}\"",
+                self.table.name
+            ),
+            Action::RenameConstraint(name, _)
+                if self.is_inherited_by_name(name) && is_inherited(name) =>
+            {
+                format!("cannot rename inherited constraint \"{name}\"")
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
+    }
+
+    /// Refuses an action of ALTER TABLE ONLY that the partitions would have to follow.
+    fn check_only(&self, action: &Action) -> Result<()> {
+        let is_nullable = |table: &Table, name| {
+            table.attnum(name).and_then(|it| table.column(it)).is_some_and(|it| !it.not_null)
+        };
+        let is_any_nullable =
+            |name| self.catalog.partitions(self.table).iter().any(|it| is_nullable(it, name));
+        let message = match action {
+            Action::AddColumn { .. } => "column must be added to child tables too",
+            Action::AddCheck(_) | Action::AddForeignKey(_) => {
+                "constraint must be added to child tables too"
+            }
+            Action::SetNotNull(name) if is_any_nullable(name) => {
+                "constraint must be added to child tables too"
+            }
+            Action::ValidateConstraint(_) => "constraint must be validated on child tables too",
+            Action::DropColumn { .. } | Action::SetType(_) | Action::DropExpression { .. } => {
+                "column must be changed in child tables too"
+            }
+            Action::DropConstraint { name, .. } if !self.is_inherited_by_name(name) => {
+                return Ok(());
+            }
+            Action::DropNotNull(_) | Action::DropConstraint { .. } => {
+                "cannot remove constraint from only the partitioned table when partitions exist"
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
+    }
+
+    /// The command that a partition must repeat, if any.
+    fn command_for(&self, child: &Table, command: &AlterTableCmd) -> Option<AlterTableCmd> {
+        let mut own = command.clone();
+        match (command.subtype(), own.def.as_mut().and_then(|it| it.node.as_mut())) {
+            (At::AtAddColumn, Some(Node::ColumnDef(column))) => {
+                let kept = [
+                    ConstrType::ConstrNotnull,
+                    ConstrType::ConstrDefault,
+                    ConstrType::ConstrGenerated,
+                ];
+                column.constraints.retain(|it| matches!(&it.node, Some(Node::Constraint(it)) if kept.contains(&it.contype())));
+            }
+            (At::AtDropConstraint | At::AtValidateConstraint, _) => {
+                child.name_like(self.table, &command.name)?.clone_into(&mut own.name);
+            }
+            (
+                At::AtDropColumn
+                | At::AtColumnDefault
+                | At::AtDropNotNull
+                | At::AtSetNotNull
+                | At::AtAlterColumnType
+                | At::AtDropExpression
+                | At::AtAlterConstraint
+                | At::AtSetStatistics
+                | At::AtSetStorage,
+                _,
+            ) => {}
+            (At::AtEnableTrigAll, _) => own.set_subtype(At::AtEnableTrigUser),
+            (At::AtDisableTrigAll, _) => own.set_subtype(At::AtDisableTrigUser),
+            (other, _) => {
+                super::trigger::firing_of(other)?;
+                row_triggers(self.table)
+                    .find(|it| command.name.is_empty() || it.name == command.name)?;
+            }
+        }
+        let switches = super::trigger::firing_of(command.subtype()).is_some();
+        (!switches || !child.triggers.is_empty()).then_some(own)
+    }
+
+    /// The steps that look for rows outside their bounds, in a new partition and in the default one.
+    fn probes(&self, attached: u32) -> Vec<Step> {
+        let mut default = self.catalog.partitions(self.table);
+        default.retain(|it| {
+            it.partition.as_ref().is_some_and(|it| it.bound == PartitionBound::Default)
+        });
+        let mut steps = Vec::new();
+        for top in self.catalog.table_by_oid(attached).into_iter().chain(default) {
+            for leaf in
+                self.catalog.partition_tree(top).into_iter().filter(|it| it.partitioning.is_none())
+            {
+                let name = &leaf.name;
+                let message = if top.oid == attached {
+                    format!("partition constraint of relation \"{name}\" is violated by some row")
+                } else {
+                    format!(
+                        "updated partition constraint for default partition \"{name}\" would be violated by some row"
+                    )
+                };
+                let refusal = Some(
+                    Error::new(sqlstate::CHECK_VIOLATION, message).with_table(&leaf.schema, name),
+                );
+                steps.push(Step {
+                    refusal,
+                    ..Step::of(format!(
+                        "SELECT 1 FROM {} AS \"{MISPLACED}\" LIMIT 1",
+                        name_of(leaf)
+                    ))
+                });
+            }
+        }
+        steps
+    }
+
+    /// The steps that give a partition the distribution, keys, indexes, constraints and row triggers that it lacks.
+    fn missing_parts(&self, parent: &Table) -> Result<Vec<Step>> {
+        let (table, own) = (self.table, name_of(self.table));
+        let defined = |of| {
+            self.names.definition(of).ok_or_else(|| Error::internal("a part of a table has gone"))
+        };
+        let constraint = |oid| defined(Definition::Constraint { oid, brief: false });
+        let adding = |name: &str, oid| {
+            constraint(oid).map(|it| Step::of(format!("ALTER TABLE {own} ADD {name} {it}")))
+        };
+        let mut steps = Vec::new();
+        if !parent.primary_key.is_empty() && !table.has_key_like(parent) {
+            steps.push(adding("", constraint_of(parent.oid))?);
+        }
+        steps.extend(distributing(table, parent));
+        for index in parent.indexes.iter().filter(|it| table.index_like(parent, it).is_none()) {
+            steps.push(if index.is_constraint {
+                adding("", constraint_of(index.oid))?
+            } else {
+                repeated(
+                    statement_of(&defined(Definition::Index { oid: index.oid, brief: false })?)?,
+                    table,
+                )?
+            });
+        }
+        let named = |it: &Table| {
+            let checks = it.checks.iter().map(|it| (it.name.clone(), it.oid));
+            checks
+                .chain(it.foreign_keys.iter().map(|it| (it.name.clone(), it.oid)))
+                .collect::<Vec<_>>()
+        };
+        for (name, oid) in named(parent) {
+            // A different constraint of the same name makes the step fail.
+            let existing = named(table)
+                .iter()
+                .find(|it| it.0 == name)
+                .map(|it| constraint(it.1))
+                .transpose()?;
+            let wanted = constraint(oid)?;
+            if existing.is_none_or(|it| it != wanted && it != wanted.trim_end_matches(" NOT VALID"))
+            {
+                steps.push(adding(&format!("CONSTRAINT {}", quoted(&name)), oid)?);
+            }
+        }
+        let is_copied = |it: &Trigger| {
+            row_triggers(table).any(|own| {
+                (&own.name, own.function, own.type_bits())
+                    == (&it.name, it.function, it.type_bits())
+            })
+        };
+        for trigger in row_triggers(parent).filter(|it| !is_copied(it)) {
+            steps.push(repeated(
+                statement_of(&defined(Definition::Trigger { oid: trigger.oid, brief: false })?)?,
+                table,
+            )?);
+            let switch = match trigger.firing.letter() {
+                "D" => "DISABLE",
+                "R" => "ENABLE REPLICA",
+                "A" => "ENABLE ALWAYS",
+                _ => continue,
+            };
+            steps.push(Step::of(format!(
+                "ALTER TABLE {own} {switch} TRIGGER {}",
+                quoted(&trigger.name)
+            )));
+        }
+        Ok(steps)
+    }
+}

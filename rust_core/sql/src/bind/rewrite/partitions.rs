@@ -1,0 +1,345 @@
+//! Replaces the partitioned tables of a simplified query with their partitions.
+//!
+//! - Conditions on constants prune partitions here. Those on parameters become *gates*: conditions without
+//!   columns, which a partition's scan evaluates before it reads.
+//! - If one partition is left, it takes the table's place, so the statement can have a point plan.
+//! - Otherwise a read becomes UNION ALL, and a write gets a copy for each partition in the statement's WITH
+//!   (`Common::FIRST_OF_PARTITIONS`).
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_query::bound::{
+    Checked, Command, Common, Expr, ExprKind, Insert, JoinTree, Query, RowLock, Rows, SetOperation,
+};
+use phantom_query::catalog::Table;
+use phantom_query::partition_map::PartitionMap;
+use phantom_types::Datum;
+use phantom_types::catalog::PARTITION_OF;
+
+use super::bounds::columns_as;
+use super::shared::share_subqueries;
+use super::{
+    conditions_on, derive_item, replace_item, select, substituted, tables_in_from, try_inside,
+};
+use crate::bind::Binder;
+use crate::bind::ddl::generated;
+use crate::bind::expr::{collation, fold};
+use crate::bind::routines::for_all_queries;
+use crate::bind::routines::stage::for_all_nodes;
+use crate::bind::scope::Range;
+use crate::simplify::{Values, conjuncts, narrow};
+
+/// A partition that has rows, and its gates.
+type Leaf = (Arc<Table>, Vec<Expr>);
+
+/// Replaces each `tableoid` of a partitioned table (`Item::table_oid`) with the partition of the row.
+pub(in crate::bind) fn resolve_table_oids(
+    binder: &mut Binder<'_>,
+    query: &mut Query,
+) -> Result<()> {
+    let (catalog, mut result) = (binder.context.catalog, Ok(()));
+    if !query
+        .relations
+        .iter()
+        .filter_map(|it| catalog.table_by_oid(it.table))
+        .any(|it| it.partitioning.is_some())
+    {
+        return result;
+    }
+    for_all_nodes(query, &mut |expr| {
+        if let ExprKind::Call(PARTITION_OF, arguments) = &expr.kind
+            && let [Expr { kind: ExprKind::Const(Datum::Oid(oid)), .. }, row @ ..] =
+                arguments.as_slice()
+            && let Some(table) = catalog.table_by_oid(*oid)
+        {
+            match binder.partition_route(table, table) {
+                Ok(route) => *expr = substituted(route, &values_of(row)),
+                Err(error) => result = Err(error),
+            }
+        }
+    });
+    result
+}
+
+fn values_of(row: &[Expr]) -> Values {
+    (1..).map(|attnum| (0, attnum)).zip(row.iter().cloned()).collect()
+}
+
+/// Expands the partitioned tables of a statement.
+pub(in crate::bind) fn expand(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
+    let mut tables =
+        query.relations.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.table));
+    if !tables.any(|it| it.partitioning.is_some()) {
+        return Ok(());
+    }
+    binder.relations = std::mem::take(&mut query.relations);
+    let mut expander = Expander { binder, locks: Map::new() };
+    expander.reads(query, true)?;
+    // The partitions get the query's conditions and limit first, so that they lock as few rows as possible.
+    narrow(query);
+    for_all_queries(query, &mut |it| {
+        let own = tables_in_from(it).into_iter();
+        it.locks.extend(
+            own.filter_map(|relation| {
+                Some(RowLock { relation, ..*expander.locks.get(&relation)? })
+            }),
+        );
+    });
+    let mut copies = Vec::new();
+    for common in &mut query.with {
+        copies.extend(expander.write(&mut common.query)?);
+    }
+    copies.extend(expander.write(query)?);
+    query.with.extend(copies);
+    binder.connect(query);
+    query.relations = std::mem::take(&mut binder.relations);
+    collation::strip(query);
+    Ok(())
+}
+
+struct Expander<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    /// The locks on the rows of partitioned tables and of their partitions, by relation.
+    locks: Map<u16, RowLock>,
+}
+
+impl Expander<'_, '_> {
+    fn partitioned(&self, relation: u16) -> Option<Arc<Table>> {
+        Some(self.binder.table_of(relation))
+            .filter(|it| it.partitioning.is_some() && !self.binder.is_maintained(relation))
+    }
+
+    /// Adds a partition of a relation to the statement, and returns its number. With `replaces`, it takes the
+    /// relation's number. The partitioned table stays in the statement, whose leader checks its version.
+    fn add(&mut self, leaf: &Arc<Table>, of: u16, replaces: bool) -> Result<u16> {
+        let last = self.binder.relations.len();
+        self.binder.add_relation(leaf)?;
+        let relation = if replaces { of } else { last as u16 };
+        self.binder.relations.swap(relation.into(), last);
+        self.binder.ranges.insert(relation, Range::of_table(&leaf.name, Arc::clone(leaf)));
+        self.locks.extend(self.locks.get(&of).copied().map(|lock| (relation, lock)));
+        Ok(relation)
+    }
+
+    /// The partitions under `table` that may hold rows which satisfy conditions over `row`.
+    fn leaves(
+        &mut self,
+        table: &Arc<Table>,
+        row: (&Table, u16),
+        conditions: &[Expr],
+    ) -> Result<Vec<Leaf>> {
+        let catalog = self.binder.context.catalog;
+        let Some(map) = PartitionMap::of(catalog, table) else {
+            return Ok(vec![(Arc::clone(table), Vec::new())]);
+        };
+        if conditions.contains(&Expr::truth(false)) {
+            return Ok(Vec::new());
+        }
+        self.binder.connect_table(table);
+        let (key, mut found) = (self.binder.partition_key(table, row)?.remove(0), Vec::new());
+        for (oid, edges) in map.edges() {
+            let Some(child) = catalog.table_by_oid(oid).filter(|_| oid != table.oid) else {
+                continue;
+            };
+            let mut gates: Vec<Expr> =
+                conditions.iter().filter_map(|it| map.gate(it, &key, &edges)).collect();
+            gates.retain_mut(|it| {
+                fold::fold(it, self.binder.context.eval).is_ok() && *it != Expr::truth(true)
+            });
+            if !gates.contains(&Expr::truth(false)) {
+                let inside = self.leaves(child, row, conditions)?.into_iter();
+                found.extend(inside.map(|(leaf, own)| (leaf, [gates.clone(), own].concat())));
+            }
+        }
+        Ok(found)
+    }
+
+    fn reads(&mut self, query: &mut Query, is_outermost: bool) -> Result<()> {
+        let moved: Vec<_> =
+            query.locks.extract_if(.., |it| self.partitioned(it.relation).is_some()).collect();
+        self.locks.extend(moved.into_iter().map(|it| (it.relation, it)));
+        try_inside(query, &mut |inside| self.reads(inside, false))?;
+        for relation in tables_in_from(query) {
+            let is_target = query.command != Command::Select && relation == query.target;
+            let Some(table) = self.partitioned(relation).filter(|_| !is_target) else { continue };
+            let leaves =
+                self.leaves(&table, (&table, relation), &conditions_on(query, relation))?;
+            let (replaces, mut arms) = (is_outermost && leaves.len() == 1, Vec::new());
+            for (leaf, gates) in leaves {
+                let number = self.add(&leaf, relation, replaces)?;
+                arms.push((
+                    JoinTree::Relation(number),
+                    columns_as((&table, relation), (&leaf, number)),
+                    gates,
+                ));
+            }
+            if arms.len() > 1 {
+                let range = Range::of_table(&table.name, Arc::clone(&table));
+                derive_item(self.binder, query, (relation, &range), |read| {
+                    let of = arms.into_iter().map(|(item, values, gates)| {
+                        select(
+                            item,
+                            read.iter().map(|it| substituted(it.clone(), &values)),
+                            Expr::all(gates),
+                        )
+                    });
+                    Rows::Set { operation: SetOperation::Union, all: true, of: of.collect() }
+                });
+            } else if let Some((item, values, _)) = arms.pop() {
+                replace_item(query, relation, item, &values);
+            }
+        }
+        Ok(())
+    }
+
+    /// Directs a write to its only partition, or returns its copies for all.
+    fn write(&mut self, write: &mut Query) -> Result<Vec<Common>> {
+        let is_write =
+            matches!(write.command, Command::Insert(_) | Command::Update { .. } | Command::Delete);
+        let Some(table) = is_write.then(|| self.partitioned(write.target)).flatten() else {
+            return Ok(Vec::new());
+        };
+        write.checks.retain(Checked::is_of_statement);
+        write.generated.clear();
+        let (row, route) = ((&*table, write.target), self.route(&table, &write.command)?);
+        let receivers = if route.is_some() { self.leaves(&table, row, &[])? } else { Vec::new() };
+        let (changed, only) =
+            if let (Command::Insert(insert), Some(route)) = (&write.command, &route) {
+                let oid = self.only_partition(insert, route);
+                (Vec::new(), receivers.iter().find(|(it, _)| Some(it.oid) == oid).cloned())
+            } else {
+                let leaves = self.leaves(&table, row, &conditions_on(write, write.target))?;
+                let only = leaves.first().filter(|_| leaves.len() == 1 && route.is_none()).cloned();
+                (leaves, only)
+            };
+        if let Some((leaf, _)) = only {
+            return self.redirect(write, &table, &leaf, true).map(|()| Vec::new());
+        }
+        if changed.len() > 1 {
+            share_subqueries(self.binder, write);
+        }
+        let changing = Query { with: Vec::new(), parameters: Vec::new(), ..write.clone() };
+        let (inserting, mut copies) = (inserter(&changing, &table), Vec::new());
+        for (pattern, leaves) in [(changing, changed), (inserting, receivers)] {
+            for (leaf, gates) in leaves {
+                let mut query = pattern.clone();
+                query.filter = Expr::all([conjuncts(query.filter.take()), gates].concat());
+                self.redirect(&mut query, &table, &leaf, false)?;
+                copies.push(Common {
+                    number: Common::FIRST_OF_PARTITIONS + write.target,
+                    query,
+                    recursion: None,
+                });
+            }
+        }
+        write.checks.extend(route.map(|condition| Checked { name: String::new(), condition }));
+        Ok(copies)
+    }
+
+    /// The partition of a written row, if the command inserts rows or may move them.
+    fn route(&mut self, table: &Arc<Table>, command: &Command) -> Result<Option<Expr>> {
+        let route = self.binder.partition_route(table, table)?;
+        let is_routed = match command {
+            Command::Update { assignments } => route.any(&mut |it| {
+                matches!(it.kind, ExprKind::Column { attnum, .. } if assignments.iter().any(|(it, _)| *it == attnum))
+            }),
+            other => *other != Command::Delete,
+        };
+        Ok(is_routed
+            .then_some(self.binder.partition_bound(table)?.into_iter().fold(route, Expr::only_if)))
+    }
+
+    /// The partition of all new rows, if their keys are constants and agree on it.
+    fn only_partition(&self, insert: &Insert, route: &Expr) -> Option<u32> {
+        let mut all = insert.rows.iter().map(|row| {
+            let mut found = substituted(route.clone(), &values_of(row));
+            fold::fold(&mut found, self.binder.context.eval).ok()?;
+            if let ExprKind::Const(Datum::Oid(oid)) = found.kind { Some(oid) } else { None }
+        });
+        all.next()?.filter(|first| all.all(|it| it == Some(*first)))
+    }
+
+    /// Makes a partition the target of a write.
+    fn redirect(
+        &mut self,
+        write: &mut Query,
+        table: &Table,
+        leaf: &Arc<Table>,
+        replaces: bool,
+    ) -> Result<()> {
+        let (old, new) = (write.target, self.add(leaf, write.target, replaces)?);
+        let mut values = columns_as((table, old), (leaf, new));
+        let renumber = |assignments: &mut Vec<(u16, Expr)>| {
+            assignments.retain_mut(|(attnum, _)| {
+                leaf.column_like(table, *attnum).map(|it| *attnum = it).is_some()
+            });
+            generated::add_affected(assignments, leaf);
+        };
+        match &mut write.command {
+            Command::Update { assignments } => renumber(assignments),
+            Command::Insert(insert) => {
+                let places: Vec<_> =
+                    leaf.columns.iter().map(|it| (table.attnum(&it.name), it.ty)).collect();
+                for row in &mut insert.rows {
+                    *row = places
+                        .iter()
+                        .map(|(at, ty)| {
+                            at.map_or(Expr::null(*ty), |at| row[usize::from(at) - 1].clone())
+                        })
+                        .collect();
+                }
+                insert.arbiters = arbiters_of(&insert.arbiters, table, leaf)?;
+                if let Some(update) = &mut insert.update {
+                    renumber(&mut update.assignments);
+                    values.extend(columns_as((table, update.excluded), (leaf, update.excluded)));
+                }
+            }
+            _ => {}
+        }
+        replace_item(write, old, JoinTree::Relation(new), &values);
+        write.target = new;
+        for check in &mut write.checks {
+            crate::simplify::replace(&mut check.condition, &columns_as((table, 0), (leaf, 0)));
+        }
+        if write.command != Command::Delete {
+            for mut check in self.binder.checks_of(leaf)? {
+                fold::fold(&mut check.condition, self.binder.context.eval)?;
+                write.checks.push(check);
+            }
+            write.generated = self.binder.generated_of(leaf)?;
+        }
+        Ok(())
+    }
+}
+
+/// The INSERT by which a partition receives the new or moved rows of a write. Its own row is a placeholder.
+fn inserter(write: &Query, table: &Table) -> Query {
+    let rows = vec![table.columns.iter().map(|it| Expr::null(it.ty)).collect()];
+    let (insert, targets) = match &write.command {
+        Command::Insert(insert) => (Insert { rows, ..insert.clone() }, write.targets.clone()),
+        _ => {
+            (Insert { rows, skip_conflicts: false, arbiters: Vec::new(), update: None }, Vec::new())
+        }
+    };
+    let (checks, watched) = (write.checks.clone(), write.watched.clone());
+    Query {
+        command: Command::Insert(insert),
+        target: write.target,
+        checks,
+        watched,
+        ..Query::select(Vec::new(), targets)
+    }
+}
+
+/// The indexes of a partition that correspond to a conflict target.
+fn arbiters_of(arbiters: &[u32], table: &Table, leaf: &Table) -> Result<Vec<u32>> {
+    let own = |oid: &u32| match table.indexes.iter().find(|it| it.oid == *oid) {
+        Some(index) => leaf.index_like(table, index).map(|it| it.oid),
+        None => leaf.has_key_like(table).then_some(0),
+    };
+    arbiters.iter().map(own).collect::<Option<_>>().ok_or_else(|| {
+        let message =
+            "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+        Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message)
+    })
+}

@@ -1,0 +1,429 @@
+//! Applies row security to a bound query.
+//!
+//! A table that is read becomes a subquery that filters it, and the target of a write gets the filter in its
+//! WHERE. The filter is marked (`Expr::is_policy`), so that it runs before any condition that could reveal a row.
+//! New rows are checked by the executor or, if that takes a subquery or a routine, by the session's row loop.
+
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_query::bound::{Checked, Command, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test};
+use phantom_query::catalog::{Policy, PolicyCondition, Table};
+use phantom_types::TypeId;
+use phantom_types::catalog::POLICY;
+
+use super::bounds::columns_as;
+use super::{
+    MISPLACED, REFERENCING, conditions_on, derive_item, select, substituted, tables_in_from,
+    try_inside,
+};
+use crate::bind::expr::collation;
+use crate::bind::routines::stage::has_call;
+use crate::bind::scope::{Range, Scope};
+use crate::bind::{Binder, inner};
+use crate::needs::{self, Need};
+use crate::parse;
+use crate::settings::StepKind;
+use crate::simplify::conjuncts;
+
+/// The names of the checks that the session makes on inserted and on updated rows. They read the write's target.
+pub(in crate::bind) const SESSION_CHECKS: [&str; 2] = ["policy on insert", "policy on update"];
+/// The deepest nesting of tables whose policies read each other.
+const NESTED_MAX: usize = 32;
+
+/// Whether the session makes a check.
+pub(in crate::bind) fn is_session_check(check: &Checked) -> bool {
+    check.is_of_statement() && SESSION_CHECKS.contains(&&*check.name)
+}
+
+/// Applies policies to a statement. Returns the privileges that the statement and those policies need.
+pub(in crate::bind) fn apply(binder: &mut Binder<'_>, query: &mut Query) -> Result<Vec<Need>> {
+    let (seen, catalog) = (std::mem::take(&mut binder.seen), binder.context.catalog);
+    let mut tables = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
+    if !tables.any(|it| it.security.is_enabled || it.is_materialized() || it.is_in_partition_tree())
+    {
+        return Ok(needs::of(query, seen, catalog));
+    }
+    let (owners, compared) = (seen.owners.clone(), seen.compared.clone());
+    let needs = needs::of(query, seen, catalog);
+    binder.relations = std::mem::take(&mut query.relations);
+    let mut applier =
+        Applier { binder, owners, compared, locked: Set::new(), active: Vec::new(), needs };
+    applier.query(query)?;
+    query.relations = std::mem::take(&mut applier.binder.relations);
+    collation::strip(query);
+    Ok(applier.needs)
+}
+
+struct Applier<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    /// The relations that views read, each with the view's owner.
+    owners: Map<u16, u32>,
+    /// The targets of ON CONFLICT with a conflict target.
+    compared: Vec<u16>,
+    /// The relations whose rows are locked.
+    locked: Set<u16>,
+    /// The tables in whose policies' subqueries the walk is.
+    active: Vec<u32>,
+    needs: Vec<Need>,
+}
+
+/// A relation whose policies apply.
+struct Restricted {
+    relation: u16,
+    table: Arc<Table>,
+    role: u32,
+}
+
+/// Conditions of which a row must satisfy one, and the name of the policy if that is restrictive.
+type Requirement<'t> = (Option<&'t str>, Vec<&'t PolicyCondition>);
+
+impl Restricted {
+    /// An expression that reads the table, and so keeps a condition without columns at its scan.
+    fn witness(&self) -> Option<Expr> {
+        let first = (1..).zip(&self.table.columns).find(|(_, it)| !it.is_dropped).map(|(at, _)| at);
+        let attnum = self.table.primary_key.first().copied().or(first)?;
+        Some(
+            Range::of_table("", Arc::clone(&self.table))
+                .column(self.relation, attnum)
+                .is(Test::Null),
+        )
+    }
+
+    fn marked(&self, condition: Expr) -> Expr {
+        Expr::call(POLICY, [condition].into_iter().chain(self.witness()).collect(), TypeId::BOOL)
+    }
+}
+
+impl Applier<'_, '_> {
+    fn table(&self, relation: u16) -> Arc<Table> {
+        self.binder.table_of(relation)
+    }
+
+    fn has_alias(&self, relation: u16, alias: &str) -> bool {
+        self.binder.ranges.get(&relation).is_some_and(|it| it.name == alias)
+    }
+
+    fn query(&mut self, query: &mut Query) -> Result<()> {
+        self.locked.extend(query.locks.iter().map(|it| it.relation));
+        try_inside(query, &mut |inside| self.query(inside))?;
+        let is_write =
+            matches!(query.command, Command::Insert(_) | Command::Update { .. } | Command::Delete);
+        for relation in tables_in_from(query) {
+            if !is_write || relation != query.target {
+                self.read(query, relation)?;
+            }
+        }
+        if is_write { self.write(query) } else { Ok(()) }
+    }
+
+    /// The relation with its role, if policies apply to it.
+    fn restricted(&mut self, relation: u16) -> Result<Option<Restricted>> {
+        let (table, context) = (self.table(relation), self.binder.context);
+        // Memberships and BYPASSRLS decide the plan, even that of an exempt role.
+        self.binder.follows_catalog |= table.security.is_enabled;
+        let current = || context.catalog.role(context.role).map_or(u32::MAX, |it| it.oid);
+        let role = self.owners.get(&relation).copied().unwrap_or_else(current);
+        let is_owner = || context.catalog.acts_for(role, table.access.owner);
+        if !context.catalog.is_restricted(&table, role)
+            || self.binder.is_maintained(relation)
+            || relation == 0
+                && self.binder.routines.has_variables()
+                && self.has_alias(0, REFERENCING)
+                && is_owner()
+        {
+            return Ok(None);
+        }
+        if context.settings.refuses_policies() {
+            let message = format!(
+                "query would be affected by row-level security policy for table \"{}\"",
+                table.name
+            );
+            let hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY.";
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
+                .with_hint(if is_owner() { hint } else { "" }));
+        }
+        Ok(Some(Restricted { relation, table, role }))
+    }
+
+    /// Filters a table in FROM.
+    fn read(&mut self, query: &mut Query, relation: u16) -> Result<()> {
+        let (table, is_locked) = (self.table(relation), self.locked.contains(&relation));
+        check_readable(&table, is_locked)?;
+        let filter = if self.binder.without_partitions.contains(&relation) {
+            vec![Expr::truth(false)]
+        } else if self.binder.is_maintained(relation) && self.has_alias(relation, MISPLACED) {
+            self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
+        } else if let Some(of) = self.restricted(relation)? {
+            let commands =
+                if is_locked { &[Policy::UPDATE, Policy::SELECT][..] } else { &[Policy::SELECT] };
+            let visible = self.visible(&of, commands)?;
+            // The session makes calls for every row that the subquery finds, so it should find few.
+            let mut own =
+                if has_call(&visible) { conditions_on(query, relation) } else { Vec::new() };
+            own.retain(|it| {
+                it.is_leakproof()
+                    && !it.draws()
+                    && !it.has_subquery()
+                    && !reads(it, |other| other != relation)
+            });
+            [self.filter(&of, visible), own].concat()
+        } else {
+            return Ok(());
+        };
+        let range = self.binder.ranges[&relation].clone();
+        // A subquery with calls is a part of its own, and only the part that reads a row can lock it.
+        let is_apart = filter.iter().any(has_call);
+        let locks = query.locks.extract_if(.., |it| is_apart && it.relation == relation).collect();
+        derive_item(self.binder, query, (relation, &range), |values| {
+            let rows = select(JoinTree::Relation(relation), values, Expr::all(filter));
+            Rows::Query(Box::new(Nested::of(Query { locks, ..rows })))
+        });
+        Ok(())
+    }
+
+    /// The marked condition, and copies of its comparisons of a column with a value, for keys and shards.
+    fn filter(&self, of: &Restricted, visible: Expr) -> Vec<Expr> {
+        let is_fixed = |it: &Expr| {
+            !it.reads_columns()
+                && (!it.draws() || has_call(it) && !self.binder.routines.may_write())
+        };
+        let mut copies = conjuncts(Some(visible.clone()));
+        copies.retain(|it| {
+            let mut varying = Vec::new();
+            it.for_each_operand(&mut |operand| {
+                varying.extend((!is_fixed(operand)).then_some(operand));
+            });
+            it.is_leakproof()
+                && matches!(varying[..], [column] if column.size() <= 2 && !column.draws())
+        });
+        [vec![of.marked(visible)], copies].concat()
+    }
+
+    fn write(&mut self, query: &mut Query) -> Result<()> {
+        let (table, target) = (self.table(query.target), query.target);
+        if table.is_materialized() && self.binder.context.settings.step() != StepKind::Refresh {
+            let message = format!("cannot change materialized view \"{}\"", table.name);
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        if self.binder.without_partitions.contains(&target)
+            && !matches!(query.command, Command::Insert(_))
+        {
+            query.filter = Some(Expr::truth(false));
+        }
+        let Some(of) = self.restricted(target)? else { return Ok(()) };
+        let reads = needs::reads_target(query) || self.compared.contains(&target);
+        let with = |command| if reads { vec![command, Policy::SELECT] } else { vec![command] };
+        let (inserting, updating) = (with(Policy::INSERT), with(Policy::UPDATE));
+        let commands = match &mut query.command {
+            Command::Insert(insert) => {
+                if let Some(update) = &mut insert.update {
+                    let allowed = Expr::all(self.assertions(&of, &updating, Some("new"))?)
+                        .expect("there is one");
+                    update.filter = Some(match update.filter.take() {
+                        Some(own) if own.is_leakproof() => allowed.only_if(own),
+                        Some(own) => own.only_if(allowed),
+                        None => allowed,
+                    });
+                }
+                [Some(inserting), insert.update.as_ref().map(|_| updating)]
+            }
+            Command::Update { .. } => {
+                self.restrict_target(query, &of, &updating)?;
+                [None, Some(updating)]
+            }
+            _ => return self.restrict_target(query, &of, &with(Policy::DELETE)),
+        };
+        let mut all = Vec::new();
+        for (name, commands) in SESSION_CHECKS.into_iter().zip(commands) {
+            all.extend(
+                commands
+                    .map(|it| self.assertions(&of, &it, None))
+                    .transpose()?
+                    .map(|it| (name, it)),
+            );
+        }
+        let first = &all[0].1;
+        if all.iter().all(|(_, it)| it == first)
+            && !first.iter().any(|it| it.has_subquery() || has_call(it))
+        {
+            let row = columns_as((&table, target), (&table, 0));
+            all = vec![("policy", first.iter().map(|it| substituted(it.clone(), &row)).collect())];
+        }
+        for (name, conditions) in all {
+            query.checks.extend(
+                conditions
+                    .into_iter()
+                    .map(|condition| Checked { name: name.to_owned(), condition }),
+            );
+        }
+        Ok(())
+    }
+
+    /// Hides rows from an UPDATE or a DELETE. MERGE fails on a row that it sees but may not change.
+    fn restrict_target(
+        &mut self,
+        query: &mut Query,
+        of: &Restricted,
+        commands: &[&str],
+    ) -> Result<()> {
+        let visible =
+            self.visible(of, if query.is_merge() { &[Policy::SELECT] } else { commands })?;
+        let mut own = conjuncts(query.filter.take());
+        if query.is_merge() {
+            let allowed = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
+            own.extend(
+                allowed
+                    .zip(Expr::all(own.clone()))
+                    .map(|(allowed, matched)| allowed.only_if(matched)),
+            );
+        }
+        // A scan may check such a policy last, so each expression that could reveal a row checks it again.
+        let guard = |it: &mut Expr| {
+            if !it.is_leakproof() && reads(it, |relation| relation == of.relation) {
+                *it = it.clone().only_if(of.marked(visible.clone()));
+            }
+        };
+        if visible.has_subquery() || visible.draws() {
+            own.iter_mut().for_each(guard);
+        }
+        if let Command::Update { assignments } = &mut query.command
+            && has_call(&visible)
+        {
+            for (_, value) in assignments {
+                guard(value);
+            }
+        }
+        query.filter = Expr::all([self.filter(of, visible), own].concat());
+        Ok(())
+    }
+
+    /// The requirements of some commands on existing rows, or on new ones.
+    fn requirements<'t>(
+        &self,
+        of: &'t Restricted,
+        commands: &[&str],
+        is_new: bool,
+    ) -> Vec<Requirement<'t>> {
+        let mut all = Vec::new();
+        for command in commands {
+            let policies = of
+                .table
+                .security
+                .policies
+                .iter()
+                .filter(|it| it.applies(command, of.role, self.binder.context.catalog));
+            let condition = |it: &'t Policy| {
+                it.check
+                    .as_ref()
+                    .filter(|_| is_new && *command != Policy::SELECT)
+                    .or(it.using.as_ref())
+            };
+            let (permissive, restrictive): (Vec<_>, Vec<_>) =
+                policies.partition(|it| it.is_permissive);
+            let named = restrictive
+                .into_iter()
+                .filter_map(|it| Some((Some(it.name.as_str()), vec![condition(it)?])));
+            for requirement in [(None, permissive.into_iter().filter_map(condition).collect())]
+                .into_iter()
+                .chain(named)
+            {
+                if !all.contains(&requirement) {
+                    all.push(requirement);
+                }
+            }
+        }
+        all
+    }
+
+    /// The condition under which some commands see a row.
+    fn visible(&mut self, of: &Restricted, commands: &[&str]) -> Result<Expr> {
+        let all =
+            self.requirements(of, commands, false).into_iter().map(|(_, it)| self.any_of(of, &it));
+        Ok(Expr::all(all.collect::<Result<_>>()?).expect("a command has a requirement"))
+    }
+
+    /// Conditions that fail for a forbidden new row or, with the word for it, for a forbidden `existing` row.
+    fn assertions(
+        &mut self,
+        of: &Restricted,
+        commands: &[&str],
+        existing: Option<&str>,
+    ) -> Result<Vec<Expr>> {
+        let (row, clause) = existing.map_or(("new", ""), |it| (it, " (USING expression)"));
+        let all = self.requirements(of, commands, existing.is_none()).into_iter().map(|(name, conditions)| {
+            let (name, table) = (name.map_or_else(String::new, |it| format!(" \"{it}\"")), &of.table.name);
+            let message = format!("{row} row violates row-level security policy{name}{clause} for table \"{table}\"");
+            Ok(self.any_of(of, &conditions)?.or_fail(sqlstate::INSUFFICIENT_PRIVILEGE, &message, of.witness()))
+        });
+        all.collect()
+    }
+
+    fn any_of(&mut self, of: &Restricted, conditions: &[&PolicyCondition]) -> Result<Expr> {
+        let bound =
+            conditions.iter().map(|it| self.condition(of, it).map_err(|it| it.with_position(0)));
+        let mut bound = bound.collect::<Result<Vec<_>>>()?;
+        if bound.len() > 1 {
+            return Ok(Expr::condition(ExprKind::Or(bound)));
+        }
+        Ok(bound.pop().unwrap_or_else(|| Expr::truth(false)))
+    }
+
+    /// Binds a stored condition, and applies policies to the tables that it reads.
+    fn condition(&mut self, of: &Restricted, stored: &PolicyCondition) -> Result<Expr> {
+        let parsed = parse::parse(&stored.query.text)?.pop().map(|it| it.node);
+        let (Some(Node::SelectStmt(parsed)), Some(named)) = (parsed, stored.query.tables.first())
+        else {
+            return Err(Error::internal("a policy has no query"));
+        };
+        let node = inner(parsed.where_clause.as_deref())
+            .ok_or_else(|| Error::internal("a policy has no condition"))?;
+        let bound = self.binder.isolated(None, |binder| {
+            binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
+            let table = binder
+                .in_view(&named.schema, &named.name)
+                .expect("the query reads the policy's table");
+            binder.scope = Scope::of(of.relation, &Range::of_table(&named.name, table), false);
+            let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
+            binder.assign_each([&mut bound]).map(|()| bound)
+        })?;
+        if bound.has_subquery()
+            && (self.active.contains(&of.table.oid) || self.active.len() >= NESTED_MAX)
+        {
+            let message =
+                format!("infinite recursion detected in policy for relation \"{}\"", of.table.name);
+            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+        let (seen, relations) =
+            (std::mem::take(&mut self.binder.seen), self.binder.relations.clone());
+        let mut query =
+            Query { filter: Some(bound), relations, ..Query::select(Vec::new(), Vec::new()) };
+        self.owners.extend(seen.owners.clone());
+        self.needs.extend(needs::of(&query, seen, self.binder.context.catalog));
+        self.active.push(of.table.oid);
+        self.query(&mut query)?;
+        self.active.pop();
+        Ok(query.filter.expect("it was set above"))
+    }
+}
+
+fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
+    expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if is_meant(relation)))
+}
+
+/// Refuses to read a materialized view without rows, or to lock the rows of any.
+fn check_readable(table: &Table, is_locked: bool) -> Result<()> {
+    let name = &table.name;
+    match table.is_populated {
+        Some(false) => Err(Error::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("materialized view \"{name}\" has not been populated"),
+        )
+        .with_hint("Use the REFRESH MATERIALIZED VIEW command.")),
+        Some(true) if is_locked => Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("cannot lock rows in materialized view \"{name}\""),
+        )),
+        _ => Ok(()),
+    }
+}

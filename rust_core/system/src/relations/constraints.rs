@@ -1,0 +1,96 @@
+//! The constraints of tables in `pg_constraint`.
+
+use phantom_base::Result;
+use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
+
+use super::classes::{checks, indexes_of, referenced_index, schema};
+use super::partitions::inheritance;
+
+/// Adds the row of a table's named constraint.
+fn add<'a>(
+    rows: &mut Rows,
+    (catalog, table, name): (&CatalogSnapshot, &Table, &'a str),
+    own: impl IntoIterator<Item = (&'static str, Cell<'a>)>,
+) -> Result<()> {
+    let mut row = vec![
+        ("conname", name.into()),
+        ("connamespace", schema(catalog, table).into()),
+        ("conrelid", table.oid.into()),
+    ];
+    row.extend(own);
+    row.extend(inheritance(catalog, table, name));
+    rows.add(&row)
+}
+
+/// The `pg_constraint` letter of a referential action.
+fn letter(of: Referential) -> &'static str {
+    match of {
+        Referential::NoAction => "a",
+        Referential::Restrict => "r",
+        Referential::Cascade => "c",
+        Referential::SetNull => "n",
+        Referential::SetDefault => "d",
+    }
+}
+
+pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for table in catalog.tables() {
+        for index in indexes_of(table) {
+            let Some(oid) = index.constraint(table) else { continue };
+            add(
+                rows,
+                (catalog, table, index.name),
+                [
+                    ("oid", oid.into()),
+                    ("contype", if index.is_primary { "p" } else { "u" }.into()),
+                    ("conindid", index.oid.into()),
+                    ("conkey", index.numbers(|key, _| key.column.into())),
+                ],
+            )?;
+        }
+        for key in &table.foreign_keys {
+            let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
+            let index = referenced_index(key, parent).map_or(0, |index| index.oid);
+            let numbers = |of: &[u16]| Cell::Numbers(of.iter().map(|at| (*at).into()).collect());
+            let set_columns = match key.set_columns.as_slice() {
+                [] => Cell::Null,
+                columns => numbers(columns),
+            };
+            add(
+                rows,
+                (catalog, table, &key.name),
+                [
+                    ("oid", key.oid.into()),
+                    ("contype", "f".into()),
+                    ("conindid", index.into()),
+                    ("confrelid", key.parent.into()),
+                    ("confupdtype", letter(key.on_update).into()),
+                    ("confdeltype", letter(key.on_delete).into()),
+                    ("confmatchtype", if key.is_full { "f" } else { "s" }.into()),
+                    ("conkey", numbers(&key.columns)),
+                    ("confkey", numbers(&key.parent_columns)),
+                    ("confdelsetcols", set_columns),
+                    ("convalidated", (!key.is_unproven).into()),
+                    ("condeferrable", (key.deferral != Deferral::Never).into()),
+                    ("condeferred", (key.deferral == Deferral::Initial).into()),
+                ],
+            )?;
+        }
+    }
+    for (table, check) in checks(catalog) {
+        add(
+            rows,
+            (catalog, table, &check.name),
+            [
+                ("oid", check.oid.into()),
+                ("contype", "c".into()),
+                ("connoinherit", false.into()),
+                ("convalidated", (!check.is_unproven).into()),
+                ("conkey", Cell::Numbers(check.columns().into_iter().map(i64::from).collect())),
+                ("conbin", (&check.text(table, false)).into()),
+            ],
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,205 @@
+//! The functions behind row security and partitions.
+//!
+//! Partition bounds are spans of encoded keys (`codec::key`), so one binary search serves every type.
+
+use phantom_base::{Error, Result, SqlState};
+
+use super::digest::lookup3;
+use super::names::oid_of;
+use super::sets::{RowsFn, Whole};
+use crate::context::catalog_view::read;
+use crate::{Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format};
+
+/// The seed with which PostgreSQL hashes partition keys.
+const SEED: u64 = 0x7A5B_2236_7996_DCFD;
+
+/// Returns its first argument. See `catalog::POLICY`.
+pub(crate) const POLICY: Kernel = Kernel::scalar(|arguments, _| Ok(arguments[0].clone()));
+
+/// See `catalog::REQUIRE`.
+pub(crate) const REQUIRE: Kernel = Kernel::scalar(|arguments, _| match arguments {
+    [Datum::Bool(true), ..] => Ok(Datum::Bool(true)),
+    [_, Datum::Text(code), Datum::Text(message), ..] => {
+        let code = code.as_bytes().try_into().map_err(|_| malformed())?;
+        Err(Error::new(SqlState(code), &**message))
+    }
+    _ => Err(malformed()),
+});
+
+fn malformed() -> Error {
+    Error::new(
+        phantom_base::sqlstate::INVALID_PARAMETER_VALUE,
+        "invalid arguments of an internal function",
+    )
+}
+
+/// The number of leading elements of a sorted `bytea` column that satisfy `is_before`.
+fn count_before(edges: &Column, is_before: impl Fn(&[u8]) -> bool) -> usize {
+    let (mut low, mut high) = (0, edges.len());
+    while low < high {
+        let middle = low.midpoint(high);
+        if matches!(edges.datum(middle), Datum::Bytes(edge) if is_before(&edge)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    low
+}
+
+/// See `catalog::PARTITION_OF`.
+pub(crate) const PARTITION_OF: Kernel = Kernel::scalar(|arguments, _| {
+    let [Datum::Array(starts), Datum::Array(owners), values @ ..] = arguments else {
+        return Err(malformed());
+    };
+    let mut key = Vec::new();
+    for value in values {
+        codec::key::encode_column(value, &mut key);
+    }
+    let at = count_before(starts.elements(), |start| start <= key.as_slice()).checked_sub(1);
+    at.filter(|at| *at < owners.len()).map(|at| owners.elements().datum(at)).ok_or_else(malformed)
+});
+
+/// See `catalog::PARTITION_MATCHES`.
+pub(crate) const PARTITION_MATCHES: Kernel = Kernel::scalar(|arguments, _| {
+    let [Datum::Array(edges), Datum::Text(operator), value] = arguments else {
+        return Err(malformed());
+    };
+    let matches = |value: &Datum| {
+        let mut first = Vec::new();
+        codec::key::encode_column(value, &mut first);
+        let after = [first.as_slice(), &[0xFF]].concat();
+        let (from, to) = match &**operator {
+            "<" => (Vec::new(), first),
+            "<=" => (Vec::new(), after),
+            ">" => (after, vec![0xFF]),
+            ">=" => (first, vec![0xFF]),
+            _ => (first, after),
+        };
+        let before = count_before(edges.elements(), |edge| edge <= from.as_slice());
+        before % 2 == 1 || before < count_before(edges.elements(), |edge| edge < to.as_slice())
+    };
+    Ok(Datum::Bool(match value {
+        Datum::Array(list) if &**operator == "any" => {
+            (0..list.len()).any(|at| matches(&list.elements().datum(at)))
+        }
+        value => matches(value),
+    }))
+});
+
+/// See `catalog::PARTITION_HASH`.
+pub(crate) const PARTITION_HASH: Kernel = Kernel::scalar(|arguments, _| {
+    let [Datum::Int8(modulus @ 1..), values @ ..] = arguments else { return Err(malformed()) };
+    let mut all = 0_u64;
+    for value in values.iter().filter(|it| !it.is_null()) {
+        all ^= hash(value)?
+            .wrapping_add(0x49A0_F4DD_15E5_A8E3)
+            .wrapping_add(all << 54)
+            .wrapping_add(all >> 7);
+    }
+    Ok(Datum::Int8((all % modulus.cast_unsigned()).cast_signed()))
+});
+
+/// The result of PostgreSQL's extended hash function. Dumps load each partition directly, so the two must agree.
+fn hash(value: &Datum) -> Result<u64> {
+    let of_bytes = |bytes: &[u8]| lookup3(bytes, SEED);
+    let of_integer = |value: i64| {
+        let high = (if value < 0 { !value } else { value }) >> 32;
+        of_bytes(&((value ^ high) as i32).to_le_bytes())
+    };
+    let of_float = |value: f64| match value {
+        0.0 => SEED,
+        _ => of_bytes(&if value.is_nan() { f64::NAN } else { value }.to_le_bytes()),
+    };
+    Ok(match value {
+        Datum::Bool(it) => of_integer((*it).into()),
+        Datum::Int2(it) => of_integer((*it).into()),
+        Datum::Int4(it) | Datum::Date(it) => of_integer((*it).into()),
+        Datum::Oid(it) => of_integer((*it).into()),
+        Datum::Int8(it) | Datum::Time(it) | Datum::Timestamp(it) | Datum::TimestampTz(it) => {
+            of_integer(*it)
+        }
+        Datum::Float4(it) => of_float((*it).into()),
+        Datum::Float8(it) => of_float(*it),
+        Datum::Text(it) => of_bytes(it.as_bytes()),
+        Datum::Padded(it) => of_bytes(it.trim_end_matches(' ').as_bytes()),
+        Datum::Bytes(it) => of_bytes(it),
+        Datum::Uuid(it) => of_bytes(it),
+        Datum::Numeric(_) => {
+            let mut binary = Vec::new();
+            format::write_binary(value, &mut binary);
+            match binary.as_chunks::<2>().0 {
+                [_, _, [0 | 0x40, 0], _] => SEED - 1,
+                [_, weight, [0 | 0x40, 0], _, digits @ ..] => {
+                    let digits: Vec<u8> =
+                        digits.iter().flat_map(|[high, low]| [*low, *high]).collect();
+                    of_bytes(&digits) ^ i64::from(i16::from_be_bytes(*weight)).cast_unsigned()
+                }
+                _ => SEED,
+            }
+        }
+        _ => return Err(malformed()),
+    })
+}
+
+/// `row_security_active`, by OID or name.
+pub(crate) const ROW_SECURITY_ACTIVE: Kernel = Kernel::scalar(|arguments, cx| {
+    let oid = match &arguments[0] {
+        Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
+        oid => oid_of(oid)?,
+    };
+    Ok(Datum::Bool(cx.format.names.table_facts(oid).is_restricted))
+});
+
+fn defined(cx: &EvalContext, of: Definition) -> Datum {
+    cx.format.names.definition(of).map_or(Datum::Null, |text| Datum::text(&text))
+}
+
+/// `pg_get_partkeydef(oid)`
+pub(crate) const KEY_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+    Ok(defined(cx, Definition::PartitionKey(oid_of(&arguments[0])?)))
+});
+
+/// `pg_get_partition_constraintdef(oid)`
+pub(crate) const CONSTRAINT_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+    Ok(defined(cx, Definition::PartitionConstraint(oid_of(&arguments[0])?)))
+});
+
+fn regclass(oid: Option<u32>) -> Datum {
+    oid.map_or(Datum::Null, |oid| Datum::Registered(TypeId::REGCLASS, oid))
+}
+
+/// A table and its ancestors; empty unless it is partitioned or a partition.
+fn ancestors(table: &Datum, cx: &EvalContext) -> Result<Vec<u32>> {
+    let facts = |oid: &u32| cx.format.names.table_facts(*oid);
+    let first = Some(oid_of(table)?)
+        .filter(|it| facts(it).parent.is_some() || facts(it).partitions.is_some());
+    Ok(std::iter::successors(first, |it| facts(it).parent).collect())
+}
+
+/// `pg_partition_root(regclass)`
+pub(crate) const ROOT: Kernel =
+    Kernel::scalar(|arguments, cx| Ok(regclass(ancestors(&arguments[0], cx)?.pop())));
+
+/// `pg_partition_ancestors(regclass)`
+pub(crate) const ANCESTORS: RowsFn = |types, arguments, cx| {
+    let mut rows = Batch::with_types(types);
+    for oid in ancestors(&arguments[0], cx)? {
+        rows.push_row(&[regclass(Some(oid))]);
+    }
+    Ok(Whole::of(rows.into_columns()))
+};
+
+/// `pg_partition_tree(regclass)`
+pub(crate) const TREE: RowsFn = |types, arguments, cx| {
+    let mut rows = Batch::with_types(types);
+    let first = ancestors(&arguments[0], cx)?.first().map(|oid| (*oid, 0));
+    let mut pending: std::collections::VecDeque<(u32, i32)> = first.into_iter().collect();
+    while let Some((oid, level)) = pending.pop_front() {
+        let facts = cx.format.names.table_facts(oid);
+        let is_leaf = Datum::Bool(facts.partitions.is_none());
+        rows.push_row(&[regclass(Some(oid)), regclass(facts.parent), is_leaf, Datum::Int4(level)]);
+        pending.extend(facts.partitions.into_iter().flatten().map(|it| (it, level + 1)));
+    }
+    Ok(Whole::of(rows.into_columns()))
+};
