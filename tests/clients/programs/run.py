@@ -37,6 +37,7 @@ SCRIPTS = {
     "sequelize": "sequelize_model.js",
     "typeorm": "typeorm_model.js",
     "drizzle": "drizzle_model.js",
+    "pg-boss": "pg_boss_jobs.js",
     "active_record": "active_record.rb",
     "mlflow": "mlflow_store.py",
     "langgraph": "langgraph_store.py",
