@@ -51,6 +51,16 @@ def test_a_policy_on_the_distribution_column_selects_one_shard(db):
     assert "Task Count: 1'" in str(db.execute("EXPLAIN SELECT count(*) FROM notes").fetchall())
 
 
+def test_explain_does_not_count_the_hidden_rows_that_an_index_finds(db):
+    db.execute("CREATE INDEX ON notes USING gin (to_tsvector('simple', body))")
+    db.execute("ALTER POLICY own ON notes USING (tenant + 0 = 1)")
+    db.execute(AS_TENANT)
+    search = "SELECT FROM notes WHERE to_tsvector('simple', body) @@ 'secret'"
+    for form in ("TEXT", "JSON"):
+        plan = str(db.execute(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT {form}) {search}").fetchall())
+        assert [it for it in ("gin", "Removed", "Keys Read") if it in plan] == ["gin"]
+
+
 def test_statistics_and_copy_reveal_no_hidden_row(db):
     statistics = "SELECT count(*) FROM pg_stats WHERE tablename = 'notes'"
     db.execute("ANALYZE notes")

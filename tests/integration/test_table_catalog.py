@@ -74,6 +74,19 @@ def test_psql_describes_them_as_on_postgresql(both):
 
 
 @pytest.mark.slow
+def test_the_dumps_of_both_restore_on_both(both, tmp_path):
+    for source in both:
+        run(source, "-c", QUERIES)
+        subprocess.run(["pg_dump", "-f", tmp_path / "dump.sql", source.url], check=True)
+        for server in both:
+            with fresh_database(server.port, "copy") as copy:
+                run(copy, "-f", str(tmp_path / "dump.sql"))
+                assert run(copy, "-Atc", "TABLE grand") == "3\n"
+                if server is source:
+                    assert dump(copy) == dump(source)
+
+
+@pytest.mark.slow
 def test_a_backup_has_them(tmp_path):
     distribute = """SELECT create_reference_table('kinds');
         SELECT create_distributed_table('logs', 'id', shard_count => 2)"""

@@ -30,6 +30,17 @@ STATEMENTS = [
     *(it.format(t=table) for table in ("mixed", "mixed_shards") for it in _OF_EACH_TABLE),
     "CREATE TABLE payments (amount int REFERENCES amounts)",
 ]
+#: Each needs one of the feature bits 2^54 to 2^57.
+TABLE_STATEMENTS = [
+    "ALTER TABLE mixed ENABLE ROW LEVEL SECURITY",
+    "CREATE POLICY own ON mixed_shards USING (k = 1)",
+    "CREATE VIEW invoked WITH (security_invoker) AS TABLE mixed",
+    "MERGE INTO mixed USING amounts ON k = amount WHEN MATCHED THEN DELETE",
+    "CREATE TABLE parted (k int) PARTITION BY LIST (k)",
+    "CREATE MATERIALIZED VIEW kept AS TABLE mixed",
+    "ALTER DATABASE postgres SET lock_timeout = 1000",
+    "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC",
+]
 #: That release accepts these hints, and does not keep them.
 OLDER_HINTS = "CREATE TABLE tuned (k int) WITH (fillfactor = 90, autovacuum_enabled = off)"
 
@@ -39,10 +50,10 @@ def set_up(db):
         db.execute(statement)
 
 
-def refusals(db):
+def refusals(db, statements=STATEMENTS):
     """Run and roll back each statement, and return the SQLSTATE of those that fail."""
     found = {}
-    for statement in STATEMENTS:
+    for statement in statements:
         try:
             with db.transaction(force_rollback=True):
                 db.execute(statement)

@@ -7,28 +7,29 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.steady import settled
 from upgrade import newer_sql
 
-#: Runs a node that does not announce bit 67108864, while the file in its first argument exists.
+#: Runs a node that lacks some feature bits, while the file in its first argument exists.
 START = """
 import pathlib, sys
 from phantomdb import core
 from phantomdb.cli import main
 if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
-    core.FEATURES &= ~67108864
+    core.FEATURES &= ~(67108864 | 15 << 54)
 main()
 """
 
 
 @pytest.mark.slow
 def test_newer_functions_hints_and_foreign_keys_wait_for_the_last_node(tmp_path):
+    statements = newer_sql.STATEMENTS + newer_sql.TABLE_STATEMENTS
     (is_old := tmp_path / "old").touch()
     command = (sys.executable, "-P", "-c", START, str(is_old), "start")
     with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
         first, _, old = cluster.nodes
         settled(lambda: db.execute(newer_sql.OLDER_HINTS))
         newer_sql.set_up(db)
-        assert newer_sql.refusals(db) == dict.fromkeys(newer_sql.STATEMENTS, "55000")
+        assert newer_sql.refusals(db, statements) == dict.fromkeys(statements, "55000")
         old.stop()
         is_old.unlink()
         old.start()
         old.wait_ready()
-        wait_until(first, "all of it is allowed", lambda: not newer_sql.refusals(db))
+        wait_until(first, "all of it is allowed", lambda: not newer_sql.refusals(db, statements))

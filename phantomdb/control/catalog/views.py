@@ -44,7 +44,7 @@ class CreateView:
         if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
         columns, view, version = self.view.columns, self.view.view, existing.version + 1
-        made = replace(existing, version=version, columns=columns, view=view)
+        made = replace(existing, version=version, columns=columns, view=view, hints=self.view.hints)
         return Decision({made.oid: made}, remarks)
 
 

@@ -31,18 +31,18 @@ pub(crate) fn generate(
 /// `23502` and `23514` with the row in DETAIL; those of evaluating a condition.
 pub(crate) fn check_row(
     table: &Table,
-    checks: &[Checked],
+    (checks, parameters): (&[Checked], &[Datum]),
     row: &[Datum],
     eval: &EvalContext,
 ) -> Result<()> {
     let held = eval.meter.held();
     for check in checks.iter().filter(|it| it.is_of_statement()) {
-        Scope::new(&[], eval).value(&check.condition, row)?;
+        Scope::new(parameters, eval).value(&check.condition, row)?;
     }
     check_not_null(table, row, &eval.format)?;
     check_distribution_value(table, row, eval)?;
     for check @ Checked { name, condition } in checks.iter().filter(|it| !it.is_of_statement()) {
-        let value = Scope::new(&[], eval).value(condition, row)?;
+        let value = Scope::new(parameters, eval).value(condition, row)?;
         // A NULL result passes.
         if value.as_bool() == Some(false) {
             if check.is_partition_bound() {

@@ -97,7 +97,7 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             table.view is not None and kinds == {"rename_column"}
         ):
             return table
-        if table.is_populated is not None and kinds <= {"refresh", "set_hint"}:
+        if table.view is not None and kinds <= {"refresh", "set_hint"}:
             return table
         if table.view is not None and kinds == {"set_default"}:
             raise NotSupported("a DEFAULT of a view's column is not supported")

@@ -156,6 +156,7 @@ impl Builder<'_> {
             hidden_keys,
             checks,
             generated: query.generated.clone(),
+            parameters: self.inputs.parameters.clone(),
             earlier: earlier.clone(),
             returning,
         });
@@ -229,6 +230,7 @@ impl Builder<'_> {
             leaving: queue.cloned(),
             checks: query.checks.clone(),
             generated: self.assignments(table, &generated, &shape)?,
+            parameters: self.inputs.parameters.clone(),
             earlier: earlier.clone(),
             returning: self.returning(&shape)?,
         });

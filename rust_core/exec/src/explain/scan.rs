@@ -26,6 +26,7 @@ impl ScanStep<'_> {
             return Ok(Step::new("Result").detail("One-Time Filter", "false".to_owned()));
         }
         let mut step = self.of_path(path);
+        step.has_policy = plan.conditions.iter().chain(&plan.late).any(|it| it.is_policy());
         step.relation = self.explainer.table(plan.relation);
         step.rows = self.explainer.estimator().scan(plan.relation, &plan.conditions);
         if let Some(nearest) = plan.nearest {
@@ -109,6 +110,9 @@ impl ScanStep<'_> {
             (step.node, step.rows) = ("Index Scan".to_owned(), None);
             let columns = feed.columns.iter().map(|at| names.column(self.plan.relation, *at));
             step = step.detail("Join Keys", columns.collect::<Vec<_>>().join(", "));
+        }
+        if step.has_policy {
+            return step;
         }
         let used = used.unwrap_or_default();
         let next = |oid| self.index(oid).map_or(&self.table.name, |index| &index.name).clone();

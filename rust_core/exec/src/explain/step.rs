@@ -20,6 +20,8 @@ pub(crate) struct Step {
     pub presorted: usize,
     /// Its measurements, if it has run.
     pub count: Option<Count>,
+    /// Whether a policy filters it. Its counts of removed rows and of keys would then reveal hidden rows.
+    pub has_policy: bool,
     /// Its estimated rows, if known.
     pub rows: Option<Estimate>,
     /// The label and text of each detail, such as a condition or a key.
@@ -121,7 +123,7 @@ impl Step {
         let title = self.title() + &rows + &self.actual(has_times);
         let mut lines: Vec<String> = [title].into_iter().chain(details).collect();
         lines.extend(self.placement.iter().flat_map(|placement| placement.lines(has_times)));
-        if let Some(count) = self.count.filter(|count| count.removed > 0) {
+        if let Some(count) = self.count.filter(|count| count.removed > 0 && !self.has_policy) {
             lines.push(format!("  Rows Removed by Filter: {}", each(count.removed, count.loops)));
         }
         for (name, query) in &self.queries {
@@ -162,7 +164,9 @@ impl Step {
         }
         fields.push(format!("\"Actual Rows\": {}", each(rows, loops)));
         fields.push(format!("\"Actual Loops\": {loops}"));
-        if removed > 0 || self.details.iter().any(|(name, _)| *name == "Filter") {
+        if !self.has_policy
+            && (removed > 0 || self.details.iter().any(|(name, _)| *name == "Filter"))
+        {
             fields.push(format!("\"Rows Removed by Filter\": {}", each(removed, loops)));
         }
         fields

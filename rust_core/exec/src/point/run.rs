@@ -291,7 +291,7 @@ impl PointRun<'_> {
     /// A new row with its generated columns, if its table's constraints accept it.
     fn completed(&self, mut row: Vec<Datum>) -> Result<Vec<Datum>> {
         generate(&self.plan.query.generated, &mut row, self.eval)?;
-        check_row(self.table(), &self.plan.query.checks, &row, self.eval)?;
+        check_row(self.table(), (&self.plan.query.checks, self.parameters), &row, self.eval)?;
         Ok(row)
     }
 

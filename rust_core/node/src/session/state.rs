@@ -117,6 +117,8 @@ pub struct Running {
     pub spans: bool,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
     pub call_result: Option<(u32, EncodedRows)>,
+    /// The statement and its own parameters, if a `SharedPlan` runs in its place.
+    pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
 }
 
 /// The progress of a running statement.
@@ -239,6 +241,7 @@ impl Running {
             values: Vec::new(),
             spans: false,
             call_result: None,
+            original: None,
         }
     }
 

@@ -4,6 +4,7 @@ pub mod cluster_calls;
 pub mod internal_requests;
 pub mod routine;
 mod session_calls;
+mod shared_plan;
 mod utility;
 
 use phantom_base::Error;
@@ -28,6 +29,7 @@ use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, SessionRequest};
 pub use session_calls::{RAW, is_asked};
+pub use shared_plan::SharedPlan;
 pub use utility::{Discard, FetchRows, TransactionVerb, Utility};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
@@ -225,6 +227,8 @@ pub struct Planned {
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
     /// That runs in its place, without reading rows, if it has a distributed plan.
     pub explained: Option<Arc<Planned>>,
+    /// The plan that runs in its place, if its policies read settings.
+    pub shared: Option<SharedPlan>,
 }
 
 /// The state that a query reads besides tables.
@@ -275,6 +279,7 @@ impl Planned {
         let has_application_sql = query.has_application_sql();
         let (has_migration_sql, additions) = (query.has_migration_sql(), query.additions());
         Self {
+            shared: asks.session.then(|| SharedPlan::of(&query, &tables)).flatten(),
             query,
             tables,
             point,

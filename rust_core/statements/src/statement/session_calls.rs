@@ -134,19 +134,34 @@ impl Prepared {
         matches!(&self.body, Body::Query(planned) if planned.asks.session)
     }
 
-    /// The statement with those calls replaced by the values that `session` returns.
+    /// The statement with those calls replaced by the values that `session` returns. A `SharedPlan` appends
+    /// them to the parameters instead.
     ///
     /// # Errors
     /// Any error from `session`; `42704` for an unknown setting.
     pub fn with_settings(
         &self,
-        parameters: &[Datum],
+        parameters: &mut Arc<[Datum]>,
         eval: &EvalContext,
         session: &mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
-        let mut query = Query::clone(&planned.query);
+
         let mut asked = Asked { session, values: Scope::new(parameters, eval), failed: None };
+        if let Some(shared) = &planned.shared
+            && parameters.len() == planned.query.parameters.len()
+        {
+            let mut all = parameters.to_vec();
+            for call in &shared.calls {
+                let ExprKind::Call(oid, arguments) = &call.kind else {
+                    unreachable!("it is a call")
+                };
+                all.push(asked.value(*oid, arguments)?);
+            }
+            *parameters = all.into();
+            return Ok(Self { body: Body::Query(Arc::clone(&shared.planned)), ..self.clone() });
+        }
+        let mut query = Query::clone(&planned.query);
         asked.answer_query(&mut query);
         if let Some(error) = asked.failed {
             return Err(error);

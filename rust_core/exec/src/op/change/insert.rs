@@ -67,6 +67,8 @@ pub(crate) struct InsertParts {
     pub hidden_keys: Vec<[u8; 12]>,
     /// The CHECK constraints.
     pub checks: Vec<Checked>,
+    /// The statement's parameters, which the checks of policies may read.
+    pub parameters: Arc<[Datum]>,
     pub generated: Vec<(u16, Expr)>,
     pub earlier: EarlierWrites,
     /// Whether changed rows are reported to the session.
@@ -139,7 +141,7 @@ impl InsertRows {
     ) -> Result<Option<Vec<Datum>>> {
         let table = self.parts.table.clone();
         generate(&self.parts.generated, &mut values, cx.eval)?;
-        check_row(&table, &self.parts.checks, &values, cx.eval)?;
+        check_row(&table, (&self.parts.checks, &self.parts.parameters), &values, cx.eval)?;
         let key = self.key(&values)?;
         self.rows += 1;
         let entries = self.entries.indexes.entries(&values, &key, cx.eval)?;
@@ -311,7 +313,7 @@ impl InsertRows {
             *new.get_mut(*column).expect("a column of the table") = value;
         }
         generate(&self.parts.generated, &mut new, cx.eval)?;
-        check_row(&self.parts.table, &self.parts.checks, &new, cx.eval)?;
+        check_row(&self.parts.table, (&self.parts.checks, &self.parts.parameters), &new, cx.eval)?;
         let new_key = updated_key(&self.parts.table, &key, &new)?;
         if new_key != key && !self.find_conflict(&new_key, &[], cx)?.is_empty() {
             return Err(duplicate_key(&self.parts.table, &new, &cx.eval.format));

@@ -79,6 +79,8 @@ pub(crate) struct ModifyParts {
     pub leaving: Option<super::RowQueue>,
     /// The CHECK constraints.
     pub checks: Vec<Checked>,
+    /// The statement's parameters, which the checks of policies may read.
+    pub parameters: Arc<[Datum]>,
     /// RETURNING, over the input with the new row in the place of the old one.
     pub returning: Vec<Program>,
 }
@@ -272,7 +274,7 @@ impl Modify {
         cx: &mut StepContext<'_>,
     ) -> Result<()> {
         let table = self.parts.table.clone();
-        check_row(&table, &self.parts.checks, &values, cx.eval)?;
+        check_row(&table, (&self.parts.checks, &self.parts.parameters), &values, cx.eval)?;
         let mut bytes = Vec::new();
         self.layout.encode(&values, &mut bytes)?;
         self.hold(key.len() + bytes.len() + WRITE_BYTES, cx)?;

@@ -67,8 +67,9 @@ impl Sessions {
         if self.statistics.is_on() && !session.from.is_empty() {
             session.timing.track(&statement);
         }
+        let mut extended = parameters.clone();
         let (mut runs, failed) =
-            match self.with_settings(services, id, (&statement, &parameters), is_part) {
+            match self.with_settings(services, id, (&statement, &mut extended), is_part) {
                 Ok(runs) => (runs, None),
                 Err(error) => (statement.clone(), Some(error)),
             };
@@ -76,8 +77,10 @@ impl Sessions {
         if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
             runs = Arc::new(switched);
         }
-        let running = Running::new(Some(runs.clone()), parameters.clone(), is_part);
-        self.run_next(services, id, Running { rebound, ..running });
+        let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
+        let original =
+            (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
+        self.run_next(services, id, Running { rebound, original, ..running });
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
             Some(error) => return self.fail_running(services, id, error),
@@ -105,7 +108,7 @@ impl Sessions {
                 self.begin_internal_requests(services, id, values);
             }
 
-            Body::Query(planned) => self.begin_query(services, id, planned, &parameters),
+            Body::Query(planned) => self.begin_query(services, id, planned, &extended),
             Body::Staged(_) => self.return_staged(id, runs.clone(), &parameters),
             Body::Schema(_) => self.begin_change(services, id),
             Body::Lock(lock) => self.begin_locking(services, id, lock),
@@ -125,7 +128,7 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        (statement, parameters): (&Arc<Prepared>, &[Datum]),
+        (statement, parameters): (&Arc<Prepared>, &mut Arc<[Datum]>),
         is_part: bool,
     ) -> Result<Arc<Prepared>, Error> {
         if !statement.asks_settings() {
@@ -515,9 +518,11 @@ impl Sessions {
             Procedure::InternalRequests(requests) => requests.values,
             _ => Vec::new(),
         };
+        let (statement, parameters) =
+            running.original.clone().unwrap_or((statement, running.parameters.clone()));
         session.again = Some(Again {
             statement,
-            parameters: running.parameters.clone(),
+            parameters,
             is_part: running.is_part,
             rebound: running.rebound + 1,
             values,

@@ -20,6 +20,8 @@ pub struct Hint {
 }
 
 impl Hint {
+    /// The option by which a view reads its tables as the current role.
+    pub const INVOKER: &str = "security_invoker";
     /// The table itself.
     pub const TABLE: u32 = 0;
     /// The index of its primary key.

@@ -232,6 +232,7 @@ impl Table {
         let additions = types
             .filter_map(TypeId::addition)
             .chain(self.security.is_used().then_some(Addition::RowSecurity))
+            .chain((self.is_view() && !self.hints.is_empty()).then_some(Addition::RowSecurity))
             .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
             .chain(self.is_materialized().then_some(Addition::MaterializedViews))
             .chain(self.has_inverted().then_some(Addition::Inverted));

@@ -216,8 +216,14 @@ impl Binder<'_> {
                 let of = (table.schema.clone(), table.name.clone());
                 Ok(vec![Action::SetType(self.new_type(definition, &command.name, &of)?)])
             }
-            (At::AtSetRelOptions | At::AtResetRelOptions, _) if table.is_view() => {
-                Err(Error::unsupported("options of a view"))
+            (At::AtSetRelOptions | At::AtResetRelOptions, Some(Node::List(list)))
+                if table.is_view() =>
+            {
+                let has_values = command.subtype() == At::AtSetRelOptions;
+                let action = |(name, value)| {
+                    Action::SetHint(Hinted::Table, name, has_values.then_some(value))
+                };
+                Ok(hints::of_view(&list.items, has_values)?.into_iter().map(action).collect())
             }
             (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
                 let has_values = kind == At::AtSetRelOptions;

@@ -56,6 +56,7 @@ const OF_INDEXES: Known = &[
     ("fillfactor", Values::Integer(10, 100)),
     ("vacuum_cleanup_index_scale_factor", Values::Real(0.0, 1e10)),
 ];
+const OF_VIEWS: Known = &[(Hint::INVOKER, Values::Bool)];
 const OF_GIN: Known =
     &[("fastupdate", Values::Bool), ("gin_pending_list_limit", Values::Integer(64, i32::MAX))];
 const OF_GIST: Known = &[("buffering", Values::Auto), ("fillfactor", Values::Integer(10, 100))];
@@ -165,6 +166,26 @@ pub(super) fn on(of: u32, parameters: Vec<(String, String)>) -> impl Iterator<It
 /// The storage parameters of a new table.
 pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
     Ok(on(Hint::TABLE, parameters(options, OF_TABLES, true)?).collect())
+}
+
+/// The options of a view, which are stored as hints.
+pub(super) fn of_view(
+    options: &[protobuf::Node],
+    has_values: bool,
+) -> Result<Vec<(String, String)>> {
+    for option in options {
+        if let Some(Node::DefElem(it)) = &option.node
+            && ["security_barrier", "check_option"].contains(&&*it.defname)
+        {
+            return Err(Error::unsupported(format!("the option {} of a view", it.defname)));
+        }
+    }
+    parameters(options, OF_VIEWS, has_values)
+}
+
+/// Whether a view reads its tables as the current role, not as its owner.
+pub(super) fn is_security_invoker(view: &Table) -> bool {
+    view.hints.iter().any(|it| it.name == Hint::INVOKER && as_bool(&it.value) == Some(true))
 }
 
 /// The storage parameters of a new index.

@@ -122,9 +122,9 @@ impl Binder<'_> {
             let message = format!("a query can use at most {RELATIONS_MAX} tables");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        if let Some(view) = self.views.last() {
+        if let Some(owner) = self.view_reader() {
             let relation = u16::try_from(self.relations.len()).expect("bounded by RELATIONS_MAX");
-            self.seen.owners.insert(relation, view.access.owner);
+            self.seen.owners.insert(relation, owner);
         }
         self.relations.push(Relation { table: table.oid, version: table.version });
         Ok(())

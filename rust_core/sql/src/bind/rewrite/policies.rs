@@ -220,11 +220,10 @@ impl Applier<'_, '_> {
                 if let Some(update) = &mut insert.update {
                     let allowed = Expr::all(self.assertions(&of, &updating, Some("new"))?)
                         .expect("there is one");
-                    update.filter = Some(match update.filter.take() {
-                        Some(own) if own.is_leakproof() => allowed.only_if(own),
-                        Some(own) => own.only_if(allowed),
-                        None => allowed,
-                    });
+                    // Even a leakproof WHERE would reveal the row's values, by whether the statement fails.
+                    update.filter = Some(
+                        update.filter.take().unwrap_or_else(|| Expr::truth(true)).only_if(allowed),
+                    );
                 }
                 [Some(inserting), insert.update.as_ref().map(|_| updating)]
             }

@@ -484,7 +484,7 @@ impl References {
         if let Some(new) = &mut new {
             let rules = self.dependents.get(&oid);
             generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
-            check_row(&table, rules.map_or(&[][..], |of| &of.checks), new, cx.eval)?;
+            check_row(&table, (rules.map_or(&[][..], |of| &of.checks), &[]), new, cx.eval)?;
         }
         let is_watched = self.watched.contains(&oid);
         let rows = self.rows(oid)?;

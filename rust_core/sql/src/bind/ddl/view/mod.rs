@@ -12,9 +12,10 @@ use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows};
-use phantom_query::catalog::{Column, FIRST_USER_OID, Table, View, ViewTable};
+use phantom_query::catalog::{Column, FIRST_USER_OID, Hint, Table, View, ViewTable};
 use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
+use super::hints;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, string_of};
@@ -42,13 +43,8 @@ impl Binder<'_> {
 
     fn new_view(&mut self, create: &protobuf::ViewStmt) -> Result<CreateView> {
         let range = create.view.as_ref().expect("CREATE VIEW names one");
-        let absent = match create {
-            _ if create.with_check_option() > ViewCheckOption::NoCheckOption => "WITH CHECK OPTION",
-            _ if !create.options.is_empty() => "WITH options of a view",
-            _ => "",
-        };
-        if !absent.is_empty() {
-            return Err(Error::unsupported(absent));
+        if create.with_check_option() > ViewCheckOption::NoCheckOption {
+            return Err(Error::unsupported("WITH CHECK OPTION"));
         }
         let node = inner(create.query.as_deref()).expect("the grammar gives a query");
         if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
@@ -97,7 +93,7 @@ impl Binder<'_> {
             becomes_temporary,
             bound,
             filling: None,
-            hints: Vec::new(),
+            hints: hints::on(Hint::TABLE, hints::of_view(&create.options, true)?).collect(),
             if_not_exists: false,
         })
     }
@@ -252,6 +248,11 @@ impl Binder<'_> {
         Some(Arc::new(table))
     }
 
+    /// The role as which the view being expanded reads its relations; `None` for the current role.
+    pub(in crate::bind) fn view_reader(&self) -> Option<u32> {
+        self.views.last().filter(|it| !hints::is_security_invoker(it)).map(|it| it.access.owner)
+    }
+
     /// Binds a view in FROM as a subquery with the view's name.
     pub(in crate::bind) fn range_view(
         &mut self,
@@ -264,7 +265,7 @@ impl Binder<'_> {
         let view = table.view.as_ref().expect("it was just looked at");
         self.reads(range, &table);
         self.check_views(&table)?;
-        let by = self.views.last().map(|outer| outer.access.owner);
+        let by = self.view_reader();
         let rights = Right::Select as u16;
         let place = self.seen.views.len();
         self.seen.views.push(Need { of: table.oid, rights, any: false, by });
