@@ -64,7 +64,7 @@ def test_the_extension_is_recorded_in_its_database(db, port):
     with Database(port, "postgres").connect() as other:
         assert rows(other, listed) == []
     assert refusal(db, "CREATE EXTENSION citus").sqlstate == "42710"
-    assert '"hstore"' in str(refusal(db, "CREATE EXTENSION hstore"))
+    assert '"postgis"' in str(refusal(db, "CREATE EXTENSION postgis"))
     db.execute("SELECT create_reference_table('t')")
     assert refusal(db, "DROP EXTENSION citus").sqlstate == "2BP01"
     db.execute("DROP TABLE t; DROP EXTENSION citus; DROP EXTENSION IF EXISTS citus")

@@ -18,7 +18,8 @@ JSON = (114, 3802)
 ADDRESSES = (650, 829, 869)
 BITS = (1560, 1562)
 TEXT_SEARCH = (3614, 3615)
-PACKED = (*ADDRESSES, *BITS, *TEXT_SEARCH)
+RANGES = (3904, 3906, 3908, 3910, 3912, 3926)
+PACKED = (*ADDRESSES, *BITS, *TEXT_SEARCH, *RANGES)
 NAMES = (24, 2202, 2205, 2206, 3734)
 #: The vectors of catalogs: PostgreSQL 15 is content with the beginning of one.
 VECTORS = (22, 30)
@@ -27,6 +28,7 @@ ARRAYS = (
     *(199, 1000, 1001, 1002, 1003, 1005, 1007, 1008, 1009, 1014, 1015, 1016, 1021, 1022),
     *(1028, 1115, 1182, 1183, 1185, 1187, 1231, 2207, 2210, 2211, 2951, 3221, 3807),
     *(651, 1040, 1041, 1561, 1563, 3643, 3645, 3735),
+    *(oid + 1 for oid in RANGES),
 )
 #: The type `void`, which accepts any input.
 VOID = 2278

@@ -22,8 +22,8 @@ from kit.frontend import BINARY, TEXT, Answer, Column, Fields, Frontend
 #: Fields of errors that need not be equal: file, line and routine, hints, context, and a routine's
 #: failed statement with the position in it.
 UNCOMPARED = "FLRHWqp"
-#: User-defined types have OIDs from here on, which differ between servers.
-USERS_TYPES = 16_384
+#: From this number on, each server numbers types by itself: those of extensions and of users.
+USERS_TYPES = 15_400
 #: The types of floats, and how their binary is read.
 FLOATS = {700: "!f", 701: "!d"}
 

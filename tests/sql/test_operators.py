@@ -48,11 +48,13 @@ def both(oracle: int, node: NodeProcess) -> Iterator[tuple[Frontend, Frontend]]:
     with Frontend.connect(oracle) as wanted, Frontend.connect(node.pg.port) as found:
         for side in (wanted, found):
             assert not side.query(f"CREATE TABLE operands ({columns})").errors
+            # PhantomDB has its operators on text even without it.
+            assert not side.query("CREATE EXTENSION pg_trgm").errors
         try:
             yield wanted, found
         finally:
             for side in (wanted, found):
-                side.query("DROP TABLE operands")
+                side.query("DROP TABLE operands; DROP EXTENSION pg_trgm")
 
 
 def differences(both: tuple[Frontend, Frontend], expressions: list[str]) -> list[str]:

@@ -87,6 +87,13 @@ def test_asyncpg(database):
     assert database.by_asyncpg(ask) == ([POINTS[2], POINTS[3]], [POINTS[1], POINTS[2]])
 
 
+def test_asyncpg_uses_text_for_unregistered_vectors(database):
+    async def ask(db):
+        return await db.fetchval("SELECT $1::vector", "[1, 2]")
+
+    assert database.by_asyncpg(ask) == "[1,2]"
+
+
 def test_sqlalchemy(database):
     index = sa.Index(
         "near",

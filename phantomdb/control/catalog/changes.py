@@ -283,6 +283,7 @@ Change = (
     | enumerations.CreateType
     | domains.CreateOfColumns
     | domains.AlterDomain
+    | domains.SetAttributes
     | enumerations.AlterType
     | enumerations.DropTypes
     | distribution.Distribute

@@ -1,4 +1,4 @@
-"""CREATE of domains and composite types, and the changes of a domain's rules.
+"""CREATE and ALTER of domains and composite types.
 
 Both kinds are made of columns. They are renamed, moved and dropped like enum types.
 """
@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from phantomdb.base.errors import Conflict, NotSupported
 from phantomdb.control.catalog.decisions import Decision, UndefinedObject, skipped
 from phantomdb.control.catalog.descriptors import (
     COMPOSITE_BITS,
@@ -92,12 +93,33 @@ class AlterDomain:
         return replace(self.domain, columns=(base,), checks=checks)
 
 
+@dataclass(frozen=True, slots=True)
+class SetAttributes:
+    """ALTER TYPE of a composite type's attributes. The core made `new` from `old`."""
+
+    composite: Enumeration
+    old: tuple[Column, ...]
+    new: tuple[Column, ...]
+    related: tuple[Table, ...]
+    oids_needed = 0
+
+    def decide(self, _numbers: Sequence[int]) -> Decision:
+        """Return the new descriptor. Raises `Conflict` and `NotSupported`."""
+        it = self.composite
+        if it.columns != self.old:
+            raise Conflict(f'type "{it.name}" was altered concurrently')
+        if self.related:
+            user = self.related[0].name
+            raise NotSupported(f'cannot alter type "{it.name}" because "{user}" uses it')
+        return Decision({it.oid: replace(it, columns=self.new, version=it.version + 1)})
+
+
 def decode(
     kind: str,
     fields: Sequence[Any],
     existing: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
-) -> CreateOfColumns | AlterDomain | None:
+) -> CreateOfColumns | AlterDomain | SetAttributes | None:
     """Decode a change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
     match kind, *fields:
         case "create_composite", schema, name, columns:
@@ -108,6 +130,10 @@ def decode(
             made = Enumeration(DOMAIN_BITS, 1, schema, name, (), columns=(Column.read(base),))
             made = replace(made, checks=tuple(map(Check.read, checks)))
             return CreateOfColumns(made, existing[1:])
+        case "set_attributes", old, new:
+            assert isinstance(existing[0], Enumeration), "the core has found the type"
+            before, after = (tuple(map(Column.read, it)) for it in (old, new))
+            return SetAttributes(existing[0], before, after, related)
         case "alter_domain", name, action:
             assert isinstance(existing[0], Enumeration), "the core has found the domain"
             return AlterDomain(name, action, existing[0], related)

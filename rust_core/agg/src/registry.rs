@@ -277,6 +277,8 @@ pub static AGGREGATES: &[Aggregate] = &[
     row(9441, "sum", &[T::VECTOR], (T::VECTOR, F::SumVectors)),
     row(9500, "avg", &[T::HALFVEC], (T::HALFVEC, F::AverageVectors)),
     row(9501, "sum", &[T::HALFVEC], (T::HALFVEC, F::SumVectors)),
+    row(9625, "min", &[T::CITEXT], (T::CITEXT, F::Min)),
+    row(9626, "max", &[T::CITEXT], (T::CITEXT, F::Max)),
 ];
 
 /// The aggregate with this OID.

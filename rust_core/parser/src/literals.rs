@@ -187,6 +187,8 @@ fn is_plain(ty: TypeId) -> bool {
             | TypeId::INET
             | TypeId::CIDR
             | TypeId::MACADDR
+            | TypeId::CITEXT
+            | TypeId::HSTORE
     )
 }
 

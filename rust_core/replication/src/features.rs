@@ -49,6 +49,7 @@
 /// 144115188075855872 default privileges and settings of databases
 /// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
 /// 9007199254740992 links through a third node; replies that report a wait for admission
+/// 576460752303423488 ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`
 /// ```
 pub const FEATURES: u64 = 1
     | TEXT_SEARCH
@@ -57,6 +58,7 @@ pub const FEATURES: u64 = 1
     | NUMBERED_PARTS
     | ROUTINES
     | ROW_KEYS
+    | RANGES_AND_PATHS
     | USER_TYPES
     | ROW_SECURITY
     | PARTITIONS
@@ -105,6 +107,8 @@ pub const NUMBERED_PARTS: u64 = 1 << 47;
 pub const ROUTINES: u64 = 1 << 48;
 /// Feature bit: the keys of rows as values, and domains in the signatures of routines.
 pub const ROW_KEYS: u64 = 1 << 58;
+/// Feature bit: ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`.
+pub const RANGES_AND_PATHS: u64 = 1 << 59;
 /// Feature bit: composite types, row values and domains.
 pub const USER_TYPES: u64 = 1 << 49;
 /// Feature bit: row security and MERGE.

@@ -38,6 +38,9 @@ pub const OPERATOR_CLASSES: &[(u32, &str, u32, TypeId)] = &[
     (9461, "vector_ops", 9461, TypeId::VECTOR),
     (9457, "halfvec_ops", 9457, TypeId::HALFVEC),
     (9458, "sparsevec_ops", 9458, TypeId::SPARSEVEC),
+    (10_076, "range_ops", 3901, TypeId::ANYRANGE),
+    (9610, "citext_ops", 9610, TypeId::CITEXT),
+    (9630, "btree_hstore_ops", 9630, TypeId::HSTORE),
 ];
 
 /// The default operator class of a type.
@@ -45,6 +48,7 @@ pub fn operator_class(ty: TypeId) -> u32 {
     let ty = match ty {
         TypeId::VARCHAR => TypeId::TEXT,
         TypeId::CIDR => TypeId::INET,
+        _ if ty.is_range() => TypeId::ANYRANGE,
         _ if ty.is_enum() => TypeId::ANYENUM,
         _ if ty.is_row() => return 2994,
         _ if ty.is_registered() => TypeId::OID,
@@ -63,5 +67,10 @@ pub fn position(ty: TypeId) -> Option<usize> {
 /// The name of an access method's default class for a type.
 pub fn default_class_name(kind: Kind, ty: TypeId) -> Option<String> {
     let name = OPERATOR_CLASSES[kind.default_class(ty).and(position(ty))?].1;
-    Some(if kind == Kind::Brin { name.replace("_ops", "_minmax_ops") } else { name.to_owned() })
+    Some(match kind {
+        Kind::Brin => {
+            name.replace("_ops", if ty.is_range() { "_inclusion_ops" } else { "_minmax_ops" })
+        }
+        _ => name.replace("btree", kind.name()),
+    })
 }

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::ValueRef;
-use crate::codec::key::key_of_row;
+use crate::codec::key::sort_key;
 use crate::float::{compare_floats, compare_vectors};
 use crate::json::Json;
 use crate::value::datum::unpadded;
@@ -39,10 +39,8 @@ impl ValueRef<'_> {
             (Self::Float8(a), Self::Float8(b)) => compare_floats(a, b),
             (Self::Numeric(a), Self::Numeric(b)) => a.compare(b),
             (Self::Text(a), Self::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
-            (Self::Packed(ty, a), Self::Packed(_, b)) if ty.is_row() => {
-                key_of_row(a).cmp(&key_of_row(b))
-            }
-            (Self::Bytes(a), Self::Bytes(b)) | (Self::Packed(_, a), Self::Packed(_, b)) => a.cmp(b),
+            (Self::Packed(ty, a), Self::Packed(_, b)) => sort_key(ty, a).cmp(&sort_key(ty, b)),
+            (Self::Bytes(a), Self::Bytes(b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(&b),
             (Self::Lsn(a), Self::Lsn(b)) => a.cmp(&b),
             _ => match (self.as_i64(), other.as_i64()) {

@@ -46,6 +46,14 @@ impl Query {
         let formulas =
             self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition));
         let mut bits = formulas.fold(0, |bits, formula| bits | additions(formula));
+        for derived in self.derived() {
+            if let super::Rows::Calls { of, .. } = &derived.rows {
+                bits = of
+                    .iter()
+                    .filter_map(|it| catalog::addition_of(it.procedure))
+                    .fold(bits, |bits, it| bits | it.bit());
+            }
+        }
         self.for_each_expr(&mut |expr| bits |= additions(expr));
         self.for_each_query(&mut |inside| bits |= inside.additions());
         bits

@@ -186,6 +186,11 @@ impl Declared {
         }
     }
 
+    /// See `TypeId::shown_oid`.
+    pub fn shown_oid(self) -> u32 {
+        TypeId(self.oid()).shown_oid()
+    }
+
     /// The type's name in messages, qualified unless it is built in or in `public`.
     pub fn name(self, catalog: &CatalogSnapshot) -> String {
         match self {
@@ -317,6 +322,7 @@ impl Routine {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let additions = declared.filter_map(|declared| match declared {
             Declared::Scalar(ty) => ty.addition(),
+            Declared::Polymorphic(oid) => TypeId(oid).addition(),
             Declared::Domain(_) => Some(Addition::RowKeys),
             _ => None,
         });

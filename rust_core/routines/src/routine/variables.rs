@@ -121,9 +121,16 @@ impl Value {
         self.to_scalar((ty, NO_TYPMOD), cx)
     }
 
-    /// The fields of a value of a composite type, as a row; `None` for other values.
+    /// The fields of a value of a composite type or of `record`, as a row; `None` for other values.
     pub fn expanded(&self, cx: &Context<'_>) -> Option<Self> {
         let Self::Scalar(value, ty) = self else { return None };
+        if let Datum::Packed(TypeId::RECORD, bytes) = value {
+            let (types, values): (Vec<_>, _) = record::unpack(bytes).into_iter().unzip();
+            return Some(Self::Row(
+                types.into_iter().map(|ty| field("", ty, NO_TYPMOD)).collect(),
+                Some(values),
+            ));
+        }
         let attributes =
             ty.is_composite().then(|| cx.host.settings().format().names.attributes(*ty))??;
         let fields = attributes.iter().map(|it| field(&it.name, it.ty, it.typmod)).collect();

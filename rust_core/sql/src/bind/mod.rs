@@ -392,6 +392,11 @@ impl<'a> Binder<'a> {
             Node::ViewStmt(create) => self.create_view(create),
             Node::CreateSchemaStmt(create) => self.create_schema(create),
             Node::AlterSeqStmt(alter) => self.alter_sequence(alter),
+            Node::AlterTableStmt(alter)
+                if alter.objtype() == pg_query::protobuf::ObjectType::ObjectType =>
+            {
+                self.alter_composite(alter)
+            }
             Node::AlterTableStmt(alter) => self.alter_table(alter),
             Node::AlterObjectSchemaStmt(alter) => self.set_schema(alter),
             Node::AlterOwnerStmt(alter) => self.set_owner(alter),

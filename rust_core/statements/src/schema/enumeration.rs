@@ -27,6 +27,8 @@ pub enum EnumerationAction {
     Create(Vec<String>),
     /// CREATE TYPE .. AS (..), with the attributes.
     CreateComposite(Vec<Column>),
+    /// ALTER TYPE of attributes: all of them before, and all after.
+    SetAttributes([Vec<Column>; 2]),
     /// CREATE DOMAIN: the base type with its default and NOT NULL, and the CHECK constraints.
     CreateDomain(Box<Column>, Vec<Check>),
     /// ALTER DOMAIN of the default or the constraints.
@@ -82,7 +84,12 @@ impl EnumerationChange {
 
     /// Whether it concerns all columns of its types: it drops the types, or changes a domain's rules.
     fn reaches_columns(&self) -> bool {
-        matches!(self.action, EnumerationAction::Drop { .. } | EnumerationAction::AlterDomain(_))
+        matches!(
+            self.action,
+            EnumerationAction::Drop { .. }
+                | EnumerationAction::AlterDomain(_)
+                | EnumerationAction::SetAttributes(..)
+        )
     }
 
     /// The type's new name, if the change gives it one.
@@ -133,6 +140,13 @@ impl EnumerationChange {
                 out.array(4)?.str("create_composite")?.str(schema)?.str(name)?;
                 out.array(columns.len() as u64)?;
                 columns.iter().try_for_each(|column| column.write(out))?;
+            }
+            EnumerationAction::SetAttributes(both) => {
+                out.array(3)?.str("set_attributes")?;
+                for columns in both {
+                    out.array(columns.len() as u64)?;
+                    columns.iter().try_for_each(|column| column.write(out))?;
+                }
             }
             EnumerationAction::CreateDomain(base, checks) => {
                 let (schema, name) = self.names.first().expect("CREATE DOMAIN names one");

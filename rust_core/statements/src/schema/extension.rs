@@ -1,14 +1,15 @@
 //! The extensions that CREATE EXTENSION knows.
 //!
-//! Their types, functions and views are built in, and work without them. Creating an extension only records it, as a
+//! Their types, functions and views are built in, and most work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
 use phantom_query::catalog::{CatalogSnapshot, Distribution, Index, InvertedKind, Table};
 use phantom_types::functions::extensions::{
-    BTREE_GIN_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UUID_OSSP_MARKER,
+    BTREE_GIN_MARKER, CITEXT_MARKER, HSTORE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER,
+    UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
 };
 use phantom_types::inverted::Class;
-use phantom_types::vector;
+use phantom_types::{TypeId, vector};
 
 /// The schema whose existence records that a database has the extension `citus`.
 pub const CITUS_SCHEMA: &str = "pg_citus";
@@ -36,6 +37,9 @@ pub const EXTENSIONS: &[Extension] = &[
     Extension { name: "ruvector", version: "0.8.0", comment: "another name for vector", marker: "pg_ruvector", is_in_public: true },
     Extension { name: "pg_stat_statements", version: "1.10", comment: "execution statistics of SQL statements", marker: "pg_statements", is_in_public: false },
     Extension { name: "btree_gin", version: "1.3", comment: "support for indexing common datatypes in GIN", marker: BTREE_GIN_MARKER, is_in_public: true },
+    Extension { name: "citext", version: "1.6", comment: "text that ignores case", marker: CITEXT_MARKER, is_in_public: true },
+    Extension { name: "hstore", version: "1.8", comment: "sets of keys and values", marker: HSTORE_MARKER, is_in_public: true },
+    Extension { name: "unaccent", version: "1.1", comment: "removes accents from text", marker: UNACCENT_MARKER, is_in_public: true },
     Extension { name: "pg_trgm", version: "1.6", comment: "text similarity measurement and index searching based on trigrams", marker: PG_TRGM_MARKER, is_in_public: true },
     Extension { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", marker: PGCRYPTO_MARKER, is_in_public: true },
     Extension { name: "uuid-ossp", version: "1.1", comment: "generate universally unique identifiers (UUIDs)", marker: UUID_OSSP_MARKER, is_in_public: true },
@@ -57,9 +61,19 @@ impl Extension {
         EXTENSIONS.iter().chain([&PLPGSQL]).find(|extension| extension.name == name)
     }
 
-    /// The installed extension that provides the type `vector`.
-    pub fn of_vectors(catalog: &CatalogSnapshot) -> Option<&'static Self> {
-        Self::vector_providers(catalog).next()
+    /// The installed extension that provides a type.
+    pub fn of_type(catalog: &CatalogSnapshot, ty: TypeId) -> Option<&'static Self> {
+        if ty.has_vectors() {
+            return Self::vector_providers(catalog).next();
+        }
+        let marker = marker_of_type(ty).filter(|it| catalog.has_schema(it))?;
+        EXTENSIONS.iter().find(|it| it.marker == marker)
+    }
+
+    /// Whether a type exists only once its extension is created, and that has not happened. Drivers and ORMs look
+    /// `citext` and `hstore` up to learn whether they are installed.
+    pub fn is_missing(catalog: &CatalogSnapshot, ty: TypeId) -> bool {
+        ty.is_of_extension() && !ty.has_vectors() && Self::of_type(catalog, ty).is_none()
     }
 
     fn vector_providers(catalog: &CatalogSnapshot) -> impl Iterator<Item = &'static Self> {
@@ -90,7 +104,13 @@ impl Extension {
             table.schema == self.marker
                 || table.indexes.iter().any(|index| self.has_class_of(index, table))
                 || self.marker == CITUS_SCHEMA && table.distribution != Distribution::Local
-                || is_last_of_vectors && columns.any(|column| column.ty.has_vectors())
+                || columns.any(|it| {
+                    if it.ty.has_vectors() {
+                        is_last_of_vectors
+                    } else {
+                        marker_of_type(it.ty) == Some(self.marker)
+                    }
+                })
         })
     }
 }

@@ -451,7 +451,8 @@ pub(super) fn attribute<'a>(
         ("attname", (&column.name).into()),
         (
             "atttypid",
-            if column.is_dropped { 0 } else { column.domain.unwrap_or(column.ty.0) }.into(),
+            if column.is_dropped { 0 } else { column.domain.unwrap_or(column.ty.shown_oid()) }
+                .into(),
         ),
         ("attlen", column.ty.length().into()),
         ("attnum", attnum.into()),

@@ -48,7 +48,7 @@ pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
 
 /// The OID of a built-in type's schema. asyncpg looks for `vector` in the schema of its extension.
 pub(super) fn schema_of_type(catalog: &CatalogSnapshot, ty: TypeId) -> u32 {
-    let extension = ty.has_vectors().then(|| Extension::of_vectors(catalog)).flatten();
+    let extension = Extension::of_type(catalog, ty);
     extension.map_or(PG_CATALOG, |extension| schema_oid(catalog, extension))
 }
 
@@ -87,9 +87,8 @@ pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, qualifier: &str) -> String {
 
 /// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.
 pub(super) fn add_members(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let marker = Extension::of_vectors(catalog).and_then(|it| catalog.namespace(it.marker));
-    let Some(marker) = marker else { return Ok(()) };
-    TypeId::ALL.into_iter().filter(|ty| ty.has_vectors()).try_for_each(|ty| {
+    let member = |ty| Some((ty, catalog.namespace(Extension::of_type(catalog, ty)?.marker)?));
+    TypeId::ALL.into_iter().filter_map(member).try_for_each(|(ty, marker)| {
         rows.add(&[
             ("classid", TYPES.into()),
             ("objid", ty.into()),

@@ -5,12 +5,12 @@ use phantom_base::Result;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_types::catalog::{
-    FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility,
+    FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility, is_of_extension,
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
 fn types(of: &[TypeId]) -> Cell<'static> {
-    Cell::Numbers(of.iter().map(|ty| ty.0.into()).collect())
+    Cell::Numbers(of.iter().map(|ty| ty.shown_oid().into()).collect())
 }
 
 fn letter(volatility: Volatility) -> Cell<'static> {
@@ -48,7 +48,10 @@ pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("prosrc", row.name.into()),
         ])?;
     }
-    for row in AGGREGATES {
+    for row in AGGREGATES
+        .iter()
+        .filter(|row| !phantom_sql::schema::Extension::is_missing(catalog, row.ret))
+    {
         rows.add(&[
             ("oid", row.oid.into()),
             ("proname", row.name.into()),
@@ -59,7 +62,10 @@ pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("prosrc", "aggregate_dummy".into()),
         ])?;
     }
-    SET_PROCEDURES.iter().try_for_each(|row| returning_rows(row, rows))?;
+    SET_PROCEDURES
+        .iter()
+        .filter(|row| !is_of_extension(row.oid))
+        .try_for_each(|row| returning_rows(row, rows))?;
     catalog.all_routines().try_for_each(|it| super::routines::add_routine(catalog, it, rows))
 }
 

@@ -2,7 +2,9 @@
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Collation, Column, Deferral, Identity, Table};
+use phantom_query::catalog::{
+    CatalogSnapshot, Collation, Column, Declared, Deferral, Identity, Table,
+};
 use phantom_types::{Right, TypeId, is_temporary};
 
 use super::catalog::with_names;
@@ -112,11 +114,8 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let domain = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid));
             let base = domain.and_then(|it| it.base());
             let default = sequences::named_default(catalog, column);
-            let of_user = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));
-            let of_user = of_user.map(|of| {
-                let array = if ty.is_array() { "_" } else { "" };
-                (&*of.schema, format!("{array}{}", of.name))
-            });
+            let [shown, type_schema, type_name] =
+                super::routines::described(catalog, Declared::Scalar(ty));
             let mut texts = identity(catalog, column);
             if let Some(formula) = &column.generated {
                 texts.push(("is_generated", "ALWAYS".to_owned()));
@@ -129,11 +128,6 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 Collation::Default if ty == TypeId::NAME => Some(Collation::C.name()),
                 Collation::Default => None,
                 other => Some(other.name()),
-            };
-            let shown = match ty {
-                _ if ty.is_array() => "ARRAY",
-                _ if ty.enumeration().is_some() => "USER-DEFINED",
-                _ => ty.sql_name(),
             };
             let values = [
                 ("column_name", (&column.name).into()),
@@ -148,14 +142,14 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                     }
                     .into(),
                 ),
-                ("data_type", shown.into()),
+                ("data_type", (&shown).into()),
                 ("interval_type", interval.as_deref().into()),
                 ("collation_catalog", own_collation.map_or(Cell::Null, |_| database(catalog))),
                 ("collation_schema", own_collation.map(|_| "pg_catalog").into()),
                 ("collation_name", own_collation.into()),
                 ("udt_catalog", database(catalog)),
-                ("udt_schema", of_user.as_ref().map_or("pg_catalog", |(schema, _)| schema).into()),
-                ("udt_name", of_user.as_ref().map_or(ty.name(), |(_, name)| name).into()),
+                ("udt_schema", (&type_schema).into()),
+                ("udt_name", (&type_name).into()),
             ];
             let identifier = attnum.to_string();
             let of_type = [("dtd_identifier", identifier.as_str().into())];

@@ -32,6 +32,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let defaults = OPERATOR_CLASSES.iter().filter_map(|&(_, _, _, taken)| {
             let ty = match taken {
                 TypeId::ANYARRAY => TypeId::INT4_ARRAY,
+                TypeId::ANYRANGE => TypeId::INT4RANGE,
                 TypeId::ANYENUM => TypeId(phantom_types::FIRST_USER_OID),
                 ty => ty,
             };

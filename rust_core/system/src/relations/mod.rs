@@ -107,6 +107,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("pg_policies", policies::pg_policies),
     ("pg_policy", policies::pg_policy),
     ("pg_proc", functions::pg_proc),
+    ("pg_range", types::pg_range),
     ("pg_rewrite", classes::pg_rewrite),
     ("pg_roles", cluster::pg_roles),
     ("pg_seclabel", labels::pg_seclabel),

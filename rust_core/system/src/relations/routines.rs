@@ -46,7 +46,7 @@ pub fn pg_language(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 fn oids<'p>(parameters: impl Iterator<Item = &'p Parameter>) -> Cell<'static> {
-    Cell::Numbers(parameters.map(|it| it.declared.oid().into()).collect())
+    Cell::Numbers(parameters.map(|it| it.declared.shown_oid().into()).collect())
 }
 
 fn number(hint: Option<&String>) -> Option<f32> {
@@ -59,7 +59,7 @@ fn variadic_element(routine: &Routine) -> u32 {
     match variadic.map(|it| TypeId(it.declared.oid())) {
         Some(TypeId::ANYARRAY) => TypeId::ANYELEMENT.0,
         Some(TypeId::ANYCOMPATIBLEARRAY) => TypeId::ANYCOMPATIBLE.0,
-        other => other.and_then(TypeId::element).map_or(0, |ty| ty.0),
+        other => other.and_then(TypeId::element).map_or(0, TypeId::shown_oid),
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) fn add_routine(
         ("proparallel", hints.parallel.as_deref().unwrap_or("unsafe").into()),
         ("pronargs", routine.inputs().count().into()),
         ("pronargdefaults", defaults.len().into()),
-        ("prorettype", routine.result.oid().into()),
+        ("prorettype", routine.result.shown_oid().into()),
         ("proargtypes", oids(routine.inputs())),
         ("proargdefaults", all_defaults.as_ref().into()),
         ("prosrc", quoted_source(routine).into()),
@@ -182,7 +182,7 @@ pub(super) fn add_dependencies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
 }
 
 fn type_name(declared: Declared, names: &CatalogView) -> String {
-    names.any_type_name(declared.oid()).unwrap_or_else(|| "???".to_owned())
+    names.any_type_name(declared.shown_oid()).unwrap_or_else(|| "???".to_owned())
 }
 
 /// A routine's parameters, or the columns of its RETURNS TABLE.
@@ -324,6 +324,15 @@ pub(super) fn described(catalog: &CatalogSnapshot, declared: Declared) -> [Strin
             match (found, ty.is_array()) {
                 (Some(of), true) => of_user("ARRAY", &of.schema, format!("_{}", of.name)),
                 (Some(of), false) => of_user("USER-DEFINED", &of.schema, of.name.clone()),
+                (None, is_array)
+                    if phantom_sql::schema::Extension::of_type(catalog, ty).is_some() =>
+                {
+                    of_user(
+                        if is_array { "ARRAY" } else { "USER-DEFINED" },
+                        "public",
+                        ty.name().to_owned(),
+                    )
+                }
                 (None, true) => of_user("ARRAY", "pg_catalog", ty.name().to_owned()),
                 (None, false) => of_user(ty.sql_name(), "pg_catalog", ty.name().to_owned()),
             }

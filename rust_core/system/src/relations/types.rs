@@ -14,7 +14,8 @@ use phantom_types::{Category, FIRST_USER_OID, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
-use phantom_sql::operator_classes::OPERATOR_CLASSES;
+use phantom_sql::operator_classes::{OPERATOR_CLASSES, operator_class};
+use phantom_sql::schema::Extension;
 
 const TEXT: &str = include_str!("types.txt");
 
@@ -57,6 +58,7 @@ fn read(line: &'static str) -> (u32, Facts) {
 
 pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let systems = TypeId::ALL.into_iter().chain(TypeId::PSEUDO);
+    let systems = systems.filter(|ty| !Extension::is_missing(catalog, *ty));
     let systems =
         systems.map(|ty| (ty, ty.name().to_owned(), schema_of_type(catalog, ty), POSTGRES));
     let users = catalog.enumerations().flat_map(|of| {
@@ -78,6 +80,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let kind = match ty.category() {
             Category::Pseudo | Category::Unknown => "p",
             Category::Enum => "e",
+            Category::Range => "r",
             Category::Composite => "c",
             _ => "b",
         };
@@ -95,8 +98,8 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("typcategory", category.as_str().into()),
             ("typispreferred", ty.is_preferred().into()),
             ("typrelid", if ty.is_composite() { ty.0 } else { 0 }.into()),
-            ("typelem", element.map_or(0, |element| element.0).into()),
-            ("typarray", ty.array().map_or(0, |array| array.0).into()),
+            ("typelem", element.map_or(0, TypeId::shown_oid).into()),
+            ("typarray", ty.array().map_or(0, TypeId::shown_oid).into()),
             ("typalign", facts.alignment.into()),
             ("typstorage", facts.storage.into()),
             ("typcollation", collation_of(ty, Collation::Default).into()),
@@ -107,6 +110,26 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             row.extend(super::domains::of_type(of, base, default.as_ref()));
         }
         rows.add(&row)?;
+    }
+    Ok(())
+}
+
+/// No range has a multirange type here.
+pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    for (ty, subtype) in TypeId::PLAIN.into_iter().filter_map(|it| Some((it, it.subtype()?))) {
+        let function = |kind| {
+            let name = format!("{}_{kind}", ty.name());
+            phantom_types::support_routines().find(|it| it.name == name).map_or(0, |it| it.oid)
+        };
+        rows.add(&[
+            ("rngtypid", ty.into()),
+            ("rngsubtype", subtype.into()),
+            ("rngmultitypid", 0.into()),
+            ("rngcollation", 0.into()),
+            ("rngsubopc", operator_class(subtype).into()),
+            ("rngcanonical", function("canonical").into()),
+            ("rngsubdiff", function("subdiff").into()),
+        ])?;
     }
     Ok(())
 }
@@ -233,6 +256,7 @@ pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             TypeId::ANYENUM => 3514,
             TypeId::JSONB => 4044,
             TypeId::BIT => 1596,
+            TypeId::ANYRANGE => 3870,
             TypeId::INET => 926,
             TypeId::MACADDR => 836,
             TypeId::VARBIT => 1672,
@@ -278,9 +302,12 @@ pub fn pg_ts_config(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-pub fn pg_cast(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_cast(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let is_hidden = |ty| Extension::is_missing(catalog, ty);
     // PostgreSQL numbers its casts from here on, in an order of its own.
-    for (oid, cast) in (10_000_u32..).zip(CASTS) {
+    for (oid, cast) in
+        (10_000_u32..).zip(CASTS).filter(|(_, it)| !(is_hidden(it.source) || is_hidden(it.target)))
+    {
         let function = match cast.how {
             // PostgreSQL has no function for the casts that use our own procedures.
             CastHow::Function(oid) if oid < FIRST_OF_OURS => oid,

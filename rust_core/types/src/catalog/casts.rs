@@ -190,4 +190,13 @@ pub static CASTS: &[CastRow] = &[
     cast(T::VECTOR, T::SPARSEVEC, Implicit, Function(9536)),
     cast(T::HALFVEC, T::SPARSEVEC, Implicit, Function(9537)),
     cast(T::SPARSEVEC, T::VECTOR, Assignment, Function(9538)),
+    cast(T::TEXT, T::CITEXT, Assignment, Function(9621)),
+    cast(T::VARCHAR, T::CITEXT, Assignment, Function(9621)),
+    cast(T::BPCHAR, T::CITEXT, Assignment, Function(9622)),
+    cast(T::BOOL, T::CITEXT, Assignment, Function(9623)),
+    cast(T::CITEXT, T::TEXT, Implicit, Function(9624)),
+    cast(T::CITEXT, T::VARCHAR, Implicit, Function(9624)),
+    cast(T::TEXT_ARRAY, T::HSTORE, Explicit, Function(9636)),
+    cast(T::HSTORE, T::JSON, Explicit, Function(9637)),
+    cast(T::HSTORE, T::JSONB, Explicit, Function(9638)),
 ];

@@ -246,10 +246,18 @@ pub const CIDR_TO_INET: u32 = 9860;
 /// `set_limit(real)`, of `pg_trgm`.
 pub const SET_LIMIT: u32 = 9590;
 
+/// `SET store['key'] = value`: the `hstore`, the value, and the key.
+pub const ASSIGN_HSTORE: u32 = 9660;
+/// `json_populate_record` with the fields of its row as columns.
+pub const POPULATE_ROW: u32 = 9680;
+/// The same for `json_populate_recordset`.
+pub const POPULATE_ROWS: u32 = 9681;
+
 /// The addition that a procedure belongs to, unless its types already show that.
 pub fn addition_of(oid: u32) -> Option<Addition> {
     match oid {
         9575..=SET_LIMIT => Some(Addition::Inverted),
+        3209 | 3475 | 3960 | 3961 | 9670..=POPULATE_ROWS => Some(Addition::RangesAndPaths),
         3760 => Some(Addition::TextSearch),
         3298 | 3299 | POLICY | REQUIRE => Some(Addition::RowSecurity),
         3408 | 3424 | PARTITION_OF..=PARTITION_HASH => Some(Addition::Partitions),
@@ -260,7 +268,7 @@ pub fn addition_of(oid: u32) -> Option<Addition> {
 
 /// Whether a type, procedure or operator belongs to an extension that PostgreSQL installs in the schema `public`.
 pub fn is_of_extension(oid: u32) -> bool {
-    (9400..9600).contains(&oid)
+    matches!(oid, 9400..9600 | 9610..=POPULATE_ROWS)
 }
 
 /// The variant of a procedure for collations that fold only ASCII letters; `None` if case folding

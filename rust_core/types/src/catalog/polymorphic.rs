@@ -10,7 +10,9 @@ use crate::TypeId;
 /// The polymorphic family of `ty`, and whether `ty` is that family's array type.
 fn family(ty: TypeId) -> Option<(usize, bool)> {
     match ty {
-        TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYENUM => Some((0, false)),
+        TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYENUM | TypeId::ANYRANGE => {
+            Some((0, false))
+        }
         TypeId::ANYARRAY => Some((0, true)),
         TypeId::ANYCOMPATIBLE => Some((1, false)),
         TypeId::ANYCOMPATIBLEARRAY => Some((1, true)),
@@ -37,7 +39,11 @@ impl Meaning {
             if *given == TypeId::UNKNOWN {
                 continue;
             }
-            let element = if is_array { given.element()? } else { *given };
+            let element = match *wanted {
+                TypeId::ANYRANGE => given.subtype()?,
+                _ if is_array => given.element()?,
+                _ => *given,
+            };
             if *wanted == TypeId::ANYNONARRAY && given.is_array() {
                 return None;
             }
@@ -59,7 +65,11 @@ impl Meaning {
     pub fn type_of(self, ty: TypeId) -> Option<TypeId> {
         let Some((family, is_array)) = family(ty) else { return Some(ty) };
         let element = self.0[family]?;
-        if is_array { element.array() } else { Some(element) }
+        match ty {
+            TypeId::ANYRANGE => element.range(),
+            _ if is_array => element.array(),
+            _ => Some(element),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Volatility;
 use crate::TypeId as T;
 use crate::functions::arrays::TEXT_TO_ARRAY;
-use crate::functions::json::{records, rows as json};
+use crate::functions::json::{hstore, path, records, rows as json};
 use crate::functions::packed::text_search;
 use crate::functions::regex;
 use crate::functions::sets::{self, KEYWORDS, RowsFn};
@@ -96,6 +96,7 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
         ..set(3425, "pg_partition_ancestors", &[T::REGCLASS], &[("relid", T::REGCLASS)], crate::functions::tables::ANCESTORS)
     },
     set(3465, "jsonb_array_elements_text", &[T::JSONB], &[("value", T::TEXT)], json::JSONB_ARRAY_ELEMENTS),
+    SetProcedure { columns: &[("", T::ANYELEMENT)], ..defined(3475, "jsonb_populate_recordset", &[T::ANYELEMENT, T::JSONB], records::POPULATE_RECORDSET) },
     defined(3490, "jsonb_to_record", &[T::JSONB], records::TO_RECORD),
     defined(3491, "jsonb_to_recordset", &[T::JSONB], records::TO_RECORDSET),
     set(3716, "ts_parse", &[T::TEXT, T::TEXT], &[("tokid", T::INT4), ("token", T::TEXT)], text_search::PARSE),
@@ -105,7 +106,9 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
     set(3957, "json_object_keys", &[T::JSON], KEYS, json::JSON_OBJECT_KEYS),
     set(3958, "json_each", &[T::JSON], &[("key", T::TEXT), ("value", T::JSON)], json::JSON_EACH),
     set(3959, "json_each_text", &[T::JSON], &[("key", T::TEXT), ("value", T::TEXT)], json::JSON_EACH),
+    SetProcedure { columns: &[("", T::ANYELEMENT)], ..defined(3961, "json_populate_recordset", &[T::ANYELEMENT, T::JSON, T::BOOL], records::POPULATE_RECORDSET) },
     set(3969, "json_array_elements_text", &[T::JSON], &[("value", T::TEXT)], json::JSON_ARRAY_ELEMENTS_TEXT),
+    set(4006, "jsonb_path_query", &[T::JSONB, T::JSONPATH, T::JSONB, T::BOOL], &[("", T::JSONB)], path::QUERY),
     // Not strict, because a NULL delimiter is meaningful.
     SetProcedure {
         strict: false,
@@ -115,6 +118,12 @@ pub static SET_PROCEDURES: &[SetProcedure] = &[
         strict: false,
         ..set(6161, "string_to_table", &[T::TEXT, T::TEXT, T::TEXT], KEYS, |types, of, cx| sets::elements(TEXT_TO_ARRAY, types, of, cx))
     },
+    set(9661, "skeys", &[T::HSTORE], KEYS, hstore::SKEYS),
+    set(9662, "svals", &[T::HSTORE], KEYS, hstore::SVALS),
+    set(9663, "each", &[T::HSTORE], &[("key", T::TEXT), ("value", T::TEXT)], hstore::EACH),
+    // For the rows of tables. Only the binder calls them.
+    defined(super::POPULATE_ROW, "populate a row", &[T::RECORD, T::ANYELEMENT], records::POPULATE_ROW),
+    defined(super::POPULATE_ROWS, "populate rows", &[T::RECORD, T::ANYELEMENT], records::POPULATE_ROWS),
     set(13_208, "_pg_expandarray", &[T::ANYARRAY], &[("x", T::ANYELEMENT), ("n", T::INT4)], sets::EXPAND_ARRAY),
 ];
 

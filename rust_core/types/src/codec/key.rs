@@ -122,8 +122,8 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(UUID);
             out.extend_from_slice(&value);
         }
-        ValueRef::Packed(ty, row) if ty.is_row() => encode_bytes(&key_of_row(row), out),
-        ValueRef::Bytes(bytes) | ValueRef::Packed(_, bytes) => encode_bytes(bytes, out),
+        ValueRef::Packed(ty, bytes) => encode_bytes(&sort_key(ty, bytes), out),
+        ValueRef::Bytes(bytes) => encode_bytes(bytes, out),
         ValueRef::Text(text) => {
             debug_assert!(!text.contains('\0'), "text has no NUL");
             out.extend_from_slice(text.as_bytes());
@@ -386,13 +386,25 @@ impl Column {
     }
 }
 
-/// Bytes that compare as the row value does: the keys of its fields.
-pub(crate) fn key_of_row(bytes: &[u8]) -> Vec<u8> {
+/// Bytes that compare as a packed value does. For most types, those are its own.
+pub(crate) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
     let mut key = Vec::new();
-    for (_, value) in crate::record::unpack(bytes) {
-        encode_column(&value, &mut key);
+    if ty.is_row() {
+        for (_, value) in crate::record::unpack(bytes) {
+            encode_column(&value, &mut key);
+        }
+    } else if ty.is_range() {
+        for cut in crate::format::range::unpack(ty, bytes).iter().flatten() {
+            key.push(cut.rank());
+            encode_column(&cut.value, &mut key);
+            key.push(cut.is_after.into());
+        }
+    } else if ty == TypeId::CITEXT {
+        key = phantom_text::characters::lower(&String::from_utf8_lossy(bytes)).into();
+    } else {
+        return bytes.into();
     }
-    key
+    key.into()
 }
 
 #[cfg(test)]

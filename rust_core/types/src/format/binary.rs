@@ -6,8 +6,8 @@
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};
 
-use super::array;
 use super::text::{read_text, validate_utf8, write_text};
+use super::{array, range};
 use crate::datetime::{
     DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
     MICROS_PER_DAY, date_in_range, fit_instant, instant_in_range,
@@ -29,8 +29,9 @@ pub fn send<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mu
             out.extend_from_slice(text.as_bytes());
         }
         ValueRef::Packed(ty, row) if ty.is_row() => crate::record::forms::send(row, format, out),
-        ValueRef::Array(array) if array.elements().ty().is_enum() || array.ty().has_rows() => {
-            array::write_binary(array, out, |label, out| send(label, format, out));
+        ValueRef::Array(array) => {
+            let element = array.elements().ty().shown_oid();
+            array::write_binary((array, element), out, |value, out| send(value, format, out));
         }
         value => write_binary(value, out),
     }
@@ -95,12 +96,34 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Bytes(value) => out.extend_from_slice(value),
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
-        ValueRef::Packed(ty, row) if ty.is_row() => out.extend_from_slice(row),
+        ValueRef::Packed(ty, row) if ty.is_row() || ty.is_range() => out.extend_from_slice(row),
         ValueRef::Packed(ty, value) => packed::write_binary(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
-            array::write_binary(value, out, |element, out| write_binary(element, out));
+            array::write_binary((value, value.elements().ty().0), out, |element, out| {
+                write_binary(element, out);
+            });
         }
+    }
+}
+
+fn read_packed(ty: TypeId, typmod: i32, reader: &mut Reader<'_>) -> Result<Datum> {
+    match ty {
+        TypeId::HSTORE => packed::hstore::read_binary(reader, validate_utf8),
+        TypeId::JSONPATH if reader.u8().map_err(|_| too_short())? != packed::JSONPATH_VERSION => {
+            Err(Error::new(
+                sqlstate::INVALID_BINARY_REPRESENTATION,
+                "unsupported jsonpath version number",
+            ))
+        }
+        TypeId::CITEXT | TypeId::JSONPATH => packed::read_text(
+            ty,
+            typmod,
+            validate_utf8(std::mem::replace(reader, Reader::new(&[])).rest())?,
+            &crate::Meter::default(),
+        ),
+        _ if ty.is_range() => range::pack(ty, range::read_binary(ty, reader)?),
+        _ => packed::read_binary(ty, typmod, std::mem::replace(reader, Reader::new(&[])).rest()),
     }
 }
 
@@ -160,7 +183,7 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
         TypeId::HALFVEC => vector::half::read_binary(&mut reader, typmod)?,
         TypeId::SPARSEVEC => vector::sparse::read_binary(&mut reader, typmod)?,
-        _ if ty.is_packed() => return packed::read_binary(ty, typmod, bytes),
+        _ if ty.is_packed() => read_packed(ty, typmod, &mut reader)?,
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_row() => return crate::record::checked(ty, bytes).ok_or_else(too_short),
         _ if ty.is_array() => {

@@ -44,6 +44,9 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Packed(ty, row) if ty.is_row() => {
             crate::record::forms::write_text(row, format, out);
         }
+        ValueRef::Packed(ty, range) if ty.is_range() => {
+            super::range::write_text(ty, range, format, out);
+        }
         ValueRef::Packed(ty, value) => packed::write_text(ty, value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
@@ -98,6 +101,7 @@ pub fn read_literal(
         TypeId::PG_LSN => Datum::Lsn(parse_lsn(text)?),
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
+        _ if ty.is_range() => super::range::read_text(ty, text, read_part)?,
         _ if ty.is_packed() => packed::read_text(ty, typmod, text, &cx.meter)?,
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::codec::key::key_of_row;
+use crate::codec::key::sort_key;
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
 use crate::record::{Encoded, decode, pack};
 use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
@@ -73,7 +73,7 @@ fn compare(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
             ));
         }
     }
-    Ok(key_of_row(left).cmp(&key_of_row(right)))
+    Ok(sort_key(TypeId::RECORD, left).cmp(&sort_key(TypeId::RECORD, right)))
 }
 
 macro_rules! comparisons {

@@ -35,7 +35,7 @@ const EMPTY: Vec<u8> = Vec::new();
 /// An operator class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// `jsonb_ops`: the keys and scalars of a document.
+    /// `jsonb_ops`: the keys and scalars of a document, or of an `hstore`.
     Jsonb,
     /// `jsonb_path_ops`: a hash of each scalar with the keys that lead to it.
     JsonbPath,
@@ -79,6 +79,9 @@ impl Class {
         let mut items = match (self, value) {
             (Self::Value, _) => vec![key_of(value)],
             (Self::Jsonb, Datum::Jsonb(bytes)) => documents::keys_and_scalars(Json::new(bytes)),
+            (Self::Jsonb, Datum::Packed(_, hstore)) => {
+                documents::keys_and_scalars(Json::new(hstore))
+            }
             (Self::JsonbPath, Datum::Jsonb(bytes)) => documents::paths(Json::new(bytes)),
             (Self::Array, Datum::Array(array)) if array.is_empty() => vec![EMPTY],
             (Self::Array, Datum::Array(array)) => elements(array).map(key_of).collect(),
@@ -102,15 +105,15 @@ impl Class {
     /// argument is the indexed value.
     pub fn test(self, procedure: u32, is_left: bool) -> Option<Test> {
         let strategy = match (self, procedure, is_left) {
-            (Self::Jsonb | Self::JsonbPath, 4046, true)
-            | (Self::Jsonb | Self::JsonbPath, 4050, false)
+            (Self::Jsonb | Self::JsonbPath, 4046 | 9631, true)
+            | (Self::Jsonb | Self::JsonbPath, 4050 | 9635, false)
             | (Self::Network, 929 | 930, true)
             | (Self::Network, 927 | 928, false)
             | (Self::Array, 2748, true)
             | (Self::Array, 2749, false) => Strategy::Contains,
-            (Self::Jsonb, 4047, true) => Strategy::HasKey,
-            (Self::Jsonb, 4048, true) => Strategy::HasAnyKey,
-            (Self::Jsonb, 4049, true) => Strategy::HasAllKeys,
+            (Self::Jsonb, 4047 | 9632, true) => Strategy::HasKey,
+            (Self::Jsonb, 4048 | 9633, true) => Strategy::HasAnyKey,
+            (Self::Jsonb, 4049 | 9634, true) => Strategy::HasAllKeys,
             (Self::Array, 2749, true)
             | (Self::Array, 2748, false)
             | (Self::Network, 927 | 928, true)
@@ -146,7 +149,7 @@ impl Test {
             (
                 Strategy::Contains | Strategy::IsContained | Strategy::Overlaps,
                 Datum::Packed(_, of),
-            ) => networks(Address::of(of), self.strategy),
+            ) if self.class == Class::Network => networks(Address::of(of), self.strategy),
             (Strategy::Contains, Datum::Array(array)) if array.is_empty() => Search::EVERYTHING,
             (Strategy::Contains | Strategy::Equals, _) => Search::all(own()?),
             (Strategy::IsContained, _) => Search::any(own()?.chain([Search::Item(EMPTY)])),

@@ -13,6 +13,7 @@
 mod change;
 mod merge;
 mod parse;
+pub(crate) mod path;
 mod print;
 
 use std::cmp::Ordering;

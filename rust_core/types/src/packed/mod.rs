@@ -3,18 +3,22 @@
 //!
 //! ```text
 //! address  `inet`, `cidr` and `macaddr`      bits  `bit` and `bit varying`
+//! hstore   `hstore`
 //! ```
 //!
-//! `halfvec` and `sparsevec` are in `vector`; `tsvector` and `tsquery` are in the crate `text`.
+//! `halfvec` and `sparsevec` are in `vector`; `tsvector` and `tsquery` are in the crate `text`. A `citext` and a
+//! `jsonpath` are their text, and ranges are in `format`. `citext` and ranges compare by `codec::key::sort_key`.
 
 pub(crate) mod address;
 pub(crate) mod bits;
+pub(crate) mod hstore;
 
 use phantom_base::Result;
 use phantom_text::query::{self, Query};
 use phantom_text::vector::{self as lexemes, Vector};
 
 use self::address::Address;
+use crate::json::path::Path;
 use crate::lexical::too_short;
 use crate::vector::sparse::{self, Sparse};
 use crate::vector::{forms, half};
@@ -36,6 +40,14 @@ pub(crate) fn bytes_of(value: &Datum) -> &[u8] {
     bytes
 }
 
+/// The version of `jsonpath` in its binary form.
+pub(crate) const JSONPATH_VERSION: u8 = 1;
+
+/// The text of a `citext` or a `jsonpath`.
+pub(crate) fn text_of(value: &Datum) -> &str {
+    std::str::from_utf8(bytes_of(value)).expect("the bytes were checked when they were read")
+}
+
 /// A `tsquery`.
 pub(crate) fn query_of(bytes: &[u8]) -> Query<'_> {
     Query::unpack(bytes).expect("the bytes were checked when they were read")
@@ -50,6 +62,8 @@ pub(crate) fn is_whole(ty: TypeId, bytes: &[u8]) -> bool {
         TypeId::TSQUERY => Query::unpack(bytes).is_ok(),
         TypeId::INET | TypeId::CIDR => Address::unpack(bytes).is_some(),
         TypeId::MACADDR => bytes.len() == address::MAC_BYTES,
+        TypeId::CITEXT | TypeId::JSONPATH => std::str::from_utf8(bytes).is_ok(),
+        TypeId::HSTORE => hstore::is_whole(bytes),
         _ => bits::is_whole(bytes),
     }
 }
@@ -63,6 +77,8 @@ pub(crate) fn write_text(ty: TypeId, bytes: &[u8], out: &mut String) {
         TypeId::TSQUERY => query_of(bytes).write_text(out),
         TypeId::INET | TypeId::CIDR => *out += &Address::of(bytes).text(ty == TypeId::CIDR),
         TypeId::MACADDR => address::write_mac(bytes, out),
+        TypeId::CITEXT | TypeId::JSONPATH => *out += &String::from_utf8_lossy(bytes),
+        TypeId::HSTORE => hstore::write_text(bytes, out),
         _ => out.extend(bits::unpack(bytes).map(|bit| if bit { '1' } else { '0' })),
     }
 }
@@ -73,7 +89,9 @@ pub(crate) fn write_binary(ty: TypeId, bytes: &[u8], out: &mut Vec<u8>) {
         TypeId::HALFVEC => half::write_binary(bytes, out),
         TypeId::SPARSEVEC => Sparse::unpack(bytes).write_binary(out),
         TypeId::TSVECTOR => Vector::new(bytes).write_binary(out),
-        TypeId::TSQUERY | TypeId::MACADDR => out.extend_from_slice(bytes),
+        TypeId::TSQUERY | TypeId::MACADDR | TypeId::CITEXT => out.extend_from_slice(bytes),
+        TypeId::JSONPATH => out.extend([JSONPATH_VERSION].iter().chain(bytes)),
+        TypeId::HSTORE => hstore::write_binary(bytes, out),
         TypeId::INET | TypeId::CIDR => Address::of(bytes).write_binary(ty, out),
         _ => bits::write_binary(bytes, out),
     }
@@ -88,6 +106,9 @@ pub(crate) fn read_text(ty: TypeId, typmod: i32, text: &str, meter: &Meter) -> R
         TypeId::TSQUERY => query::read_text(text, meter)?,
         TypeId::INET | TypeId::CIDR => return Ok(Address::read_text(ty, text)?.pack(ty)),
         TypeId::MACADDR => address::read_mac(text)?,
+        TypeId::CITEXT => text.into(),
+        TypeId::JSONPATH => Path::parse(text)?.to_string().into(),
+        TypeId::HSTORE => return hstore::read_text(text),
         _ => return bits::fit(&bits::read_text(text)?, (ty, typmod), false),
     };
     Ok(Datum::packed(ty, bytes))

@@ -80,6 +80,15 @@ arrays! {
     VECTOR_ARRAY = 9401 of VECTOR, "_vector", "vector[]";
     HALFVEC_ARRAY = 9403 of HALFVEC, "_halfvec", "halfvec[]";
     SPARSEVEC_ARRAY = 9405 of SPARSEVEC, "_sparsevec", "sparsevec[]";
+    JSONPATH_ARRAY = 4073 of JSONPATH, "_jsonpath", "jsonpath[]";
+    CITEXT_ARRAY = 15_411 of CITEXT, "_citext", "citext[]";
+    HSTORE_ARRAY = 15_413 of HSTORE, "_hstore", "hstore[]";
+    INT4RANGE_ARRAY = 3905 of INT4RANGE, "_int4range", "int4range[]";
+    NUMRANGE_ARRAY = 3907 of NUMRANGE, "_numrange", "numrange[]";
+    TSRANGE_ARRAY = 3909 of TSRANGE, "_tsrange", "tsrange[]";
+    TSTZRANGE_ARRAY = 3911 of TSTZRANGE, "_tstzrange", "tstzrange[]";
+    DATERANGE_ARRAY = 3913 of DATERANGE, "_daterange", "daterange[]";
+    INT8RANGE_ARRAY = 3927 of INT8RANGE, "_int8range", "int8range[]";
 }
 
 const fn row(ty: TypeId) -> Option<&'static ArrayType> {

@@ -66,6 +66,8 @@ pub enum Category {
     Numeric,
     /// `P`
     Pseudo,
+    /// `R`
+    Range,
     /// `S`
     String,
     /// `T`
@@ -92,6 +94,7 @@ impl Category {
             Self::Network => 'I',
             Self::Numeric => 'N',
             Self::Pseudo => 'P',
+            Self::Range => 'R',
             Self::String => 'S',
             Self::TimeSpan => 'T',
             Self::User => 'U',
@@ -201,12 +204,13 @@ impl TypeId {
     pub const ANYCOMPATIBLEARRAY: Self = Self(5078);
 
     /// The pseudo-types that stand for other types. No value has one of these.
-    pub const PSEUDO: [Self; 7] = [
+    pub const PSEUDO: [Self; 8] = [
         Self::ANY,
         Self::ANYARRAY,
         Self::ANYELEMENT,
         Self::ANYNONARRAY,
         Self::ANYENUM,
+        Self::ANYRANGE,
         Self::ANYCOMPATIBLE,
         Self::ANYCOMPATIBLEARRAY,
     ];
@@ -224,7 +228,7 @@ impl TypeId {
     };
 
     /// All value types except arrays.
-    pub const PLAIN: [Self; 42] = [
+    pub const PLAIN: [Self; 51] = [
         Self::BOOL,
         Self::BYTEA,
         Self::CHAR,
@@ -267,6 +271,15 @@ impl TypeId {
         Self::MACADDR,
         Self::BIT,
         Self::VARBIT,
+        Self::JSONPATH,
+        Self::CITEXT,
+        Self::HSTORE,
+        Self::INT4RANGE,
+        Self::NUMRANGE,
+        Self::TSRANGE,
+        Self::TSTZRANGE,
+        Self::DATERANGE,
+        Self::INT8RANGE,
     ];
 
     const fn facts(self) -> Option<Facts> {
@@ -342,7 +355,7 @@ impl TypeId {
 
     /// The type with this OID, if it is one of ours.
     pub fn from_oid(oid: u32) -> Option<Self> {
-        Self(oid).facts().map(|_| Self(oid))
+        Some(Self::of_shown(oid)).filter(|ty| ty.facts().is_some())
     }
 
     /// The type with this `typname` (`int4`, not `integer`; the parser has mapped the latter).
@@ -355,7 +368,7 @@ impl TypeId {
         match name {
             "vector" | "ruvector" => Some(Self::VECTOR),
             "_vector" | "_ruvector" => Some(Self::VECTOR_ARRAY),
-            _ => Self::from_name(name).filter(|ty| ty.has_vectors()),
+            _ => Self::from_name(name).filter(|ty| ty.is_of_extension()),
         }
     }
 

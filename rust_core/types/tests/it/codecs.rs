@@ -314,6 +314,13 @@ fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::INET => "1[01][.]0[.][01][.]1(/[12]?[0-9])?|[a-f]::[01](/[1-9])?",
         TypeId::CIDR => "1[01][.][01]/(16|24)|[a-f]::/(16|64)",
         TypeId::MACADDR => "[0f]{12}",
+        TypeId::CITEXT => "[aAbB]{0,3}",
+        TypeId::HSTORE => "([ab]=>(NULL|x),){0,3}",
+        TypeId::JSONPATH => "[$]([.][ab*]){0,2}",
+        TypeId::INT4RANGE | TypeId::INT8RANGE | TypeId::NUMRANGE => {
+            r"empty|[(\[][1-3]?,[3-5]?[)\]]"
+        }
+        _ if ty.is_range() => r"empty|[(\[](2020-01-0[1-3])?,(2020-01-0[3-5]|infinity)?[)\]]",
         _ => "[01]{0,16}",
     };
     let read = move |text: String| read_text(ty, NO_TYPMOD, &text, &crate::golden::context());

@@ -138,6 +138,7 @@ fn concrete(ty: TypeId) -> TypeId {
     match ty {
         TypeId::ANY => TypeId::TEXT,
         TypeId::ANYENUM => MOOD,
+        TypeId::ANYRANGE => TypeId::INT4RANGE,
         TypeId::ANYARRAY | TypeId::ANYCOMPATIBLEARRAY => TypeId::INT4_ARRAY,
         _ if ty.is_pseudo() => TypeId::INT4,
         _ => ty,
@@ -356,6 +357,11 @@ fn packed(ty: TypeId) -> Vec<Datum> {
         TypeId::TSQUERY => &["", "!a", "a:* <16384> !b <16384> (a | b)"],
         TypeId::INET | TypeId::CIDR => &["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff"],
         TypeId::MACADDR => &["000000000000", "ffffffffffff"],
+        TypeId::CITEXT => &["", "A", "\u{130}a"],
+        TypeId::HSTORE => &["", "a=>NULL", "\"\"=>1, f1=>t"],
+        TypeId::JSONPATH => &["$", "strict $.a[last]", "-$[*].size() / 0 > $x", "$.keyvalue()"],
+        TypeId::INT4RANGE => &["empty", "(,)", "[-2147483648,2147483647)", "[0,1)"],
+        _ if ty.is_range() => &["empty", "(,)"],
         _ => &["", "1", "xffffffffffffffff0"],
     };
     texts.iter().map(|text| read_text(ty, NO_TYPMOD, text, &context()).unwrap()).collect()

@@ -120,6 +120,9 @@ fn convert_value(
         Some(ty) if ty.has_rows() => {
             Err(Error::unsupported("a row value in binary format and another encoding than UTF8"))
         }
+        Some(TypeId::HSTORE | TypeId::HSTORE_ARRAY) => {
+            Err(Error::unsupported("hstore in binary format and another encoding than UTF8"))
+        }
         Some(ty) if !has_text(ty) => Ok(bytes.into()),
         _ => convert(encoding, bytes),
     }
@@ -127,7 +130,12 @@ fn convert_value(
 
 /// Whether a type's binary format is text. That of `jsonb` has a version first, which is an ASCII byte.
 fn has_text(ty: TypeId) -> bool {
-    ty.is_text() || ty.is_enum() || matches!(ty, TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB)
+    ty.is_text()
+        || ty.is_enum()
+        || matches!(
+            ty,
+            TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB | TypeId::CITEXT | TypeId::JSONPATH
+        )
 }
 
 /// The elements of a binary array; `None` is NULL.

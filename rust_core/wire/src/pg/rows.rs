@@ -28,7 +28,7 @@ impl PgSession {
                 write_encoded(out, &column.name, encoding);
                 out.extend_from_slice(&column.table.to_be_bytes());
                 out.extend_from_slice(&column.attnum.to_be_bytes());
-                out.extend_from_slice(&column.ty.0.to_be_bytes());
+                out.extend_from_slice(&column.ty.shown_oid().to_be_bytes());
                 out.extend_from_slice(&column.ty.length().to_be_bytes());
                 out.extend_from_slice(&column.typmod.to_be_bytes());
                 out.extend_from_slice(&format_of(formats, at).to_be_bytes());
@@ -75,7 +75,7 @@ impl PgSession {
         write_message(&mut self.out, b't', |out| {
             write_count(out, statement.parameters.len());
             for ty in &statement.parameters {
-                out.extend_from_slice(&ty.0.to_be_bytes());
+                out.extend_from_slice(&ty.shown_oid().to_be_bytes());
             }
         });
     }

@@ -438,7 +438,11 @@ fn needs(objects: &OwnObjects) -> u64 {
         }
         // A column of an enum type implies that the type exists, so tables need no such check.
         Object::Enumeration(of) if of.ty().is_enum() => ENUMERATIONS,
-        Object::Enumeration(_) => phantom_replication::features::USER_TYPES,
+        Object::Enumeration(of) => of
+            .columns
+            .iter()
+            .filter_map(|it| it.ty.addition())
+            .fold(phantom_replication::features::USER_TYPES, |bits, it| bits | it.bit()),
         Object::Database(it) if it.has_defaults() => {
             DATABASES | phantom_replication::features::DATABASE_DEFAULTS
         }

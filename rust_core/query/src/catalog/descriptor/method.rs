@@ -101,8 +101,17 @@ impl Kind {
     pub fn default_class(self, ty: TypeId) -> Option<Class> {
         let element = ty.element().unwrap_or(ty);
         match (self, ty) {
-            _ if matches!(element, TypeId::JSON | TypeId::UNKNOWN | TypeId::VOID) => None,
-            (Self::Gin, TypeId::JSONB) => Some(Class::Jsonb),
+            _ if matches!(
+                element,
+                TypeId::JSON | TypeId::JSONPATH | TypeId::UNKNOWN | TypeId::VOID
+            ) =>
+            {
+                None
+            }
+            (Self::Gin, TypeId::JSONB) | (Self::Gin | Self::Gist, TypeId::HSTORE) => {
+                Some(Class::Jsonb)
+            }
+            _ if ty.is_range() => (self != Self::Gin).then_some(Class::Value),
             (Self::Gin | Self::Gist, TypeId::TSVECTOR) => Some(Class::Lexeme),
             (Self::Gist, _)
             | (Self::Brin, TypeId::BOOL | TypeId::JSONB)

@@ -111,7 +111,7 @@ impl<'a> From<&'a String> for Cell<'a> {
 
 impl From<TypeId> for Cell<'_> {
     fn from(ty: TypeId) -> Self {
-        Self::Number(ty.0.into())
+        Self::Number(ty.shown_oid().into())
     }
 }
 

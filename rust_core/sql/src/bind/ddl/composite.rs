@@ -1,4 +1,4 @@
-//! CREATE TYPE .. AS (..).
+//! CREATE TYPE .. AS (..), and the changes of its attributes.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
@@ -30,35 +30,110 @@ impl Binder<'_> {
         create: &protobuf::CompositeTypeStmt,
     ) -> Result<Body> {
         let range = create.typevar.as_ref().expect("CREATE TYPE names one");
-        let words = [&*range.catalogname, &range.schemaname, &range.relname];
-        let words: Vec<&str> = words.into_iter().filter(|it| !it.is_empty()).collect();
+        let words = words_of(range);
         let name = self.new_type_name(&words)?;
-        if create.coldeflist.len() > COLUMNS_MAX {
-            let message = format!("tables can have at most {COLUMNS_MAX} columns");
-            return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
-        }
+        check_count(create.coldeflist.len())?;
         let mut columns: Vec<Column> = Vec::with_capacity(create.coldeflist.len());
         for definition in &create.coldeflist {
             let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
-            // Unlike a column, an attribute cannot be `serial`.
-            let ty = definition.type_name.as_ref().expect("an attribute has a type");
-            self.type_name(ty).map_err(|error| error.with_position(0))?;
-            let column =
-                self.column_definition(definition, &name.1, &mut Constraints::default())?.column;
+            let column = self.attribute(definition, &name.1)?;
             if columns.iter().any(|it| it.name == column.name) {
                 let message = format!("column \"{}\" specified more than once", column.name);
                 return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-            }
-            if column.collation != Collation::Default {
-                return Err(Error::unsupported("COLLATE in a composite type"));
-            }
-            if depth(column.ty, self.context.catalog) >= DEPTH_MAX {
-                let message =
-                    format!("composite types and arrays can nest at most {DEPTH_MAX} deep");
-                return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             columns.push(column);
         }
         Ok(change(vec![(name, words.join("."))], EnumerationAction::CreateComposite(columns)))
     }
+
+    fn attribute(&mut self, definition: &protobuf::ColumnDef, of: &str) -> Result<Column> {
+        // Unlike a column, an attribute cannot be `serial`.
+        let ty = definition.type_name.as_ref().expect("an attribute has a type");
+        self.type_name(ty).map_err(|error| error.with_position(0))?;
+        let column = self.column_definition(definition, of, &mut Constraints::default())?.column;
+        if column.collation != Collation::Default {
+            return Err(Error::unsupported("COLLATE in a composite type"));
+        }
+        if depth(column.ty, self.context.catalog) >= DEPTH_MAX {
+            let message = format!("composite types and arrays can nest at most {DEPTH_MAX} deep");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        Ok(column)
+    }
+
+    /// ADD, DROP and ALTER ATTRIBUTE. Stored values describe their own fields, so no other object may hold any.
+    pub(in crate::bind) fn alter_composite(
+        &mut self,
+        alter: &protobuf::AlterTableStmt,
+    ) -> Result<Body> {
+        let (range, catalog) =
+            (alter.relation.as_ref().expect("ALTER TYPE names one"), self.context.catalog);
+        let name =
+            self.changed_type(&words_of(range), |it| format!("\"{it}\" is not a composite type"))?;
+        let Some(old) =
+            catalog.enumeration(&name.0.0, &name.0.1).filter(|it| it.ty().is_composite())
+        else {
+            return Err(Error::new(
+                sqlstate::UNDEFINED_TABLE,
+                format!("relation \"{}\" does not exist", name.1),
+            ));
+        };
+        self.rest_on(old.ty());
+        let (mut columns, is_own) =
+            (old.columns.clone(), |it: &Column| it.ty.enumeration() == Some(old.ty()));
+        if let Some(user) = catalog.enumerations().find(|it| it.columns.iter().any(is_own)) {
+            return Err(Error::unsupported(format!(
+                "altering a type that type \"{}\" uses",
+                user.name
+            )));
+        }
+        for command in &alter.cmds {
+            let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
+            let new = match inner(command.def.as_deref()) {
+                Some(Node::ColumnDef(definition)) => Some(self.attribute(definition, &old.name)?),
+                _ => None,
+            };
+            let is_added = command.name.is_empty();
+            let name =
+                new.as_ref().filter(|_| is_added).map_or(&command.name, |it| &it.name).clone();
+            let wrong = |code, what| {
+                Err(Error::new(
+                    code,
+                    format!("column \"{name}\" of relation \"{}\" {what}", old.name),
+                ))
+            };
+            match (columns.iter().position(|it| it.name == name), new) {
+                (Some(_), _) if is_added => {
+                    return wrong(sqlstate::DUPLICATE_COLUMN, "already exists");
+                }
+                (None, new) if is_added || command.missing_ok => columns.extend(new),
+                (None, _) => return wrong(sqlstate::UNDEFINED_COLUMN, "does not exist"),
+                (Some(at), Some(new)) => columns[at] = Column { name, ..new },
+                (Some(at), None) => drop(columns.remove(at)),
+            }
+        }
+        if columns.iter().any(is_own) {
+            let message = format!("composite type {} cannot be made a member of itself", old.name);
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        check_count(columns.len())?;
+        Ok(change(vec![name], EnumerationAction::SetAttributes([old.columns.clone(), columns])))
+    }
+}
+
+fn words_of(range: &protobuf::RangeVar) -> Vec<&str> {
+    [&*range.catalogname, &range.schemaname, &range.relname]
+        .into_iter()
+        .filter(|it| !it.is_empty())
+        .collect()
+}
+
+fn check_count(attributes: usize) -> Result<()> {
+    if attributes <= COLUMNS_MAX {
+        return Ok(());
+    }
+    Err(Error::new(
+        sqlstate::TOO_MANY_COLUMNS,
+        format!("tables can have at most {COLUMNS_MAX} columns"),
+    ))
 }

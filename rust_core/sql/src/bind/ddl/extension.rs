@@ -23,22 +23,23 @@ fn change(change: NamespaceChange) -> Body {
 
 /// Whether `public.name(..)` is a function of an extension.
 pub(in crate::bind) fn has_function(name: &str) -> bool {
-    // pgcrypto has its own copy of this built-in function.
-    name == "gen_random_uuid"
+    // pgcrypto and citext have their own copies of these built-in functions.
+    matches!(name, "gen_random_uuid" | "regexp_match" | "regexp_replace" | "regexp_split_to_array")
         || catalog::procedures_named(name).any(|row| is_of_extension(row.oid))
         || phantom_agg::aggregates_named(name).any(|row| is_of_extension(row.oid))
 }
 
 /// Whether a function is one of pgcrypto's that are not implemented.
 pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
-    let of_passwords = ["crypt", "gen_salt"];
     let of_ciphers = ["encrypt", "decrypt", "encrypt_iv", "decrypt_iv", "armor", "dearmor"];
-    of_passwords.contains(&name) || of_ciphers.contains(&name) || name.starts_with("pgp_")
+    of_ciphers.contains(&name) || name.starts_with("pgp_")
 }
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.
 pub(in crate::bind) fn has_operator(name: &str) -> bool {
-    catalog::operators_named(name).any(|row| is_of_extension(row.oid))
+    // Those of `citext` become operators of `text`.
+    name.trim_start_matches('!').starts_with('~')
+        || catalog::operators_named(name).any(|row| is_of_extension(row.oid))
 }
 
 /// CREATE EXTENSION.

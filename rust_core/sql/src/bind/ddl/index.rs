@@ -170,7 +170,9 @@ impl Binder<'_> {
         }
         if !element.opclass.is_empty() && index.method.is_ordered() {
             let name = strings_of(&element.opclass).join(".");
-            if !OF_BYTES.contains(&name.as_str()) {
+            if !OF_BYTES.contains(&name.as_str())
+                && name.trim_start_matches("public.") != "citext_pattern_ops"
+            {
                 return Err(Error::unsupported(format!("operator class {name}")));
             }
         }

@@ -376,7 +376,7 @@ pub(in crate::bind) fn check_width(columns: usize) -> Result<()> {
 /// # Errors
 /// `42704` for a type without an ordering.
 pub(super) fn check_order(ty: TypeId) -> Result<()> {
-    if ![TypeId::JSON, TypeId::UNKNOWN].contains(&ty.element().unwrap_or(ty)) {
+    if ![TypeId::JSON, TypeId::JSONPATH, TypeId::UNKNOWN].contains(&ty.element().unwrap_or(ty)) {
         return Ok(());
     }
     let message = format!(

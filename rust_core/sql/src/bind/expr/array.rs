@@ -95,6 +95,10 @@ impl Binder<'_> {
             };
             indices.push(&**index);
         }
+        if whole.ty == TypeId::HSTORE {
+            let key = self.hstore_key(&indices)?;
+            return self.binary_operator("->", whole, key, location_of(base));
+        }
         if whole.ty == TypeId::JSONB {
             return self.jsonb_subscripts(whole, &indices);
         }

@@ -1,5 +1,6 @@
 //! Looks up built-in functions and aggregates by name.
 
+use phantom_query::bound::Expr;
 use phantom_types::catalog::Procedure;
 use phantom_types::{Datum, TypeId};
 
@@ -18,20 +19,26 @@ pub(in crate::bind) fn signature(procedure: &Procedure, arguments: usize) -> Vec
     types
 }
 
-/// The optional or nameable parameters of a function, with their defaults.
-pub(in crate::bind) fn defaults(name: &str) -> &'static [(&'static str, Datum)] {
-    const NONE: Datum = Datum::Int4(0);
+/// The nameable parameters of a function, with the defaults of those that are optional.
+pub(in crate::bind) fn defaults(name: &str) -> Vec<(&'static str, Option<Expr>)> {
+    let no = || Some(Expr::constant(Datum::Bool(false), TypeId::BOOL));
     match name {
-        "make_interval" => &[
-            ("years", NONE),
-            ("months", NONE),
-            ("weeks", NONE),
-            ("days", NONE),
-            ("hours", NONE),
-            ("mins", NONE),
-            ("secs", Datum::Float8(0.0)),
-        ],
-        _ => &[],
+        "make_interval" => {
+            let whole = ["years", "months", "weeks", "days", "hours", "mins"]
+                .map(|it| (it, Some(Expr::constant(Datum::Int4(0), TypeId::INT4))));
+            whole
+                .into_iter()
+                .chain([("secs", Some(Expr::constant(Datum::Float8(0.0), TypeId::FLOAT8)))])
+                .collect()
+        }
+        "json_populate_record" | "json_populate_recordset" => {
+            vec![("base", None), ("from_json", None), ("use_json_as_text", no())]
+        }
+        _ if name.starts_with("jsonb_path_") && !name.ends_with("_opr") => {
+            let empty = Expr::constant(Datum::text("{}"), TypeId::UNKNOWN);
+            vec![("target", None), ("path", None), ("vars", Some(empty)), ("silent", no())]
+        }
+        _ => Vec::new(),
     }
 }
 

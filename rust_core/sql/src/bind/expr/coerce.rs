@@ -310,7 +310,7 @@ impl Binder<'_> {
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
         let found = TypeId::from_name(word)
             .filter(|_| in_catalog)
-            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.has_vectors());
+            .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         if let Some(domain) = found.filter(|ty| ty.is_domain()) {
             let what = format!("domain {} in this place", self.called(domain));
@@ -320,7 +320,8 @@ impl Binder<'_> {
         }
         // A user's type named `vector` may be older than the built-in one, so it comes first.
         if found.is_none() && (in_catalog || schema == Some("public")) {
-            found = TypeId::of_extension(word);
+            found = TypeId::of_extension(word)
+                .filter(|ty| !crate::schema::Extension::is_missing(self.context.catalog, *ty));
         }
         let is_foreign = in_catalog && foreign::is_foreign_type(word)
             || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word)

@@ -32,6 +32,13 @@ fn is_plain(call: &protobuf::FuncCall) -> bool {
     !(is_aggregating(call) || call.func_variadic || call.over.is_some())
 }
 
+/// The operand of a cast to `regdictionary`. That type is absent, and `unaccent` takes the name as text.
+fn dictionary_name(argument: &protobuf::Node) -> Option<&protobuf::Node> {
+    let Node::TypeCast(cast) = inner(Some(argument))? else { return None };
+    let ty = strings_of(&cast.type_name.as_ref()?.names);
+    cast.arg.as_deref().filter(|_| ty.last() == Some(&"regdictionary"))
+}
+
 impl Binder<'_> {
     /// Binds `name(..)`.
     pub(super) fn function_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
@@ -97,7 +104,7 @@ impl Binder<'_> {
             return Ok(self.current_schemas(*with_system));
         }
         if let ("pg_typeof", [argument]) = (name.as_str(), arguments.as_slice()) {
-            let ty = Datum::Registered(TypeId::REGTYPE, argument.ty.0);
+            let ty = Datum::Registered(TypeId::REGTYPE, argument.ty.shown_oid());
             return Ok(Expr::constant(ty, TypeId::REGTYPE));
         }
         self.call_by_name(&words, arguments, call.location)
@@ -105,7 +112,11 @@ impl Binder<'_> {
 
     /// The arguments of a call in their order. Where a function has defaults, some may be named and
     /// others left out.
-    fn arguments(&mut self, name: &str, call: &protobuf::FuncCall) -> Result<Vec<Expr>> {
+    pub(in crate::bind) fn arguments(
+        &mut self,
+        name: &str,
+        call: &protobuf::FuncCall,
+    ) -> Result<Vec<Expr>> {
         let defaults = builtin::defaults(name);
         let mut arguments = Vec::with_capacity(call.args.len());
         let mut named: Vec<(usize, Expr)> = Vec::new();
@@ -117,19 +128,19 @@ impl Binder<'_> {
             {
                 named.push((at, self.child(one.arg.as_deref())?));
             } else {
-                arguments.push(self.argument(call, argument)?);
+                let dictionary = dictionary_name(argument).filter(|_| name == "unaccent");
+                arguments.push(self.argument(call, dictionary.unwrap_or(argument))?);
             }
         }
         for (at, (_, default)) in defaults.iter().enumerate().skip(arguments.len()) {
             let given = named.iter().position(|(taken, _)| *taken == at);
-            arguments.push(match given {
-                Some(given) => named.swap_remove(given).1,
-                None => Expr::constant(
-                    default.clone(),
-                    if matches!(default, Datum::Float8(_)) { TypeId::FLOAT8 } else { TypeId::INT4 },
-                ),
-            });
+            let Some(value) = given.map(|at| named.swap_remove(at).1).or_else(|| default.clone())
+            else {
+                break;
+            };
+            arguments.push(value);
         }
+        self.ignore_case(name, &mut arguments)?;
         Ok(arguments)
     }
 

@@ -3,6 +3,7 @@
 mod aggregate;
 pub(super) mod array;
 pub(super) mod builtin;
+mod citext;
 pub(super) mod coerce;
 pub(super) mod collation;
 mod comparison;
@@ -208,7 +209,7 @@ impl Binder<'_> {
                     }
                     _ => false,
                 };
-                if bound.any(&mut |it| is_own(it) || it.ty.has_vectors() && !it.ty.is_array()) {
+                if bound.any(&mut |it| is_own(it) || it.ty.is_of_extension() && !it.ty.is_array()) {
                     return Ok(bound);
                 }
             }

@@ -42,7 +42,8 @@ impl Binder<'_> {
 
     /// Prepares the operands of `||`: if one is text, the other is cast to text.
     fn printed(&mut self, left: Expr, right: Expr, location: i32) -> Result<(Expr, Expr)> {
-        let is_text = |ty| matches!(ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::UNKNOWN);
+        let is_text =
+            |ty| matches!(ty, TypeId::TEXT | TypeId::VARCHAR | TypeId::CITEXT | TypeId::UNKNOWN);
         let (prints_left, prints_right) = (!is_text(left.ty), !is_text(right.ty));
         let mut print =
             |value| self.coerce(value, TypeId::TEXT, NO_TYPMOD, Context::Explicit, location);
@@ -82,7 +83,7 @@ impl Binder<'_> {
         right: Expr,
         location: i32,
     ) -> Result<Resolved> {
-        let mut types = [left.ty, right.ty];
+        let (name, mut types) = (super::citext::operator(name, left.ty), [left.ty, right.ty]);
         // pg_trgm's operators on text would win `$1 % $2`, which is ambiguous without it.
         let hides_trigrams = types == [TypeId::UNKNOWN; 2]
             && self.context.catalog.namespace(PG_TRGM_MARKER).is_none();
@@ -91,6 +92,9 @@ impl Binder<'_> {
         candidates.retain(|row| {
             !(hides_trigrams && row.right == TypeId::TEXT && catalog::is_of_extension(row.oid))
         });
+        // Nor may those of `hstore` make an operator over literals ambiguous.
+        candidates
+            .retain(|row| row.left != Some(TypeId::HSTORE) || types.contains(&TypeId::HSTORE));
         let exact = exact_types(types);
         let mut chosen =
             candidates.iter().position(|row| (row.left, row.right) == (Some(exact[0]), exact[1]));

@@ -63,6 +63,15 @@ impl Binder<'_> {
         {
             return Ok(presence);
         }
+        // `unaccent` takes the name of its dictionary as text.
+        if let (Some("unaccent"), Some(Node::TypeCast(cast))) = (name_of(call), inner(Some(node)))
+            && cast
+                .type_name
+                .as_ref()
+                .is_some_and(|it| strings_of(&it.names).last() == Some(&"regdictionary"))
+        {
+            return self.child(cast.arg.as_deref());
+        }
         self.child(Some(node))
     }
 

@@ -5,7 +5,9 @@ use pg_query::protobuf::{self, AIndices};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::Table;
-use phantom_types::catalog::{ASSIGN_ELEMENT, ASSIGN_JSONB, ASSIGN_SLICE, JSONB_SUBSCRIPT};
+use phantom_types::catalog::{
+    ASSIGN_ELEMENT, ASSIGN_HSTORE, ASSIGN_JSONB, ASSIGN_SLICE, JSONB_SUBSCRIPT,
+};
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};
@@ -21,6 +23,18 @@ impl Binder<'_> {
             ty: TypeId::JSONB,
             typmod: NO_TYPMOD,
         })
+    }
+
+    /// The subscript of an `hstore`.
+    pub(super) fn hstore_key(&mut self, indices: &[&AIndices]) -> Result<Expr> {
+        let [AIndices { is_slice: false, uidx, .. }] = indices else {
+            return Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "hstore allows only one subscript",
+            ));
+        };
+        let key = self.child(uidx.as_deref())?;
+        self.coerce(key, TypeId::TEXT, NO_TYPMOD, Context::Assignment, -1)
     }
 
     /// Subscripts of `jsonb`, each as `integer` or `text`.
@@ -101,6 +115,8 @@ impl Binder<'_> {
         let (ty, typmod) = (old.ty, old.typmod);
         let (procedure, old, part, place) = if ty == TypeId::JSONB {
             (ASSIGN_JSONB, old, ty, self.jsonb_path(&indices)?)
+        } else if ty == TypeId::HSTORE {
+            (ASSIGN_HSTORE, old, TypeId::TEXT, vec![self.hstore_key(&indices)?])
         } else {
             let element = self.subscripted_element(ty, indices.len(), target.location)?;
             let empty = Expr::constant(Datum::Array(Array::empty(ty).into()), ty);

@@ -49,7 +49,9 @@ pub(super) fn looks_back(node: &protobuf::Node) -> bool {
 pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static SetProcedure> {
     let mut words = strings_of(&call.funcname);
     let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
-    catalog::set_procedures_named(name).find(|row| row.schema() == schema)
+    catalog::set_procedures_named(name).find(|row| {
+        row.schema() == schema || schema == "public" && catalog::is_of_extension(row.oid)
+    })
 }
 
 /// Whether a node is a call of a set-returning function.
@@ -248,10 +250,7 @@ impl Binder<'_> {
         if call.func_variadic {
             return Err(self.unsupported(location, "a VARIADIC argument"));
         }
-        let mut arguments = Vec::with_capacity(call.args.len());
-        for argument in &call.args {
-            arguments.push(self.child(Some(argument))?);
-        }
+        let arguments = self.arguments(name, call)?;
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
         let candidates: Vec<_> = catalog::set_procedures_named(name).collect();
         let ours = candidates.iter().map(|row| row.args.to_vec()).collect();

@@ -128,9 +128,16 @@ impl Candidate {
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
 fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some()
+    set_named(call).is_some_and(|it| !catalog::is_of_extension(it.oid))
         || builtin::aggregates(name).next().is_some()
         || window_functions::named(name).next().is_some()
+}
+
+/// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
+fn is_replaced(procedure: &catalog::Procedure, routines: &[Arc<Routine>]) -> bool {
+    let types = || procedure.args.iter().map(|ty| ty.0);
+    catalog::is_of_extension(procedure.oid)
+        && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
 }
 
 impl Binder<'_> {
@@ -168,7 +175,7 @@ impl Binder<'_> {
     ) -> Result<Option<Resolved>> {
         let routines = self.routines_named(call)?;
         if routines.is_empty() {
-            return Ok(None);
+            return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
         }
         let arguments = self.given_arguments(call)?;
         let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
@@ -317,6 +324,7 @@ impl Binder<'_> {
         let is_plain = |it: &Argument| it.name.is_none() && matches!(it.value, Given::Value(_));
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
             [name] if arguments.iter().all(is_plain) => catalog::procedures_named(name)
+                .filter(|it| !is_replaced(it, routines))
                 .map(|it| builtin::signature(it, types.len()))
                 .collect(),
             _ => Vec::new(),

@@ -3,16 +3,19 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, a_const::Val};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::bound::{Expr, ExprKind, SetCall};
+use phantom_types::catalog::{POPULATE_ROW, POPULATE_ROWS};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::Resolved;
 use super::inline::either;
 use super::variables::is_true;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
 use crate::bind::expr::{is_null_test, location_of, not};
+use crate::bind::query::rows::column;
 use crate::bind::scope::Visible;
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, inner, strings_of};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
 
@@ -95,6 +98,47 @@ impl Binder<'_> {
         if self.yields_row(node) { self.row(node).map(Some) } else { Ok(None) }
     }
 
+    /// Binds `json_populate_record` or one of its kin, if the first argument is a row that is bound field by field.
+    pub(super) fn populated_row(&mut self, call: &protobuf::FuncCall) -> Result<Option<Resolved>> {
+        let words = strings_of(&call.funcname);
+        let ([name] | ["pg_catalog" | "public", name], [base, source]) =
+            (&words[..], &call.args[..])
+        else {
+            return Ok(None);
+        };
+        let (ty, procedure) = match *name {
+            "json_populate_record" => (TypeId::JSON, POPULATE_ROW),
+            "jsonb_populate_record" => (TypeId::JSONB, POPULATE_ROW),
+            "populate_record" => (TypeId::HSTORE, POPULATE_ROW),
+            "json_populate_recordset" => (TypeId::JSON, POPULATE_ROWS),
+            "jsonb_populate_recordset" => (TypeId::JSONB, POPULATE_ROWS),
+            _ => return Ok(None),
+        };
+        let Some(base) = inner(Some(base)).filter(|it| self.yields_row(it)) else {
+            return Ok(None);
+        };
+        self.check_clauses(call)?;
+        let (mut columns, mut fields) = (Vec::new(), Vec::new());
+        for (name, value) in self.row(base)?.values {
+            let value = self.settle(value, call.location)?;
+            columns.push(column(&name, value.ty, value.typmod));
+            fields.push(Visible { name, value });
+        }
+        let source = self.child(Some(source))?;
+        let mut arguments = vec![
+            named_row(fields),
+            self.coerce(source, ty, NO_TYPMOD, Context::Implicit, call.location)?,
+        ];
+        for it in &columns {
+            arguments.push(Expr::constant(Datum::text(&it.name), TypeId::TEXT));
+            arguments.push(Expr::constant(Datum::Int4(it.typmod), TypeId::INT4));
+        }
+        self.assign_each(&mut arguments)?;
+        let call =
+            SetCall { procedure, arguments, types: columns.iter().map(|it| it.ty).collect() };
+        Ok(Some(Resolved::Rows { call, columns, is_set: procedure == POPULATE_ROWS, is_row: true }))
+    }
+
     fn row(&mut self, node: &Node) -> Result<RowValue> {
         match node {
             Node::CoalesceExpr(coalesce) => {
@@ -107,6 +151,13 @@ impl Binder<'_> {
             Node::CaseExpr(case) => self.row_case(case),
             Node::TypeCast(cast) if self.yields_row(node) => {
                 let table = cast.type_name.as_ref().and_then(|name| self.table_named(name));
+                if self.notes.is_some() {
+                    // A view would not follow the table's name and columns.
+                    return Err(
+                        self.unsupported(cast.location, "a cast to a table's row type in a view")
+                    );
+                }
+                self.rests_on.extend(table.clone());
                 let fields = crate::routine::fields_of(&table.expect("`yields_row` has found it"));
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = operand.map(|it| self.row(it)).transpose()?;

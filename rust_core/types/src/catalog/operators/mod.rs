@@ -3,10 +3,14 @@
 mod addresses;
 mod arrays;
 mod bits;
+mod citext;
+mod hstore;
 mod json;
 mod logs;
 mod names;
 mod numbers;
+mod paths;
+mod ranges;
 mod records;
 mod text_search;
 mod texts;
@@ -25,6 +29,10 @@ pub static OPERATORS: &[Operator] = merged!(
         arrays::ROWS,
         bits::ROWS,
         json::ROWS,
+        hstore::ROWS,
+        citext::ROWS,
+        paths::ROWS,
+        ranges::ROWS,
         logs::ROWS,
         names::ROWS,
         numbers::ROWS,

@@ -1,8 +1,8 @@
-//! The functions of the extensions `uuid-ossp`, `pgcrypto` and `pg_trgm`.
+//! The functions of the extensions `uuid-ossp`, `pgcrypto`, `unaccent` and `pg_trgm`.
 
 use super::{Procedure, immutable, stable, volatile};
 use crate::TypeId as T;
-use crate::functions::extensions::{pg_trgm, pgcrypto, uuid_ossp};
+use crate::functions::extensions::{passwords, pg_trgm, pgcrypto, unaccent, uuid_ossp};
 
 const TEXTS: &[T] = &[T::TEXT, T::TEXT];
 
@@ -40,4 +40,9 @@ pub(super) const ROWS: &[Procedure] = &[
     immutable(9588, "show_trgm", &[T::TEXT], T::TEXT_ARRAY, pg_trgm::SHOW_TRGM),
     stable(9589, "show_limit", &[], T::FLOAT4, pg_trgm::SHOW_LIMIT),
     volatile(9590, "set_limit", &[T::FLOAT4], T::FLOAT4, pg_trgm::SET_LIMIT),
+    stable(9670, "unaccent", &[T::TEXT], T::TEXT, unaccent::UNACCENT),
+    stable(9671, "unaccent", TEXTS, T::TEXT, unaccent::UNACCENT),
+    immutable(9672, "crypt", TEXTS, T::TEXT, passwords::CRYPT),
+    volatile(9673, "gen_salt", &[T::TEXT], T::TEXT, passwords::GEN_SALT),
+    volatile(9674, "gen_salt", &[T::TEXT, T::INT4], T::TEXT, passwords::GEN_SALT),
 ];

@@ -4,13 +4,17 @@ mod addresses;
 mod arrays;
 mod bits;
 mod cache;
+mod citext;
 mod citus;
 mod extensions;
+mod hstore;
 mod json;
 mod logs;
 mod names;
 mod numbers;
+mod paths;
 mod patterns;
+mod ranges;
 mod records;
 mod rows;
 mod system;
@@ -34,6 +38,10 @@ pub static PROCEDURES: &[Procedure] = merged!(
         citus::ROWS,
         extensions::ROWS,
         json::ROWS,
+        hstore::ROWS,
+        citext::ROWS,
+        paths::ROWS,
+        ranges::ROWS,
         logs::ROWS,
         names::ROWS,
         numbers::ROWS,

@@ -1,6 +1,7 @@
 //! Recognizes the functions that belong to extensions.
 
 use super::ProcedureNames;
+use crate::TypeId;
 
 /// The schema whose existence records that a database has `pgcrypto`.
 pub const PGCRYPTO_MARKER: &str = "pg_pgcrypto";
@@ -14,7 +15,25 @@ pub const PG_TRGM_MARKER: &str = "pg_trgm";
 /// The same for `btree_gin`.
 pub const BTREE_GIN_MARKER: &str = "pg_btree_gin";
 
-/// Puts `public.` before the calls in an expression that go to functions of an installed extension.
+/// The same for `citext`.
+pub const CITEXT_MARKER: &str = "pg_citext";
+
+/// The same for `hstore`.
+pub const HSTORE_MARKER: &str = "pg_hstore";
+
+/// The same for `unaccent`.
+pub const UNACCENT_MARKER: &str = "pg_unaccent";
+
+/// The marker of the extension that provides a type.
+pub fn marker_of_type(ty: TypeId) -> Option<&'static str> {
+    match ty {
+        TypeId::CITEXT | TypeId::CITEXT_ARRAY => Some(CITEXT_MARKER),
+        TypeId::HSTORE | TypeId::HSTORE_ARRAY => Some(HSTORE_MARKER),
+        _ => ty.has_vectors().then_some(crate::vector::EXTENSION_MARKER),
+    }
+}
+
+/// Puts `public.` before the functions and types in an expression that belong to an installed extension.
 pub(super) fn qualify_calls(
     text: &str,
     procedures: &dyn ProcedureNames,
@@ -22,13 +41,21 @@ pub(super) fn qualify_calls(
 ) -> String {
     let marker = |name| match procedures.oids(name).first()? {
         9560..=9569 => Some(UUID_OSSP_MARKER),
-        9570..=9574 => Some(PGCRYPTO_MARKER),
+        9670..=9671 => Some(UNACCENT_MARKER),
+        9630..=9669 => Some(HSTORE_MARKER),
+        9570..=9574 | 9672..=9674 => Some(PGCRYPTO_MARKER),
         9575..=9590 => Some(PG_TRGM_MARKER),
         _ => None,
     };
     let (mut qualified, mut quote) = (String::with_capacity(text.len()), None);
     for word in text.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != '.') {
         if quote.is_none() && word.strip_suffix('(').and_then(marker).is_some_and(&is_installed) {
+            qualified += "public.";
+        }
+        let ty = qualified
+            .ends_with("::")
+            .then(|| TypeId::of_extension(word.trim_end_matches(|c: char| !c.is_alphanumeric())));
+        if quote.is_none() && ty.flatten().and_then(marker_of_type).is_some_and(&is_installed) {
             qualified += "public.";
         }
         qualified += word;

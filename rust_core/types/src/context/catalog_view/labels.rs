@@ -71,7 +71,7 @@ impl CatalogView {
 
     /// A type's name in messages and `format_type`; `None` if the type does not exist.
     pub fn type_name(&self, ty: TypeId, typmod: i32) -> Option<String> {
-        if ty.has_vectors() && self.hides_extension() {
+        if super::extensions::marker_of_type(ty).is_some_and(|marker| self.hides(marker)) {
             return Some(format!("public.{}", ty.format(typmod)));
         }
         let Some(of) = ty.enumeration() else { return Some(ty.format(typmod)) };
@@ -87,11 +87,11 @@ impl CatalogView {
 pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
     let built_in = TypeId::from_sql_name(text);
     // A user's type named `vector` may be older than the built-in one, so it comes first.
-    if built_in.is_some_and(|ty| !ty.has_vectors()) {
+    if built_in.is_some_and(|ty| !ty.is_of_extension()) {
         return built_in;
     }
     let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
-    let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.has_vectors());
+    let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.is_of_extension());
     read_qualified_type(text, catalog_view).or_else(of_extension)
 }
 

@@ -26,8 +26,9 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
         });
     }
     if ty == TypeId::REGTYPE {
-        let found =
-            read_type(text, catalog_view).map(|ty| ty.0).or_else(|| super::absent_type(text));
+        let found = read_type(text, catalog_view)
+            .map(TypeId::shown_oid)
+            .or_else(|| super::absent_type(text));
         return found.ok_or_else(|| missing_type(text, catalog_view));
     }
     if ty == TypeId::REGPROCEDURE {

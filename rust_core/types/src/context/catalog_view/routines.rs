@@ -28,8 +28,8 @@ pub struct Routine {
 impl Routine {
     /// A function of `pg_catalog`.
     pub fn new(oid: u32, name: &'static str, arguments: &[TypeId], result: TypeId) -> Self {
-        let arguments = arguments.iter().map(|ty| ty.0).collect();
-        Self { oid, schema: "pg_catalog", name, arguments, result: result.0 }
+        let arguments = arguments.iter().map(|ty| ty.shown_oid()).collect();
+        Self { oid, schema: "pg_catalog", name, arguments, result: result.shown_oid() }
     }
 }
 

@@ -13,9 +13,9 @@ use crate::lexical::too_short;
 use crate::value::array::{Array, DIMENSIONS_MAX, Dimension, count, element_of, too_deep};
 use crate::{Column, Datum, TypeId, ValueRef};
 
-/// Appends an array in binary format; `write` appends each element.
+/// Appends an array in binary format, with the OID of its elements; `write` appends each element.
 pub(crate) fn write_binary(
-    array: &Array,
+    (array, element): (&Array, u32),
     out: &mut Vec<u8>,
     write: impl Fn(ValueRef<'_>, &mut Vec<u8>),
 ) {
@@ -25,7 +25,7 @@ pub(crate) fn write_binary(
     let dimensions = if is_empty_list { &none } else { array.dimensions() };
     out.extend_from_slice(&(dimensions.len() as i32).to_be_bytes());
     out.extend_from_slice(&i32::from(array.elements().nulls().any()).to_be_bytes());
-    out.extend_from_slice(&array.elements().ty().0.to_be_bytes());
+    out.extend_from_slice(&element.to_be_bytes());
     for dimension in dimensions {
         out.extend_from_slice(&dimension.length.to_be_bytes());
         out.extend_from_slice(&dimension.lower.to_be_bytes());
@@ -62,7 +62,7 @@ pub(crate) fn read_binary(
         return Err(invalid("invalid array flags"));
     }
     let (found, wanted) = (reader.i32_be().map_err(short)? as u32, element_of(ty));
-    if found != wanted.0 {
+    if TypeId::of_shown(found) != wanted {
         let found_name = TypeId::from_oid(found).map_or("???", TypeId::sql_name);
         let message = format!(
             "binary data has array element type {found} ({found_name}) instead of expected {} ({})",

@@ -19,18 +19,30 @@ pub(crate) fn write_text(bytes: &[u8], format: &SessionFormat, out: &mut String)
     out.push('(');
     for (at, (_, value)) in unpack(bytes).iter().enumerate() {
         out.extend((at > 0).then_some(','));
-        if value.is_null() {
-            continue;
-        }
-        let mut text = String::new();
-        format::write_text(value, format, &mut text);
-        if text.is_empty() || text.contains(|it| "\"\\(),".contains(it) || is_blank(it)) {
-            out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
-        } else {
-            out.push_str(&text);
-        }
+        write_field_text(value, "(),", format, out);
     }
     out.push(')');
+}
+
+/// Appends a field, in quotes if it has one of the `delimiters`. NULL is empty.
+pub(crate) fn write_field_text(
+    value: &Datum,
+    delimiters: &str,
+    format: &SessionFormat,
+    out: &mut String,
+) {
+    if value.is_null() {
+        return;
+    }
+    let mut text = String::new();
+    format::write_text(value, format, &mut text);
+    if text.is_empty()
+        || text.contains(|it| matches!(it, '"' | '\\') || delimiters.contains(it) || is_blank(it))
+    {
+        out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
+    } else {
+        out.push_str(&text);
+    }
 }
 
 /// Appends PostgreSQL's binary format.
@@ -38,7 +50,7 @@ pub(crate) fn send(bytes: &[u8], format: &SessionFormat, out: &mut Vec<u8>) {
     let fields = unpack(bytes);
     out.extend((fields.len() as u32).to_be_bytes());
     for (ty, value) in &fields {
-        write_field(*ty, value, out, |out| format::send(value, format, out));
+        write_field(TypeId(ty.shown_oid()), value, out, |out| format::send(value, format, out));
     }
 }
 
@@ -57,7 +69,7 @@ pub(crate) fn named_fields(
     numbered.map(|(at, (_, it))| (names.next().unwrap_or_else(|| format!("f{at}")), it)).collect()
 }
 
-fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
+pub(crate) fn attributes_of(ty: TypeId, cx: &EvalContext) -> Result<Vec<Attribute>> {
     if ty == TypeId::RECORD {
         let message = "input of anonymous composite types is not implemented";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -72,9 +84,9 @@ fn packed(ty: TypeId, attributes: &[Attribute], values: &[Datum]) -> Result<Datu
 }
 
 /// Reads a field up to its delimiter; `None` if the text ends first.
-fn field_text(letters: &mut Peekable<Chars<'_>>) -> Option<String> {
+pub(crate) fn field_text(letters: &mut Peekable<Chars<'_>>, delimiters: &str) -> Option<String> {
     let (mut text, mut is_quoted) = (String::new(), false);
-    while is_quoted || !matches!(letters.peek()?, ',' | ')') {
+    while is_quoted || !delimiters.contains(*letters.peek()?) {
         match letters.next()? {
             '\\' => text.push(letters.next()?),
             '"' if is_quoted && letters.next_if_eq(&'"').is_some() => text.push('"'),
@@ -107,7 +119,7 @@ pub(crate) fn read_text(
         values.push(if matches!(letters.peek(), Some(',' | ')')) {
             Datum::Null
         } else {
-            let field = field_text(&mut letters);
+            let field = field_text(&mut letters, ",)");
             let field = field.ok_or_else(|| malformed("Unexpected end of input."))?;
             read(attribute.ty, attribute.typmod, &field)?
         });

@@ -41,7 +41,7 @@ impl<'a> Encoded<'a> {
 
 /// Reads a field's type and bytes. PostgreSQL's binary format has them in the same form.
 fn read_field<'a>(reader: &mut Reader<'a>) -> Option<(TypeId, Option<&'a [u8]>)> {
-    let ty = TypeId(reader.i32_be().ok()?.cast_unsigned());
+    let ty = TypeId::of_shown(reader.i32_be().ok()?.cast_unsigned());
     Some(match reader.i32_be().ok()? {
         -1 => (ty, None),
         length => (ty, Some(reader.take(usize::try_from(length).ok()?).ok()?)),

@@ -1,7 +1,10 @@
-//! The functions of the extensions `pg_trgm`, `pgcrypto` and `uuid-ossp`.
+//! The functions of the extensions `citext`, `pg_trgm`, `pgcrypto`, `unaccent` and `uuid-ossp`.
 
+pub(crate) mod citext;
+pub(crate) mod passwords;
 pub(crate) mod pg_trgm;
 pub(crate) mod pgcrypto;
+pub(crate) mod unaccent;
 pub(crate) mod uuid_ossp;
 
 use std::sync::OnceLock;
@@ -10,7 +13,8 @@ use super::digest::Algorithm;
 use crate::EvalContext;
 
 pub use crate::context::catalog_view::extensions::{
-    BTREE_GIN_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER, UUID_OSSP_MARKER,
+    BTREE_GIN_MARKER, CITEXT_MARKER, HSTORE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER,
+    UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
 };
 
 static RANDOM_KEY: OnceLock<[u8; 32]> = OnceLock::new();

@@ -3,6 +3,8 @@
 //! Other values are converted to JSON text, and `jsonb` is parsed from that text, so both types
 //! agree.
 
+pub(crate) mod hstore;
+pub(crate) mod path;
 pub mod pieces;
 pub(crate) mod records;
 pub(crate) mod rows;
@@ -16,9 +18,11 @@ use crate::json::{self, Change, Json, Token, Tokens, View};
 use crate::value::array::Array;
 use crate::{DateOutput, Datum, EvalContext, Kernel, Numeric, SessionFormat, ValueRef, format};
 
+/// A `jsonb`, or an `hstore`, which is stored like an object.
 fn jsonb(datum: &Datum) -> Json<'_> {
     match datum {
         Datum::Jsonb(bytes) => Json::new(bytes),
+        Datum::Packed(crate::TypeId::HSTORE, bytes) => Json::new(bytes),
         _ => panic!("{datum:?} is no jsonb"),
     }
 }
@@ -399,7 +403,9 @@ fn write(value: ValueRef<'_>, format: &SessionFormat, out: &mut String) {
         ValueRef::Null => out.push_str("null"),
         ValueRef::Bool(value) => out.push_str(if value { "true" } else { "false" }),
         ValueRef::Json(text) => out.push_str(text),
-        ValueRef::Jsonb(bytes) => json::write_text(Json::new(bytes), out),
+        ValueRef::Jsonb(bytes) | ValueRef::Packed(crate::TypeId::HSTORE, bytes) => {
+            json::write_text(Json::new(bytes), out);
+        }
         ValueRef::Array(array) if !array.ty().is_vector() => write_array(array, format, out),
         ValueRef::Packed(ty, row) if ty.is_row() => {
             out.push('{');

@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod bits;
+pub(crate) mod ranges;
 pub(crate) mod text_search;
 pub(crate) mod vectors;
 

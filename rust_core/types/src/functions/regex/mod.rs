@@ -16,18 +16,44 @@ use pattern::{Found, Pattern};
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
 use syntax::Flags;
 
-/// The previous row's compiled pattern, which the next row usually reuses.
+/// The last compiled patterns, which the next row usually reuses.
 #[derive(Default)]
-struct Last(Option<(Box<str>, Flags, Pattern)>);
+pub(super) struct Last(Vec<(Box<str>, Flags, Pattern)>);
 
 impl Last {
+    /// The number of patterns that are kept. A `jsonpath` may have several.
+    const KEPT: usize = 4;
+
+    fn position(&self, text: &str, flags: Flags) -> Option<usize> {
+        self.0.iter().position(|(known, of, _)| &**known == text && *of == flags)
+    }
+
     fn pattern(&mut self, text: &str, flags: Flags) -> Result<&Pattern> {
-        let is_known =
-            self.0.as_ref().is_some_and(|(known, of, _)| &**known == text && *of == flags);
-        if !is_known {
-            self.0 = Some((text.into(), flags, Pattern::new(text, flags)?));
+        let known = self.position(text, flags);
+        if known.is_none() {
+            self.0.truncate(Self::KEPT - 1);
+            self.0.insert(0, (text.into(), flags, Pattern::new(text, flags)?));
         }
-        Ok(&self.0.as_ref().expect("it was put there").2)
+        Ok(&self.0[known.unwrap_or(0)].2)
+    }
+
+    /// The `like_regex` of `jsonpath`, whose flags have their own meanings.
+    pub fn like_regex(
+        &mut self,
+        text: &str,
+        (pattern, flags): (&str, &str),
+        meter: &crate::Meter,
+    ) -> Result<bool> {
+        const COMPILING_STEPS: usize = 100_000;
+        let flags = Flags {
+            ignores_case: flags.contains('i'),
+            stops_at_line: !flags.contains('s'),
+            anchors_lines: flags.contains('m'),
+            is_literal: flags.contains('q'),
+            ..Flags::default()
+        };
+        meter.spend(self.position(pattern, flags).map_or(COMPILING_STEPS, |_| 0))?;
+        Ok(self.pattern(pattern, flags)?.is_match(text))
     }
 }
 
@@ -35,7 +61,7 @@ impl Last {
 type Row = fn(&[Datum], &mut Last, &EvalContext) -> Result<Datum>;
 
 /// Evaluates the rows of a batch with a shared pattern cache.
-fn rows(
+pub(super) fn rows(
     (row, ty): (Row, TypeId),
     arguments: &[Argument<'_>],
     selection: Selection<'_>,
@@ -66,16 +92,18 @@ fn rows(
     Ok(out)
 }
 
-macro_rules! kernels {
+/// Defines kernels whose rows share compiled patterns.
+macro_rules! pattern_kernels {
     ($($name:ident -> $ty:ident = $row:expr;)+) => { $(
         pub(crate) const $name: Kernel = Kernel::vector(
             |arguments, cx| $row(arguments, &mut Last::default(), cx),
-            |arguments, selection, cx| rows(($row, TypeId::$ty), arguments, selection, cx),
+            |arguments, selection, cx| $crate::functions::regex::rows(($row, TypeId::$ty), arguments, selection, cx),
         );
     )+ };
 }
+pub(super) use pattern_kernels;
 
-kernels! {
+pattern_kernels! {
     REGEXEQ -> BOOL = |arguments, last, _| matches(arguments, last, Flags::default());
     REGEXNE -> BOOL = |arguments, last, _| not(&matches(arguments, last, Flags::default())?);
     ICREGEXEQ -> BOOL = |arguments, last, _| matches(arguments, last, IGNORING_CASE);

@@ -1,0 +1,50 @@
+//! The casts and searches of `citext`. The binder turns its patterns into those of `text` that ignore case.
+
+use crate::functions::format::TRANSLATE as TRANSLATE_TEXT;
+use crate::functions::lanes::{Int4, Kind, Text};
+use crate::functions::{lower, upper};
+use crate::packed::text_of;
+use crate::{Datum, Kernel, TypeId, format};
+
+/// The parts of a text between the occurrences of another in any case. Folding keeps the number of characters.
+fn split(text: &Datum, separator: &Datum) -> Vec<String> {
+    let (mut letters, separator) = (text_of(text).chars(), lower(text_of(separator)));
+    let skipped = separator.chars().count();
+    let original = |part: &str| {
+        let part = letters.by_ref().take(part.chars().count()).collect();
+        letters.by_ref().take(skipped).for_each(drop);
+        part
+    };
+    lower(text_of(text)).split(&separator).map(original).collect()
+}
+
+kernels! {
+    OF_VALUE = |it, cx| {
+        let mut text = String::new();
+        match &it[0] {
+            Datum::Bool(value) => text = value.to_string(),
+            Datum::Padded(padded) => text += padded.trim_end_matches(' '),
+            other => format::write_text(other, &cx.format, &mut text),
+        }
+        Ok(Datum::packed(TypeId::CITEXT, text.into_bytes()))
+    };
+    TO_TEXT = |it, _| Ok(Datum::text(text_of(&it[0])));
+    STRPOS = |it, _| {
+        let text = lower(text_of(&it[0]));
+        Ok(Datum::Int4(text.find(&lower(text_of(&it[1]))).map_or(0, |at| text[..at].chars().count() as i32 + 1)))
+    };
+    REPLACE = |it, cx| {
+        let (parts, new) = (split(&it[0], &it[1]), text_of(&it[2]));
+        cx.meter.afford(parts.len().saturating_mul(new.len()))?;
+        Ok(Datum::text(&parts.join(new)))
+    };
+    SPLIT_PART = |it, _| {
+        let at = usize::try_from(Int4::of(&it[2])).ok().and_then(|number| number.checked_sub(1));
+        let mut parts = split(&it[0], &it[1]);
+        parts.retain(|part| !part.is_empty() || !text_of(&it[1]).is_empty());
+        Ok(at.and_then(|at| parts.get(at)).map_or(Datum::Null, |part| Datum::text(part)))
+    };
+    TRANSLATE = |it, cx| [lower, upper].iter().try_fold(Datum::text(text_of(&it[0])), |text, fold| {
+        TRANSLATE_TEXT.call((true, TypeId::TEXT), &[text, Text::datum(fold(text_of(&it[1]))), it[2].clone()], cx)
+    });
+}

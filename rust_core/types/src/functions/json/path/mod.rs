@@ -1,0 +1,94 @@
+//! The functions of `jsonpath`. Their arguments are the document, the path, its variables, and whether errors in
+//! the data are silent. The operators have only the first two, and are silent.
+
+mod evaluate;
+
+use std::cell::RefCell;
+
+use phantom_base::{Error, Result, SqlState};
+
+use super::{invalid, jsonb, made};
+use crate::functions::regex::{Last, pattern_kernels};
+use crate::functions::sets::{RowsFn, Whole};
+use crate::json::path::Path;
+use crate::json::{self, Json, View};
+use crate::packed::text_of;
+use crate::{Column, Datum, EvalContext, Kernel, TypeId};
+use evaluate::{Evaluation, Halt};
+
+fn is_silent(arguments: &[Datum]) -> bool {
+    arguments.get(3).and_then(Datum::as_bool) != Some(false)
+}
+
+/// Parses the path and runs `run`. `None` is a silent error.
+fn evaluated<T>(
+    arguments: &[Datum],
+    last: &mut Last,
+    cx: &EvalContext,
+    run: impl FnOnce(&Evaluation<'_>) -> std::result::Result<T, Halt>,
+) -> Result<Option<T>> {
+    let variables = match arguments.get(2).map(|it| jsonb(it).view()) {
+        None => None,
+        Some(View::Object(members)) => Some(members),
+        Some(_) => {
+            return Err(invalid("\"vars\" argument is not an object").with_detail(
+                "Jsonpath parameters should be encoded as key-value pairs of \"vars\" object.",
+            ));
+        }
+    };
+    let (path, held) = (&Path::parse(text_of(&arguments[1]))?, cx.meter.held());
+    let result = run(&Evaluation {
+        path,
+        root: jsonb(&arguments[0]),
+        variables,
+        regex: RefCell::new(last),
+        meter: &cx.meter,
+    });
+    cx.meter.settle(held);
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(Halt::Data(_)) if is_silent(arguments) => Ok(None),
+        Err(Halt::Data(error) | Halt::Fatal(error)) => Err(error),
+        Err(Halt::Found) => {
+            unreachable!("only a test of existence stops early, and it handles that")
+        }
+    }
+}
+
+/// The items of a path, up to a silent error.
+fn items(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Vec<Vec<u8>>> {
+    let mut items = Vec::new();
+    evaluated(arguments, last, cx, |it| it.collect(&mut items))?;
+    Ok(items)
+}
+
+fn matches(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+    let items = items(arguments, last, cx)?;
+    match items.first().filter(|_| items.len() == 1).map(|it| Json::new(it).view()) {
+        Some(View::Bool(value)) => Ok(Datum::Bool(value)),
+        Some(View::Null) => Ok(Datum::Null),
+        _ if is_silent(arguments) => Ok(Datum::Null),
+        _ => Err(Error::new(SqlState(*b"22038"), "single boolean result is expected")),
+    }
+}
+
+fn exists(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+    let found = evaluated(arguments, last, cx, |it| it.exists(&it.path.expr, it.outermost()))?;
+    Ok(found.map_or(Datum::Null, Datum::Bool))
+}
+
+pattern_kernels! {
+    EXISTS -> BOOL = exists;
+    MATCH -> BOOL = matches;
+    QUERY_ARRAY -> JSONB = |it, last, cx| {
+        let array = json::array(&items(it, last, cx)?);
+        if json::is_whole(&array, 0) { Ok(made(array)) } else { Err(json::too_deep()) }
+    };
+    QUERY_FIRST -> JSONB = |it, last, cx| Ok(items(it, last, cx)?.into_iter().next().map_or(Datum::Null, made));
+}
+
+pub(crate) const QUERY: RowsFn = |_, arguments, cx| {
+    let items: Vec<Datum> =
+        items(arguments, &mut Last::default(), cx)?.into_iter().map(made).collect();
+    Ok(Whole::of(vec![Column::from_datums(TypeId::JSONB, &items)]))
+};
