@@ -42,6 +42,7 @@ SCRIPTS = {
     "mlflow": "mlflow_store.py",
     "langgraph": "langgraph_store.py",
     "langchain": "langchain_store.py",
+    "llama-index": "llamaindex_store.py",
     "wagtail": "wagtail_site.py",
     "multitenant": "multitenant_site.py",
     "pgcli": "pgcli_session.py",
@@ -55,7 +56,7 @@ SCRIPTS = {
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
 #: These need Citus or pgvector.
-NOT_ON_POSTGRESQL = {"langchain", "multitenant"}
+NOT_ON_POSTGRESQL = {"langchain", "llama-index", "multitenant"}
 
 
 def run(*command: str | Path, folder: Path) -> str:
