@@ -38,6 +38,7 @@ SCRIPTS = {
     "typeorm": "typeorm_model.js",
     "drizzle": "drizzle_model.js",
     "pg-boss": "pg_boss_jobs.js",
+    "graphile-worker": "graphile_jobs.js",
     "active_record": "active_record.rb",
     "mlflow": "mlflow_store.py",
     "langgraph": "langgraph_store.py",
