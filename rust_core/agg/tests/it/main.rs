@@ -155,6 +155,9 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
             .prop_map(|array| Datum::Array(array.into()))
             .boxed(),
         TypeId::BYTEA => "[a-c]{0,4}".prop_map(|text| Datum::Bytes(text.as_bytes().into())).boxed(),
+        TypeId::CITEXT => {
+            "[ab]{0,3}".prop_map(move |text| Datum::packed(ty, text.into_bytes())).boxed()
+        }
         _ => panic!("no aggregate takes {ty}"),
     };
     prop_oneof![1 => Just(Datum::Null), 6 => value].boxed()
