@@ -422,12 +422,13 @@ pub enum Worked {
 }
 
 impl Task {
-    /// The workers for the task. Those of a statement by key run no scans.
-    pub fn pool(&self) -> Pool {
-        match self {
+    /// The workers for the task, if it needs any. Those of a statement by key run no scans.
+    pub fn pool(&self) -> Option<Pool> {
+        Some(match self {
+            Self::Step(running) if running.has_next_result() => return None,
             Self::Fetch(_) | Self::Keys(_) | Self::Evaluate(..) | Self::Scan(..) => Pool::Point,
             Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
-        }
+        })
     }
 
     /// Runs one turn of the task on the calling thread.

@@ -268,17 +268,7 @@ impl Flows<'_, '_> {
 
     /// Gives a run to the SQL workers until it has something to report.
     fn work(&mut self, running: Box<Running>, storage: &ShardedStorage) {
-        let (id, mailbox, mut running) = (self.id, self.queues.stepped.clone(), Some(running));
-        storage.submit(
-            &self.context.node.runtime,
-            Box::new(move || {
-                match running.take().expect("it ends once").step() {
-                    Ok(stepped) => mailbox.post((id, stepped)),
-                    Err(yielded) => running = Some(yielded),
-                }
-                running.is_some()
-            }),
-        );
+        storage.run(&self.context.node.runtime, running, &self.queues.stepped, self.id);
     }
 
     fn notify(&mut self, result: FlowEvent) {

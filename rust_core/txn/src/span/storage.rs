@@ -13,10 +13,10 @@ use phantom_exec::{
 };
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
-use phantom_runtime::{Runtime, Steps};
+use phantom_runtime::{Mailbox, Runtime, Steps};
 
 use super::remote::{Fetcher, RemoteStorage, RequestedSpans};
-use crate::leader::{GroupStorage, leaves_its_shard};
+use crate::leader::{GroupStorage, Running, Stepped, leaves_its_shard};
 
 /// The rows of one set.
 pub enum SetStorage {
@@ -67,8 +67,27 @@ impl ShardedStorage {
         Arc::new(Self::new(self.sets.iter().map(fork).collect(), Map::new(), Some(fetcher)))
     }
 
-    /// Gives the SQL workers steps that read this storage. They may pause for remote shards.
-    pub fn submit(&self, runtime: &Runtime, steps: Steps) {
+    /// Steps a query over this storage on the workers, and posts its next result under `id`.
+    pub fn run<Id: Copy + Send + 'static>(
+        &self,
+        runtime: &Runtime,
+        running: Box<Running>,
+        results: &Mailbox<(Id, Stepped)>,
+        id: Id,
+    ) {
+        let needs_worker = !running.has_next_result();
+        let (results, mut running) = (results.clone(), Some(running));
+        let mut steps: Steps = Box::new(move || {
+            match running.take().expect("it ends once").step() {
+                Ok(stepped) => results.post((id, stepped)),
+                Err(yielded) => running = Some(yielded),
+            }
+            running.is_some()
+        });
+        if !needs_worker {
+            while steps() {}
+            return;
+        }
         runtime.submit_turns(match &self.fetcher {
             Some(fetcher) => fetcher.suspendable(steps),
             None => steps,

@@ -79,14 +79,17 @@ impl NodeCore {
             leader::Effect::Work(group, request, task) => {
                 let worked = self.leaders.worked.clone();
                 let (pool, mut task) = (task.pool(), Some(task));
-                let turns = move || {
+                let mut turns = move || {
                     match task.take().expect("it ends once").turn() {
                         Turn::Again(rest) => task = Some(rest),
                         Turn::Done(done) => worked.post((group, request, done)),
                     }
                     task.is_some()
                 };
-                self.runtime.submit_turns_to(pool, Box::new(turns));
+                match pool {
+                    Some(pool) => self.runtime.submit_turns_to(pool, Box::new(turns)),
+                    None => while turns() {},
+                }
             }
             leader::Effect::Catalog(group, request) => {
                 self.ask_catalog_barrier(now, Purpose::Request(group, request));

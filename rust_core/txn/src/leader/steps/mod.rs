@@ -316,6 +316,7 @@ impl GroupLeader {
             is_pinned,
             is_cancelled,
             ticket: context.shared.ticket(self.group, request),
+            peeks: running::Peeks::default(),
         });
         self.give_to_worker(context, request, Task::Step(running));
     }

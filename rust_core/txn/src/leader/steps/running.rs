@@ -19,6 +19,20 @@ use crate::leader::work::Rows;
 /// much in a few milliseconds.
 pub(super) const PART_BYTES: usize = 512 << 10;
 
+/// A small batch is usually a query's last. So after each of its first small batches, the worker runs a
+/// step of this many rows to find the end, which saves the query a second trip to the workers.
+const PEEK_ROWS: u32 = 128;
+const PEEK_BYTES: usize = 64 << 10;
+const PEEKS_MAX: u32 = 4;
+
+/// The steps that a worker runs ahead of a query's owner.
+#[derive(Default)]
+pub(super) struct Peeks {
+    count: u32,
+    /// The result of the next step, if it has run already.
+    next: Option<Result<Progress>>,
+}
+
 /// The execution state of a query.
 pub struct Running {
     /// A check to run on the snapshot before the first step.
@@ -41,6 +55,7 @@ pub struct Running {
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
+    pub(super) peeks: Peeks,
 }
 
 /// A query returned by a worker after a step.
@@ -93,6 +108,7 @@ impl Running {
             is_pinned: false,
             is_cancelled,
             ticket,
+            peeks: Peeks::default(),
         })
     }
 
@@ -100,8 +116,10 @@ impl Running {
     pub fn step(mut self: Box<Self>) -> std::result::Result<Stepped, Box<Self>> {
         let progress = if self.is_cancelled.load(Ordering::Relaxed) {
             Err(cancelled())
+        } else if let Some(next) = self.peeks.next.take() {
+            next.map(Some)
         } else {
-            contain("executor", || self.progress())
+            contain("executor", || self.progress(self.budget))
         };
         match progress.transpose() {
             Some(result) => {
@@ -117,8 +135,21 @@ impl Running {
         self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
     }
 
+    /// Whether the next `step` only returns a stored result, and so needs no worker.
+    pub fn has_next_result(&self) -> bool {
+        self.peeks.next.is_some()
+    }
+
+    fn peek(&mut self) {
+        self.peeks.count += 1;
+        let next = self.progress(StepBudget { rows: PEEK_ROWS }).transpose();
+        // A wait may be over by the next step.
+        self.peeks.next =
+            next.filter(|it| !matches!(it, Ok(Progress::Rows(rows)) if rows.is_empty()));
+    }
+
     /// `None` if the budget was used up.
-    fn progress(&mut self) -> Result<Option<Progress>> {
+    fn progress(&mut self, budget: StepBudget) -> Result<Option<Progress>> {
         if let Some((check, snapshot)) = self.check.take() {
             check.run(&snapshot)?;
         }
@@ -129,13 +160,19 @@ impl Running {
             return Ok(Some(part));
         }
         let fragment = self.fragment.as_mut().expect("the first step makes it");
-        let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), self.budget) else {
+        let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), budget) else {
             // The node's thread parks it until it is admitted.
             return Ok(Some(Progress::Rows(Vec::new())));
         };
         let step = fragment.step(&*self.storage, budget)?;
         Ok(match step {
-            Step::Batch(batch) => Some(Progress::Rows(rows_for(self.is_local, batch))),
+            Step::Batch(batch) => {
+                let is_small = batch.rows() < PEEK_ROWS as usize && batch.size_bytes() < PEEK_BYTES;
+                if is_small && budget.rows > PEEK_ROWS && self.peeks.count < PEEKS_MAX {
+                    self.peek();
+                }
+                Some(Progress::Rows(rows_for(self.is_local, batch)))
+            }
             Step::Yield if fragment.written_bytes() > self.intents_from_bytes => {
                 self.writes = fragment.take_writes().into_iter();
                 self.next_part()

@@ -423,18 +423,10 @@ impl Gather {
     /// Gives a parked local task to the workers, if it has credit and is not queued.
     fn resume(&mut self, number: u64, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get_mut(&number).filter(|task| task.credit > 0) else { return };
-        let mut running = task.parked.take_if(|_| !flows.is_queued());
-        let Some(shards) = task.shards.as_ref().filter(|_| running.is_some()) else { return };
-        let (id, mailbox) =
-            (TaskId { job: self.job, number }, flows.queues.fragments.stepped.clone());
-        let steps = move || {
-            match running.take().expect("it ends once").step() {
-                Ok(stepped) => mailbox.post((id, stepped)),
-                Err(yielded) => running = Some(yielded),
-            }
-            running.is_some()
-        };
-        shards.submit(&flows.context.node.runtime, Box::new(steps));
+        let Some(running) = task.parked.take_if(|_| !flows.is_queued()) else { return };
+        let shards = task.shards.as_ref().expect("a local task has its storage");
+        let id = TaskId { job: self.job, number };
+        shards.run(&flows.context.node.runtime, running, &flows.queues.fragments.stepped, id);
     }
 
     fn on_stepped(&mut self, number: u64, stepped: Stepped, flows: &mut Flows<'_, '_>) {
