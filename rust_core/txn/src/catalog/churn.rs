@@ -27,12 +27,19 @@ impl Churn {
 }
 
 impl Catalog {
+    /// A recent measurement of `stored_bytes`, which is close enough to choose a plan.
+    pub(super) fn planning_bytes(&self, table: &Table) -> u64 {
+        let writes = self.churn.lock().0.get(&table.storage_id).copied().unwrap_or(0);
+        self.sizes.get(table.storage_id, writes, || self.stored_bytes(table, table.storage_id))
+    }
+
     /// Starts counting anew for the tables that have new statistics.
     pub(super) fn reset_churn(&self, analysed: &KnownTables) {
         let catalog = self.snapshot();
         let tables = analysed.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
         let mut churn = self.churn.lock();
         tables.for_each(|table| _ = churn.0.remove(&table.storage_id));
+ self.sizes.clear();
     }
 
     /// Writes [[database, OID, rows written, rows then or null, bytes then, bytes now, parameters]..] for the

@@ -14,6 +14,7 @@ mod former;
 mod holds;
 mod own;
 mod placement;
+mod sizes;
 mod unnamed;
 
 use std::sync::OnceLock;
@@ -37,6 +38,7 @@ use phantom_types::{
 use churn::Churn;
 use former::FormerTables;
 use holds::Holds;
+use sizes::SizeCache;
 
 pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
 pub use placement::{Placement, SYSTEM_SET, ShardSizes};
@@ -59,6 +61,7 @@ pub struct Catalog {
     former: Arc<Mutex<FormerTables>>,
     holds: Holds,
     churn: Arc<Mutex<Churn>>,
+    sizes: SizeCache,
     placement: Arc<RwLock<Placement>>,
     /// The sizes of relations by set, as the leaders of shards have announced them.
     remote_sizes: Arc<Mutex<ShardSizes>>,
@@ -328,6 +331,7 @@ impl Catalog {
     /// Sets the placement of rows.
     pub fn place(&self, placement: Placement) {
         *self.placement.write() = placement;
+ self.sizes.clear();
     }
 
     /// The colocation sets of this node's readable replicas, that of the system too.

@@ -103,9 +103,10 @@ impl Catalog {
     pub fn known(&self, tables: &[Arc<Table>], own: &Overlay) -> Vec<Option<Known>> {
         let (mut catalog, own) = (self.snapshot(), own_statistics(own));
         if !own.is_empty() {
+            self.sizes.clear();
             catalog = Arc::new(catalog.with_statistics(own));
         }
-        let size_bytes = |table: &Table| Some(self.stored_bytes(table, table.storage_id));
+        let size_bytes = |table: &Table| Some(self.planning_bytes(table));
         catalog.known(tables, size_bytes)
     }
 }
