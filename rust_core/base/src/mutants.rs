@@ -16,6 +16,8 @@ pub const NAMES: &[&str] = &[
     "barrier_skipped",
     "vote_before_sync",
     "released_above_the_flushed_position",
+    "freeze_without_deferred_writes",
+    "deferred_delete_without_a_tombstone",
     "put_cuts_no_claim",
     "put_cuts_no_empty_span",
     "empty_span_skipped_by_an_older_snapshot",

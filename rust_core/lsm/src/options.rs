@@ -47,6 +47,9 @@ pub struct EngineOptions {
     pub database: [u8; 16],
     /// The keyspaces; by default `DATA`, `PREPARED`, `TRANSACTIONS` and `APPLIED`.
     pub keyspaces: Vec<KeyspaceOptions>,
+    /// Plain, stream-fed keyspaces whose values are soon overwritten or deleted. Their writes are
+    /// buffered until the memtable is frozen, and only a `complete_snapshot` can read them.
+    pub deferred: Vec<Keyspace>,
     /// All memory of the engine in bytes, at least 16 MiB: 3/8 memtables, 1/8 log entries, the rest
     /// filters, indexes and the block cache.
     pub memory_bytes: usize,
@@ -102,6 +105,7 @@ impl EngineOptions {
                 stream(Keyspace::TRANSACTIONS, false),
                 stream(Keyspace::APPLIED, false),
             ],
+            deferred: Vec::new(),
             memory_bytes: 256 << 20,
             memtable_bytes: 0,
             memtable_log_bytes: 15 << 20,

@@ -182,7 +182,7 @@ impl Records {
     /// `XX001` for a record that does not decode.
     pub fn load(&self, engine: &Engine, group: GroupId) -> Result<(), Error> {
         let failed = |error: phantom_lsm::Error| Error::new(error.sqlstate(), error.to_string());
-        let at = engine.snapshot();
+        let at = engine.complete_snapshot();
         let (start, end) = records_span(group);
         let span = Span { start: Some(&start), end: Some(&end) };
         let rows = engine.scan(&at, KEYSPACE, span, Direction::Forward);

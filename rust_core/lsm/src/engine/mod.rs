@@ -10,11 +10,13 @@
 //!
 //! - `open.rs`: opening and recovery
 //! - `write.rs`: batches, applied entries, write stalls and free space checks
+//! - `deferred.rs`: the write-back buffer of short-lived values
 //! - `read.rs`: point reads and scans
 //! - `jobs.rs`: flushes, compactions and manifest edits
 //! - `purge.rs`: the removal of whole spans
 //! - `snapshot.rs`: the sequence numbers that reads use
 
+mod deferred;
 mod jobs;
 mod open;
 mod purge;
@@ -86,6 +88,7 @@ pub(crate) struct Inner {
 struct Commit {
     next_seq: u64,
     positions: Map<u64, u64>,
+    deferred: deferred::Deferred,
 }
 
 /// The state that jobs change.

@@ -62,6 +62,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         visible: AtomicU64::new(replay.last_seq),
         view_change: Mutex::new(()),
         commit: Mutex::new(Commit {
+ deferred: super::deferred::Deferred::default(),
             next_seq: replay.last_seq + 1,
             positions: state.positions.clone(),
         }),
@@ -131,6 +132,10 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     let ids: Set<_> = options.keyspaces.iter().map(|k| k.id).collect();
     if ids.len() != options.keyspaces.len() {
         return refuse("a keyspace is declared twice");
+    }
+    let mut deferred = options.keyspaces.iter().filter(|k| options.deferred.contains(&k.id));
+    if deferred.any(|k| k.versioned || k.source != crate::Source::Stream) {
+        return refuse("a deferred keyspace must be plain and fed by a stream");
     }
     if options.segment_bytes == 0 || !options.segment_bytes.is_multiple_of(32 << 10) {
         return refuse("segment_bytes is not a multiple of 32 KiB");

@@ -133,6 +133,7 @@ impl Engine {
 
     /// Reads a key of a plain keyspace, from the snapshot or else from the current state.
     pub fn get(&self, at: Option<&Snapshot>, k: Keyspace, key: &[u8]) -> Result<Option<Slice>> {
+        self.inner.prepare_read(at, k)?;
         self.inner.get(at, k, key, Access::Fill).map(Cached::hit)
     }
 
@@ -143,6 +144,7 @@ impl Engine {
         k: Keyspace,
         key: &[u8],
     ) -> Result<Cached<Option<Slice>>> {
+        self.inner.prepare_read(at, k)?;
         self.inner.get(at, k, key, Access::CachedOnly)
     }
 
@@ -187,6 +189,7 @@ impl Engine {
 
     /// Scans a plain keyspace.
     pub fn scan(&self, at: &Snapshot, k: Keyspace, span: Span<'_>, d: Direction) -> Result<Iter> {
+ self.inner.prepare_read(Some(at), k)?;
         let (keyspace, options) = self.inner.keyspace(k)?;
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
@@ -215,6 +218,7 @@ impl Engine {
     /// Scans all versions and tombstones in `start..end`, past the block cache. The snapshot may be
     /// dropped as soon as this returns.
     pub fn writes(&self, at: &Snapshot, k: Keyspace, span: (&[u8], &[u8])) -> Result<Writes> {
+ self.inner.prepare_read(Some(at), k)?;
         let (keyspace, _) = self.inner.keyspace(k)?;
         let sources = self.uncached_sources(at, keyspace, span, None);
         Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
@@ -295,6 +299,24 @@ impl Inner {
             return Err(Error::InvalidArgument { what: format!("{k:?} has no versions") });
         }
         Ok(keyspace)
+    }
+
+    /// Ensures that a read of a deferred keyspace misses no write.
+    fn prepare_read(&self, at: Option<&Snapshot>, k: Keyspace) -> Result<()> {
+        if !self.options.deferred.contains(&k) || at.is_some_and(|at| at.is_complete) {
+            return Ok(());
+        }
+        if at.is_some() {
+            return Err(Error::InvalidArgument { what: format!("{k:?} needs a complete snapshot") });
+        }
+        self.write_back(&mut self.commit.lock());
+        Ok(())
+    }
+
+    /// Whether a memtable or table may have a value of the key. Does not read the disk.
+    pub(super) fn may_have(&self, k: Keyspace, key: &[u8]) -> bool {
+        !phantom_base::mutant!("deferred_delete_without_a_tombstone")
+            && !matches!(self.get(None, k, key, Access::CachedOnly), Ok(Cached::Hit(None)))
     }
 
     fn get(

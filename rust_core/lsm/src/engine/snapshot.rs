@@ -27,6 +27,8 @@ pub(super) struct Registered {
 /// dropped.
 pub struct Snapshot {
     seq: u64,
+    /// Whether it includes the deferred keyspaces.
+    pub(super) is_complete: bool,
     inner: Arc<Inner>,
 }
 
@@ -50,19 +52,27 @@ impl Drop for Snapshot {
 }
 
 impl Engine {
-    /// Takes a snapshot of all keyspaces.
+    /// Takes a snapshot of all keyspaces but the deferred ones.
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshots = self.inner.snapshots.lock();
         let seq = self.inner.visible.load(Ordering::Acquire);
         snapshots.entry(seq).or_default().count += 1;
-        Snapshot { seq, inner: self.inner.clone() }
+        Snapshot { seq, is_complete: false, inner: self.inner.clone() }
     }
 
-    /// Takes a snapshot, and returns with it the position applied under `id` at that moment.
+    /// Takes a snapshot of all keyspaces. Waits for a running write.
+    pub fn complete_snapshot(&self) -> Snapshot {
+        self.snapshot_at_position(0).0
+    }
+
+    /// Takes a complete snapshot, and returns with it the position applied under `id` at that moment.
     pub fn snapshot_at_position(&self, id: u64) -> (Snapshot, u64) {
-        let commit = self.inner.commit.lock();
+        let mut commit = self.inner.commit.lock();
+ self.inner.write_back(&mut commit);
         let position = commit.positions.get(&id).copied().unwrap_or(0);
-        (self.snapshot(), position)
+        let mut snapshot = self.snapshot();
+ snapshot.is_complete = true;
+ (snapshot, position)
     }
 }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::sync::Ordering;
-use phantom_base::{Lsn, mark};
+use phantom_base::{Lsn, mark, mutant};
 use phantom_log::{Level, Record};
 
 use super::{Commit, Engine, Inner};
@@ -176,7 +176,11 @@ impl Inner {
             if options.versioned {
                 list.note_timestamp(key::split(op.key).1);
             }
-            list.insert(op.key, key::tag(seq, op.kind), op.value);
+            if self.options.deferred.contains(&op.keyspace) {
+                commit.deferred.write(&op, || self.may_have(op.keyspace, op.key));
+            } else {
+                list.insert(op.key, key::tag(seq, op.kind), op.value);
+            }
             seq += 1;
         }
         self.cut_empty_spans(batches);
@@ -188,6 +192,19 @@ impl Inner {
         note(&mut saved);
         self.visible.store(last, Ordering::Release);
         Seq(last)
+    }
+
+    /// Moves the deferred writes into the memtable and makes them visible.
+    pub(super) fn write_back(&self, commit: &mut Commit) {
+        let (view, first_seq) = (self.view.load(), commit.next_seq);
+        for op in std::mem::take(&mut commit.deferred).ops() {
+            let (place, _) = self.keyspace(op.keyspace).expect("the batch was checked");
+            view.active.lists[place].insert(op.key, key::tag(commit.next_seq, op.kind), op.value);
+            commit.next_seq += 1;
+        }
+        if commit.next_seq > first_seq {
+            self.insert(commit, &[], |_| {});
+        }
     }
 
     /// Takes the keys of a checked batch's puts out of the empty spans.
@@ -203,7 +220,7 @@ impl Inner {
     pub(super) fn rotate_if_full(&self, commit: &mut Commit, log_end: Lsn) {
         let active = self.view.load().active.clone();
         let logged = log_end.0.saturating_sub(active.saved.lock().log_start.0);
-        if active.bytes() >= self.options.memtable_bytes
+        if active.bytes() + commit.deferred.bytes() >= self.options.memtable_bytes
             || logged >= self.options.memtable_log_bytes
         {
             self.rotate(commit);
@@ -211,7 +228,10 @@ impl Inner {
     }
 
     /// Freezes the memtable unless it is empty. The commit lock keeps writers out.
-    pub(super) fn rotate(&self, _: &mut Commit) {
+    pub(super) fn rotate(&self, commit: &mut Commit) {
+        if !mutant!("freeze_without_deferred_writes") {
+            self.write_back(commit);
+        }
         let changing = self.view_change.lock();
         let view = self.view.load_full();
         if view.active.is_empty() {

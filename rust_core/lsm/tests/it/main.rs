@@ -4,6 +4,7 @@
 
 mod commands;
 mod crash;
+mod deferred;
 mod deleted;
 mod faults;
 mod oracle;

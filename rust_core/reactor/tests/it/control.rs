@@ -214,7 +214,7 @@ impl Control {
                 }
             }
             Event::First { conn, message, .. } => {
-                commands.push(self.on_first_message(*conn, message))
+                commands.push(self.on_first_message(*conn, message));
             }
             Event::Answer { token, conn, message, .. } if message == SPLICED => {
                 commands.push(match self.dials.get(token) {

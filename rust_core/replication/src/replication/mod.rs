@@ -379,6 +379,8 @@ fn open_engine(
         return Err(Error::NotFormed);
     }
     let mut options = EngineOptions::new([0; 16], Arc::clone(clock));
+    // Each apply replaces its group's mark, and a commit record lives for milliseconds.
+    options.deferred = vec![phantom_lsm::Keyspace::APPLIED, phantom_lsm::Keyspace::PREPARED];
     options.memory_bytes = settings.memory_bytes;
     options.memtable_bytes = settings.memtable_bytes;
     options.segment_bytes = settings.segment_bytes;

@@ -219,7 +219,7 @@ impl Run {
     fn contents(&mut self, n: usize, gid: GroupId) -> Vec<(Vec<u8>, Vec<u8>)> {
         let Some(replication) = self.replication(n) else { return vec![(Vec::new(), Vec::new())] };
         let (engine, mut found) = (replication.engine(), Vec::new());
-        let (at, (start, end)) = (engine.snapshot(), records_span(gid));
+        let (at, (start, end)) = (engine.complete_snapshot(), records_span(gid));
         for keyspace in [Keyspace::PREPARED, Keyspace::TRANSACTIONS] {
             let span = Span { start: Some(&start), end: Some(&end) };
             let mut records = engine.scan(&at, keyspace, span, Direction::Forward).unwrap();

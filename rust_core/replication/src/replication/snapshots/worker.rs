@@ -207,7 +207,7 @@ impl Worker {
 
     /// Whether the engine holds nothing of the group.
     fn is_untouched(&self, gid: GroupId) -> bool {
-        let (engine, at) = (&self.engine, self.engine.snapshot());
+        let (engine, at) = (&self.engine, self.engine.complete_snapshot());
         let is_empty = |(keyspace, (start, end)): &(_, (Vec<u8>, Vec<u8>))| {
             let writes = engine.writes(&at, *keyspace, (start, end));
             writes.is_ok_and(|mut writes| matches!(writes.next(), Ok(None)))
