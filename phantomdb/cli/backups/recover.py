@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from phantomdb.base.errors import UsageError
+from phantomdb.base.groups import FIRST_SHARD_GROUP
 from phantomdb.cli.backups.local import local, on_sigterm
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.feed import timestamp_ms
@@ -20,15 +21,14 @@ from phantomdb.tools.recovery.plan import Plan, make_plan
 from phantomdb.tools.recovery.write import write
 
 _TERMINATED = 143
-_FIRST_SHARD_GROUP = 3
 #: The most transactions that the report lists as text.
 _LISTED_MAX = 20
 
 
 def _groups(_context: click.Context, _parameter: click.Parameter, texts: list[str]) -> set[int]:
     words = [word.strip() for text in texts for word in text.split(",")]
-    if not all(it.isdecimal() and int(it) >= _FIRST_SHARD_GROUP for it in words):
-        raise click.BadParameter(f"name shard groups by number, from {_FIRST_SHARD_GROUP} on")
+    if not all(it.isdecimal() and int(it) >= FIRST_SHARD_GROUP for it in words):
+        raise click.BadParameter(f"name shard groups by number, from {FIRST_SHARD_GROUP} on")
     return set(map(int, words))
 
 
