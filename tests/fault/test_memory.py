@@ -1,9 +1,9 @@
-"""Rows of several times a node's memory: the process stays small, and so does what a start replays.
+"""With several times more data than memory, a node's size and its log replay stay bounded.
 
 Three nodes with 64 MiB for their engine take 200 MiB of rows, in statements of 8 KiB to 3 MiB, are
 stopped, killed and read from end to end. Nothing here may make a process larger than 400 MiB: that
-is the engine's memory, twice, beside Python and what statements in flight hold. The log is given
-back as tables take over, so that it is short whatever went through it.
+is twice the engine's memory, plus Python and the statements in flight. The log is truncated as
+memtables are flushed, so it stays short however much is written.
 
 `PHANTOM_LOAD_MIB` scales the load.
 """
@@ -29,7 +29,7 @@ LOAD_MIB = int(os.environ.get("PHANTOM_LOAD_MIB", "200"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
 ENGINE_BYTES = 64 * MIB
 RESIDENT_MIB_MAX = 400
-#: The log of a node at rest, and what its start may apply of it.
+#: Limits on the size of an idle node's log, and on the bytes replayed at startup.
 LOG_BYTES_MAX = 64 * MIB
 REPLAYED_BYTES_MAX = 64 * MIB
 ROW_BYTES = 8 << 10
@@ -37,7 +37,7 @@ ROWS = LOAD_MIB * MIB // ROW_BYTES
 #: Rows of one INSERT: less than 4 MiB, the bound of an entry.
 BATCH_ROWS_MAX = 384
 WRITERS_A_NODE = 2
-#: How often every row of a tenth of them is changed.
+#: The number of updates of each row, in the test that loads a tenth of the rows.
 CHANGES = 4
 #: Rows of one UPDATE.
 CHANGED_ROWS = 256
@@ -60,7 +60,7 @@ def batches(draw: random.Random) -> Iterator[range]:
 
 
 def insert(db: Connection, keys: range) -> None:
-    """Insert rows in one statement, until they are known to be there."""
+    """Insert rows in one statement, retrying until it succeeds."""
     places = ", ".join(f"(${2 * n + 1}, ${2 * n + 2})" for n in range(len(keys)))
     values = [part for key in keys for part in (key, value(key))]
     sql = f"INSERT INTO rows VALUES {places} ON CONFLICT DO NOTHING"
@@ -87,7 +87,7 @@ def load(cluster: Cluster) -> None:
                     if keys is None:
                         return
                     insert(db, keys)
-        except BaseException as error:  # noqa: BLE001 - told by the thread that waits
+        except BaseException as error:  # noqa: BLE001 - raised again by the main thread
             wrong.append(error)
 
     writers = [
@@ -111,7 +111,7 @@ def loaded_cluster(directory: Path) -> Iterator[Cluster]:
             create(db, "rows")
         load(cluster)
         with session(cluster.nodes[0]) as db:
-            # So that memory holds something, though the last row may have filled a memtable.
+            # Leaves something to replay, even if the last row caused a flush.
             create(db, "afterwards")
         for node in cluster.nodes:
             wait_caught_up(cluster, node, seconds=STATEMENT_S)
@@ -119,14 +119,14 @@ def loaded_cluster(directory: Path) -> Iterator[Cluster]:
 
 
 def assert_small(cluster: Cluster, after: str) -> None:
-    """Check that no process was ever larger than it may be."""
+    """Check that each node's peak resident memory is within the limit."""
     for node in cluster.nodes:
         _, most = resident_mib(node)
         assert most < RESIDENT_MIB_MAX, f"{node.name} took {most} MiB after {after}"
 
 
 def wait_for_a_short_log(cluster: Cluster) -> None:
-    """Wait until tables have taken over what the logs held."""
+    """Wait until flushes have truncated the logs."""
     for node in cluster.nodes:
         log = node.directory / "log"
         wait_until(
@@ -138,7 +138,7 @@ def wait_for_a_short_log(cluster: Cluster) -> None:
 
 
 def start_again(cluster: Cluster) -> None:
-    """Start all nodes and check how much of the log that took."""
+    """Start all nodes and check how much of the log they replayed."""
     for node in cluster.nodes:
         node.start()
     for node in cluster.nodes:
@@ -151,7 +151,7 @@ def start_again(cluster: Cluster) -> None:
 
 
 def check_rows(node: NodeProcess, *, rows: int = ROWS, text: Callable[[int], str] = value) -> None:
-    """Check that all rows are there, by their sums and by some of them."""
+    """Check that all rows are there, by aggregates and by a sample."""
     draw = random.Random(SEED)
     with session(node, statement_timeout_s=STATEMENT_S) as db:
         sums = "SELECT count(*), sum(length(v)), min(k), max(k) FROM rows"
@@ -206,7 +206,7 @@ def leave_a_result_unread(node: NodeProcess) -> None:
 
 
 def read_everything(node: NodeProcess) -> None:
-    """Read all rows to the client, and the first ones of an order that no key has."""
+    """Stream all rows to the client, then read the top ten by an unindexed column."""
     with session(node, statement_timeout_s=STATEMENT_S) as db, db.cursor() as cursor:
         seen = 0
         for key, text in cursor.stream("SELECT k, v FROM rows", size=64):
@@ -223,7 +223,7 @@ def read_everything(node: NodeProcess) -> None:
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_changes_of_every_row_leave_a_small_process_and_a_short_log(tmp_path: Path) -> None:
-    """Nothing collects old versions yet: tables grow by each, memory and log do not."""
+    """Old versions take space in tables until they are collected, but not in memory or the log."""
     with running_cluster(tmp_path, memory_bytes=ENGINE_BYTES) as cluster:
         rows = ROWS // 10
         with session(cluster.nodes[0], statement_timeout_s=STATEMENT_S) as db:
@@ -245,7 +245,7 @@ def test_changes_of_every_row_leave_a_small_process_and_a_short_log(tmp_path: Pa
 
 
 def change(db: Connection, first: int, last: int, version: int) -> None:
-    """Write rows, or a new text into each of them, the same in all."""
+    """Insert the rows for version 0. For later versions, set them all to one new text."""
     if version == 0:
         insert(db, range(first, last + 1))
         return

@@ -1,10 +1,10 @@
 """Many large queries at once: each gets a result or an error, and memory stays bounded.
 
 Clients sort, group and join rows of 800 bytes, all at the same moment, through one node and through
-all; others ask for everything and read nothing. Together they want many times what `--sql-memory`
-gives. Each is answered or gets 53200, reads by key through all nodes go on beside them, no process
-is ever larger than the sum of what its parts may hold, and when all is over nothing is held and the
-system has its memory back.
+all; others ask for everything and read nothing. Together they need many times `--sql-memory`, so
+heavy statements queue for admission and spill. Each returns its result or 53200, reads by key
+continue on all nodes, no process exceeds the sum of its memory limits, and the memory is released
+at the end.
 
 `PHANTOM_SQL_CLIENTS` and `PHANTOM_SQL_ROWS` scale it: 100 and 200000 are a hundred sorts of 160 MB
 in half a gibibyte.
@@ -33,14 +33,14 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 CLIENTS = int(os.environ.get("PHANTOM_SQL_CLIENTS", "24"))
 ROWS = int(os.environ.get("PHANTOM_SQL_ROWS", "50000"))
 ROW_BYTES = 800
-#: What one sort holds, and the account for all: three of them fit at once. The others hold more.
+#: The memory of one sort; three fit in `SQL_BYTES`. The grouping and the join need more.
 SORT_BYTES = ROWS * (ROW_BYTES + 16)
 SQL_BYTES = max(64 * MIB, 512 * MIB * ROWS // 200_000)
 ENGINE_BYTES = 128 * MIB
-#: Beside both: twice the engine's while it flushes, Python, the workers' batches, links, sessions.
+#: Memory outside both limits: Python, the workers' batches, links and sessions.
 BESIDE_MIB = 512
 RESIDENT_MIB_MAX = (SQL_BYTES + 2 * ENGINE_BYTES) // MIB + BESIDE_MIB
-#: When nothing runs any more.
+#: The limit for an idle node.
 AT_REST_MIB_MAX = 2 * ENGINE_BYTES // MIB + 160
 #: Rows of one INSERT: less than 4 MiB, the bound of an entry.
 BATCH_ROWS = 2_000
@@ -56,7 +56,7 @@ POINT = "SELECT k, v FROM wide WHERE k = $1"
 
 
 def value(key: int) -> str:
-    """Return the text of a row, no other row's."""
+    """Return a row's unique text."""
     return random.Random(key).randbytes(ROW_BYTES // 2).hex()
 
 
@@ -71,7 +71,7 @@ def load(db: Connection) -> None:
 
 
 @dataclass
-class Told:
+class Tally:
     """The clients' results; shared by their threads."""
 
     answered: int = 0
@@ -87,39 +87,39 @@ class Told:
         """Record a thread's exception for the main thread."""
         try:
             yield
-        except BaseException as error:  # noqa: BLE001 - told by the thread that waits
+        except BaseException as error:  # noqa: BLE001 - raised again by the main thread
             with self.guard:
                 self.wrong.append(error)
 
 
-def ask(node: NodeProcess, text: str, begin: threading.Barrier, told: Told) -> None:
+def ask(node: NodeProcess, text: str, begin: threading.Barrier, tally: Tally) -> None:
     """Run one large query together with the other clients, and count its outcome."""
-    with told.watched(), session(node, statement_timeout_s=STATEMENT_S) as db:
+    with tally.watched(), session(node, statement_timeout_s=STATEMENT_S) as db:
         begin.wait()
         try:
             rows = settled(lambda: db.execute(text).fetchall())
         except psycopg.errors.OutOfMemory:
-            with told.guard:
-                told.refused += 1
+            with tally.guard:
+                tally.refused += 1
         else:
             assert len(rows) == 1
-            with told.guard:
-                told.answered += 1
+            with tally.guard:
+                tally.answered += 1
 
 
-def read_by_key(node: NodeProcess, until: threading.Event, told: Told) -> None:
+def read_by_key(node: NodeProcess, until: threading.Event, tally: Tally) -> None:
     """Read one row after the other while the others ask."""
     draw = random.Random(node.name)
-    with told.watched(), session(node, statement_timeout_s=STATEMENT_S) as db:
+    with tally.watched(), session(node, statement_timeout_s=STATEMENT_S) as db:
         while not until.is_set():
             key = draw.randrange(ROWS)
             start = time.perf_counter()
             row = settled(partial(read_one, db, key))
             took = time.perf_counter() - start
             assert row == (key, value(key)), f"row {key} through {node.name}"
-            with told.guard:
-                told.reads += 1
-                told.longest_s = max(told.longest_s, took)
+            with tally.guard:
+                tally.reads += 1
+                tally.longest_s = max(tally.longest_s, took)
 
 
 def read_one(db: Connection, key: int) -> tuple[object, ...] | None:
@@ -137,18 +137,18 @@ def silent_clients(nodes: Sequence[NodeProcess]) -> Iterator[None]:
         yield
 
 
-def ask_all_at_once(cluster: Cluster, gateways: Sequence[NodeProcess]) -> Told:
+def ask_all_at_once(cluster: Cluster, gateways: Sequence[NodeProcess]) -> Tally:
     """Let all clients ask at the same moment, through `gateways` by turns."""
-    told, until, begin = Told(), threading.Event(), threading.Barrier(CLIENTS)
+    tally, until, begin = Tally(), threading.Event(), threading.Barrier(CLIENTS)
     texts = (SORT, GROUPS, JOIN)
     clients = [
         threading.Thread(
-            target=ask, args=(gateways[n % len(gateways)], texts[n // 3 % 3], begin, told)
+            target=ask, args=(gateways[n % len(gateways)], texts[n // 3 % 3], begin, tally)
         )
         for n in range(CLIENTS)
     ]
     readers = [
-        threading.Thread(target=read_by_key, args=(node, until, told)) for node in cluster.nodes
+        threading.Thread(target=read_by_key, args=(node, until, tally)) for node in cluster.nodes
     ]
     for thread in clients + readers:
         thread.start()
@@ -157,16 +157,16 @@ def ask_all_at_once(cluster: Cluster, gateways: Sequence[NodeProcess]) -> Told:
     until.set()
     for thread in readers:
         thread.join()
-    if told.wrong:
-        raise told.wrong[0]
-    return told
+    if tally.wrong:
+        raise tally.wrong[0]
+    return tally
 
 
-def assert_bounded(cluster: Cluster, told: Told, what: str) -> None:
+def assert_bounded(cluster: Cluster, tally: Tally, what: str) -> None:
     resident = {node.name: resident_mib(node)[1] for node in cluster.nodes}
-    print(f"{what}: {resident} MiB of {RESIDENT_MIB_MAX}, {told}")  # noqa: T201 - for people
-    assert told.answered + told.refused == CLIENTS
-    assert told.reads > len(cluster.nodes), "reads by key were answered beside them"
+    print(f"{what}: {resident} MiB of {RESIDENT_MIB_MAX}, {tally}")  # noqa: T201 - for people
+    assert tally.answered + tally.refused == CLIENTS
+    assert tally.reads > len(cluster.nodes), "reads by key were answered beside them"
     assert max(resident.values()) <= RESIDENT_MIB_MAX, f"{resident} after {what}"
 
 
@@ -199,15 +199,15 @@ def test_clients_that_want_many_times_the_memory_are_answered_or_refused_and_no_
         follower = next(node for node in cluster.nodes if node is not leader)
 
         for gateway in (leader, follower):
-            told = ask_all_at_once(cluster, [gateway])
-            assert_bounded(cluster, told, f"all through {gateway.name}")
+            tally = ask_all_at_once(cluster, [gateway])
+            assert_bounded(cluster, tally, f"all through {gateway.name}")
         with silent_clients(cluster.nodes):
-            told = ask_all_at_once(cluster, cluster.nodes)
-            assert_bounded(cluster, told, "all through all, beside clients that read nothing")
+            tally = ask_all_at_once(cluster, cluster.nodes)
+            assert_bounded(cluster, tally, "all through all, beside clients that read nothing")
         spilled = metric(leader, "phantomdb_spill_bytes_written_total")
-        assert CLIENTS * SORT_BYTES < 4 * SQL_BYTES or spilled, "nobody wanted too much"
+        assert CLIENTS * SORT_BYTES < 4 * SQL_BYTES or spilled, "no statement spilled"
         wait_until_nothing_is_held(cluster)
-        # A refused statement frees memory, but none is sure to get it. Now enough is free.
+        # Without competing statements, the sort must succeed.
         for node in cluster.nodes:
             with session(node, statement_timeout_s=STATEMENT_S) as db:
                 assert len(settled(lambda db=db: db.execute(SORT).fetchall())) == 1

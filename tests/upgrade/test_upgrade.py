@@ -1,6 +1,6 @@
 """Directories and messages of every release, read by the installed package.
 
-The bytes are copied first; what they are and who else reads them stands in README.md.
+Nodes run on copies of the recordings. README.md describes each recording and its tests.
 """
 
 import math
@@ -36,7 +36,7 @@ NEWER |= {*get_args(activity.ActivityMessage)}
 NEWER |= {detours.LinkReport, detours.LinkProbe, detours.Splice, detours.Spliced}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7
-#: Infinite dates are more than Python's own can say: the last two columns are read as text too.
+#: Python cannot represent infinite dates, so the last two columns are read as text.
 COLUMNS = "k, b, s, l, f, n, t, c, d::text, z::text"
 ROWS: list[Row] = [
     (
@@ -76,33 +76,33 @@ def test_a_directory_of_a_release_opens_and_serves(
     release: Path, kind: str, tmp_path: Path
 ) -> None:
     with node_on_copy(release, kind, tmp_path) as node:
-        for life in range(2):
+        for restarts in range(2):
             with session(node) as db:
                 rows = db.execute(f"SELECT {COLUMNS} FROM types ORDER BY k").fetchall()
                 assert [comparable(row) for row in rows] == EXPECTED[kind]
-                [moments] = db.execute("SELECT d, z FROM types WHERE k = 1").fetchall()
-                assert moments == (date(2000, 1, 1), datetime(2000, 1, 1, tzinfo=UTC))
-                # A row in every block of its tables, and those that are only in the log.
+                [datetimes] = db.execute("SELECT d, z FROM types WHERE k = 1").fetchall()
+                assert datetimes == (date(2000, 1, 1), datetime(2000, 1, 1, tzinfo=UTC))
+                # Reads every block of the table files, and the rows that are only in the log.
                 [totals] = db.execute("SELECT count(*), sum(length(v)) FROM wide").fetchall()
-                assert totals == (60 + life, 60 * 160 + 3 * life)
-                db.execute("INSERT INTO wide VALUES ($1, 'new')", (-1 - life,))
+                assert totals == (60 + restarts, 60 * 160 + 3 * restarts)
+                db.execute("INSERT INTO wide VALUES ($1, 'new')", (-1 - restarts,))
             node.stop()
             node.start()
             node.wait_ready()
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
-def test_messages_of_a_release_say_what_they_said(release: Path) -> None:
-    said = (release / "control.bin").read_bytes()
+def test_messages_of_a_release_decode_unchanged(release: Path) -> None:
+    rest = (release / "control.bin").read_bytes()
     found = []
-    while said:
-        length = int.from_bytes(said[:4], "big")
-        body, said = said[4 : 4 + length], said[4 + length :]
+    while rest:
+        length = int.from_bytes(rest[:4], "big")
+        body, rest = rest[4 : 4 + length], rest[4 + length :]
         if cbor2.loads(body)[0] == CANCELLATION:
             continue
         found.append(messages.decode(body))
         if release.name == "0.1":
-            # It fails once a field is appended: then compare what is written for a 0.1 node.
+            # If a field is appended, compare with the encoding for a 0.1 node instead.
             assert messages.encode(found[-1]) == body
     assert found == list(MESSAGES)
     assert {type(message) for message in found} | NEWER == set(messages._BY_TAG.values())

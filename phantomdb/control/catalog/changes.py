@@ -327,7 +327,7 @@ def _with_routines(
         case ClearSchema():
             return WithRoutines(change, change, None, related, reached, (change.schema,))
         case AlterTable():
-            # It drops a view only with CASCADE.
+            # ALTER TABLE drops a view only with CASCADE.
             return WithRoutines(change, change, Subject(MANY, cascades=True), related, reached)
         case Drop():
             names = [f"{change.kind} {name}" for name in change.names]

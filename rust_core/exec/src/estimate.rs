@@ -25,7 +25,7 @@ use crate::program::{Compiler, Shape, Source, narrow};
 
 /// The assumed selectivity of a condition about which nothing is known.
 pub(crate) const UNKNOWN_PART: f64 = 1.0 / 3.0;
-/// The same for an equality.
+/// The assumed selectivity of an equality without statistics.
 const UNKNOWN_EQUAL_PART: f64 = 0.005;
 /// The assumed number of rows in a group.
 pub(crate) const UNKNOWN_GROUP_ROWS: f64 = 10.0;

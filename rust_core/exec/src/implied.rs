@@ -46,7 +46,7 @@ impl Comparison {
         ALL.get(&procedure).copied()
     }
 
-    /// The same with the sides exchanged.
+    /// The equivalent comparison with its operands swapped.
     pub fn turned(self) -> Self {
         match self {
             Self::Less => Self::Greater,

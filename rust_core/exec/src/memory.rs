@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_refuses_what_is_beyond_its_limit_and_keeps_what_it_had() {
+    fn a_reservation_over_the_limit_fails_and_keeps_its_size() {
         let mut memory = Memory::new(&QueryMemory::alone(100));
         let (mut sort, mut join) = (Reservation::new("Sort"), Reservation::new("HashJoin"));
         memory.resize(&mut sort, 60).unwrap();
@@ -146,7 +146,7 @@ mod tests {
         memory.resize(&mut sort, 90).unwrap();
     }
     #[test]
-    fn what_operators_reserve_is_drawn_on_the_nodes_account() {
+    fn operator_memory_is_charged_to_the_nodes_account() {
         let account = Account::new(1 << 20);
         let query = QueryMemory::new(usize::MAX, account.clone());
         let (mut one, mut other) = (Memory::new(&query), Memory::new(&query));

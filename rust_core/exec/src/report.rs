@@ -53,7 +53,7 @@ pub struct NodeReport {
     pub actual: Option<NodeMeasurements>,
 }
 
-/// What a node has done for a fragment.
+/// One node's measurements of a fragment.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NodeMeasurements {
     /// The SQL workers that it has used; 0 if it was stopped early.

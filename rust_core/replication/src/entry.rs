@@ -173,9 +173,9 @@ impl NewEntry {
     }
 }
 
-/// An entry's header, with capacity for `free_space` more bytes and some operations.
-fn header(kind: EntryKind, free_space: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEADER_BYTES + free_space + OPS_CAPACITY);
+/// An entry's header, with capacity for `extra_bytes` more bytes and some operations.
+fn header(kind: EntryKind, extra_bytes: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + extra_bytes + OPS_CAPACITY);
     let kind = match kind {
         EntryKind::Noop => 0,
         EntryKind::Batch => 1,

@@ -44,13 +44,13 @@ enum Mode {
 }
 
 impl Runtime {
-    /// Real workers; `cores` SQL workers, at least one.
+    /// Creates a threaded runtime with `cores` SQL workers, at least one.
     pub fn threads(spawner: Arc<dyn Spawner>, cores: usize) -> std::io::Result<Self> {
         let waker = Waker::with_eventfd()?;
         Ok(Self { mode: Mode::Threads(Threads::new(spawner, cores.max(1))), waker })
     }
 
-    /// No workers: `step` does everything, in an order that `random` draws. `spawner` makes the
+    /// Creates a runtime in which `step` runs all work, in a random order. `spawner` starts the
     /// parse pool's threads when the first text is parsed.
     pub fn inline(spawner: Arc<dyn Spawner>, random: SeededRandom) -> Self {
         Self { mode: Mode::Inline(Inline::new(spawner, random)), waker: Waker::silent() }
@@ -127,7 +127,7 @@ impl Runtime {
         }
     }
 
-    /// Serves `service` from now on, with as many threads as `workers` says.
+    /// Starts polling `service` on `workers` threads.
     pub fn serve(&self, name: &'static str, workers: usize, service: Arc<dyn Service>) {
         match &self.mode {
             Mode::Threads(threads) => threads.serve(name, workers, &service),
@@ -135,8 +135,7 @@ impl Runtime {
         }
     }
 
-    /// Runs one ready item; false if none was ready. Inline only: with threads nothing is left
-    /// to do here.
+    /// Runs one ready item; false if none was ready. A threaded runtime always returns false.
     pub fn step(&self) -> bool {
         match &self.mode {
             Mode::Threads(_) => false,
@@ -154,7 +153,7 @@ impl Runtime {
         }
     }
 
-    /// A queue into which workers post and from which the node takes.
+    /// Creates a queue for results from the workers to the node.
     pub fn mailbox<T: Send>(&self) -> Mailbox<T> {
         Mailbox::new(self.waker.clone())
     }
@@ -250,21 +249,21 @@ mod tests {
         let mut posted = mailbox.take();
         posted.sort_unstable();
         assert_eq!(posted, (1..=50).chain(100..150).collect::<Vec<_>>());
-        assert!(runtime.take_signal(), "the waker rang");
-        assert!(!runtime.take_signal(), "once");
+        assert!(runtime.take_signal(), "the waker was signalled");
+        assert!(!runtime.take_signal(), "the signal is cleared");
     }
 
     #[test]
-    fn work_in_steps_takes_turns_with_that_of_others() {
+    fn the_steps_of_several_jobs_are_interleaved() {
         let runtimes = [
             Runtime::threads(Arc::new(RealSpawner), 1).unwrap(),
             Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1)),
         ];
         for runtime in runtimes {
             let mailbox = runtime.mailbox();
-            let all_are_there = Arc::new(WorkerWaker::default());
+            let all_submitted = Arc::new(WorkerWaker::default());
             if !runtime.is_inline() {
-                let waits = Arc::clone(&all_are_there);
+                let waits = Arc::clone(&all_submitted);
                 let wait = move || {
                     waits.wait(Duration::from_secs(600));
                 };
@@ -291,7 +290,7 @@ mod tests {
                 turns < 4
             };
             runtime.submit_turns(Box::new(end));
-            all_are_there.ring();
+            all_submitted.ring();
             while runtime.step() {}
             ended.wait(Duration::from_secs(600));
             assert_eq!(mailbox.take(), ["a", "b", "a", "b", "a", "b", "end"]);
@@ -331,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hangs_apart_is_not_waited_for() {
+    fn run_apart_times_out_on_a_hung_job() {
         let runtime = Runtime::threads(Arc::new(RealSpawner), 1).unwrap();
         let long = Duration::from_secs(600);
         assert_eq!(runtime.run_apart("quick", long, || 7), Some(7));
@@ -364,11 +363,11 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_take_turns_and_hold_no_short_one_up() {
+    fn long_parse_jobs_do_not_block_short_ones() {
         let runtime = Runtime::threads(Arc::new(RealSpawner), 1).unwrap();
         let done = Arc::new(AtomicUsize::new(0));
         let (mailbox, waker) = (runtime.mailbox(), Arc::new(WorkerWaker::default()));
-        // None of them ends before all short ones are done.
+        // No long job ends before all short ones are done.
         for long in 0..8 {
             let (done, mailbox) = (Arc::clone(&done), mailbox.clone());
             let steps = move || {
@@ -400,8 +399,8 @@ mod tests {
     #[test]
     fn inline_parsing_has_ended_when_submit_returns_and_has_a_deep_stack() {
         fn deep(n: u32) -> u32 {
-            let free_space = std::hint::black_box([n; 64]);
-            if n == 0 { free_space[0] } else { deep(n - 1) + 1 }
+            let padding = std::hint::black_box([n; 64]);
+            if n == 0 { padding[0] } else { deep(n - 1) + 1 }
         }
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
         let answer = Arc::new(Mutex::new(0));

@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dropped_comes_back_and_what_is_refused_changes_nothing() {
+    fn dropping_a_share_releases_it_and_a_refusal_changes_nothing() {
         let account = Account::new(LIMIT);
         let (mut first, mut second) = (account.share(), account.share());
         first.resize(LIMIT - KEPT_BYTES).unwrap();
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_draws_in_steps_and_gives_back_what_it_has_no_use_for() {
+    fn a_share_grows_in_steps_and_releases_unused_memory() {
         let account = Account::new(LIMIT);
         let mut share = account.share();
         let mut draws = 0;
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_happened_is_counted_beyond_the_limit() {
+    fn memory_already_allocated_is_counted_beyond_the_limit() {
         let account = Account::new(LIMIT);
         let mut share = account.share();
         share.count(2 * LIMIT);

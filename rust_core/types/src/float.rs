@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_float_holds_is_refused() {
+    fn parsing_accepts_only_representable_floats() {
         assert_eq!(parse_float(" 1.5e3 ").unwrap(), 1500.0);
         assert!(parse_float("nan").unwrap().is_nan());
         assert!(parse_float("nan(1_a)").unwrap().is_nan());

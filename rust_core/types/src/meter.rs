@@ -242,7 +242,7 @@ mod tests {
     use crate::Account;
 
     #[test]
-    fn what_is_refused_is_not_taken() {
+    fn refused_memory_is_not_charged() {
         let meter = Meter::brief();
         meter.grow(BRIEF_BYTES - 1).unwrap();
         assert_eq!(meter.grow(2).unwrap_err().sqlstate, sqlstate::OUT_OF_MEMORY);

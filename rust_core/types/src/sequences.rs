@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_drawn_is_told_with_the_latest_last() {
+    fn drawn_values_are_reported_with_the_latest_last() {
         let sequences = Sequences::default();
         let values = |sequence| SequenceValues {
             sequence,

@@ -1,5 +1,5 @@
 # ruff: noqa: ARG001 - asking for `autojump_clock` makes waits pass at once
-"""Who may be a peer, whom a node dials and when; a link that fails is dialled again."""
+"""Links between nodes: validation of handshakes, dialling, reconnection and relaying."""
 
 from dataclasses import replace
 from typing import Any
@@ -33,14 +33,14 @@ HERE, THERE = Address("127.0.0.1", 7002), Address("127.0.0.1", 7003)
 
 
 def hello(node: int, stream: int = 0, **fields: Any) -> Hello:
-    """Return what a peer says first."""
+    """Return a peer's handshake message."""
     cluster = CLUSTER.to_bytes(8, "big")
     low, high = messages.PROTOCOL_MIN, messages.PROTOCOL_MAX
     return replace(Hello(low, high, "0.1", cluster, node, 1, NAME, stream, 1, LIFE), **fields)
 
 
 class Fixture:
-    """The links of node 2 of three, over a reactor that a test moves."""
+    """The links of node 2 of three, over a fake reactor that the test drives."""
 
     def __init__(self, number: int = 2) -> None:
         world = FakeWorld(1)
@@ -67,12 +67,12 @@ class Fixture:
         self.relay = Relay(self.node, self.links, detours, dialler)
         self.greetings = Greetings(self.reactor, self._answer)
         self._connection = 0
-        #: Whose certificate they show who are dialled.
+        #: The name in the certificate that dialled peers present.
         self.certified: str | None = None
         self.reactor.on_event = self._take
 
     def _answer(self, message: Message) -> Message:
-        raise MalformedMessage(f"{type(message).__name__} is no question")
+        raise MalformedMessage(f"{type(message).__name__} is not a request")
 
     def _take(self, event: object) -> None:
         match event:
@@ -84,7 +84,7 @@ class Fixture:
                 raise AssertionError(event)
 
     def greet(self, said: Hello, certified: str | None = None) -> Message | None:
-        """Say hello on a new connection; what it is answered, if it is no link."""
+        """Send a Hello on a new connection, and return the refusal, if any."""
         self._connection += 1
         self.links.greeted(self._connection, said, certified)
         for connection, answer in self.core.take("say_last"):
@@ -93,7 +93,7 @@ class Fixture:
         return None
 
     def adopted(self) -> list[tuple[Any, ...]]:
-        """Return (connection, peer, stream) of what became streams since the last time."""
+        """Return (connection, peer, stream) for each stream adopted since the last call."""
         return [(conn, peer, at) for conn, (peer, *_), _, at, _ in self.core.take("adopt")]
 
     async def dialled(self) -> tuple[int, Hello]:
@@ -110,7 +110,7 @@ class Fixture:
         return token, decoded
 
     async def answer(self, answer: Message) -> Hello:
-        """Answer the dial that is under way; what it said."""
+        """Answer the pending dial, and return its Hello."""
         token, said = await self.dialled()
         self._connection += 1
         self.core.emit("answer", token, self._connection, self.certified, messages.encode(answer))
@@ -123,10 +123,10 @@ def fixture() -> Fixture:
     return Fixture()
 
 
-# Those who dial.
+# Incoming connections.
 
 
-async def test_a_link_has_both_streams_of_one_name(fixture: Fixture) -> None:
+async def test_two_streams_with_the_same_link_name_form_a_link(fixture: Fixture) -> None:
     assert fixture.greet(hello(1, 1, features=5)) is None
     assert fixture.greet(hello(1, 0, features=5)) is None
     said = fixture.core.said.copy()
@@ -153,30 +153,30 @@ async def test_a_link_has_both_streams_of_one_name(fixture: Fixture) -> None:
         ({"stream": 2}, "WRONG_VERSION"),
     ],
 )
-def test_a_stranger_is_told_why(fixture: Fixture, fields: dict[str, Any], code: str) -> None:
+def test_a_bad_hello_is_refused(fixture: Fixture, fields: dict[str, Any], code: str) -> None:
     answer = fixture.greet(replace(hello(1), **fields))
     assert isinstance(answer, Refusal)
     assert answer.code == code
     assert fixture.adopted() == []
 
 
-def test_a_stream_comes_once_and_of_one_life(fixture: Fixture) -> None:
+def test_a_repeated_stream_or_one_from_another_process_is_refused(fixture: Fixture) -> None:
     assert fixture.greet(hello(1, 0)) is None
     for again in (hello(1, 0), hello(1, 1, incarnation=2), hello(3, 1)):
         answer = fixture.greet(again)
         assert isinstance(answer, Refusal)
         assert answer.code == "NOT_MEMBER"
-    # What came to nothing is forgotten.
+    # The streams of a failed link are forgotten.
     fixture.links.went(LinkDown(1, NAME, "it took too long"))
     assert fixture.greet(hello(1, 0)) is None
 
 
-def test_a_link_without_a_name_is_none(fixture: Fixture) -> None:
+def test_a_short_link_name_is_malformed(fixture: Fixture) -> None:
     with pytest.raises(MalformedMessage, match="a link's name"):
         fixture.greet(hello(1, link=b"short"))
 
 
-async def test_an_older_life_and_a_twin_are_told_that_the_identity_is_taken(
+async def test_an_older_incarnation_and_a_copy_of_a_node_are_refused(
     fixture: Fixture,
 ) -> None:
     for stream in STREAMS:
@@ -212,7 +212,7 @@ def test_links_follow_the_list_of_nodes(fixture: Fixture) -> None:
     assert fixture.greet(hello(4)) is None
 
 
-def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fixture) -> None:
+def test_an_early_or_invalid_first_message_closes_the_connection(fixture: Fixture) -> None:
     early = FirstMessage(8, "127.0.0.1:9", None, messages.encode(hello(1)))
     fixture.greetings.heard(early)
     assert fixture.core.take("close") == [(8,)], "it has no links yet"
@@ -224,31 +224,31 @@ def test_first_messages_that_are_no_hello_go_elsewhere_or_are_closed(fixture: Fi
         assert fixture.core.take("close") == [(9,)]
 
 
-def test_a_certificate_is_that_of_the_member_who_shows_it(fixture: Fixture) -> None:
+def test_a_certificate_must_name_the_member_that_presents_it(fixture: Fixture) -> None:
     answer = fixture.greet(hello(1), certified="n3")
     assert answer == Refusal("NOT_MEMBER", "the certificate is for n3, but node 1 is n1")
     assert fixture.greet(hello(1), certified="n1") is None
     assert fixture.adopted() == [(2, 1, 0)]
 
 
-def test_a_node_that_has_moved_is_dialled_where_it_says_that_it_is(fixture: Fixture) -> None:
+def test_a_node_that_has_moved_is_dialled_at_its_announced_address(fixture: Fixture) -> None:
     first, second, listed = (Address("10.0.0.3", port) for port in (1, 2, 3))
     assert fixture.links.addresses(3) == [THERE]
     fixture.list[:] = [Address("127.0.0.1", 7001), HERE, listed]
-    assert fixture.links.addresses(3) == [THERE, listed], "those of others are others'"
+    assert fixture.links.addresses(3) == [THERE, listed], "other nodes' addresses are left out"
     fixture.rows[3] = first
     assert fixture.links.addresses(3) == [first, THERE, listed]
     fixture.greet(hello(3, address=str(second)))
     assert fixture.links.addresses(3) == [second, first, THERE, listed]
     assert second not in fixture.links.addresses(1)
-    # A stranger moves nobody.
+    # A refused Hello changes no address.
     fixture.greet(hello(3, address="6.6.6.6:6", cluster=b"other"))
     fixture.greet(hello(3, address="6.6.6.6:6"), certified="n1")
     assert fixture.links.addresses(3) == [second, first, THERE, listed]
 
 
 @pytest.mark.parametrize("address", ["nowhere", "a:b", "1.2.3.4:99999", [1]])
-def test_a_hello_with_an_address_that_is_none_is_no_message(address: str) -> None:
+def test_a_hello_with_an_invalid_address_is_malformed(address: str) -> None:
     said = cbor2.loads(messages.encode(hello(1, address="a:1")))
     assert messages.decode(cbor2.dumps(said)) == hello(1, address="a:1")
     with pytest.raises(MalformedMessage):
@@ -260,7 +260,7 @@ def test_a_hello_with_an_address_that_is_none_is_no_message(address: str) -> Non
 
 @pytest.fixture
 async def dialling(nursery: trio.Nursery) -> Fixture:
-    """Give node 2, which keeps a link to node 3."""
+    """Return node 2, which keeps a link to node 3."""
     made = Fixture()
     nursery.start_soon(made.reactor.run)
     nursery.start_soon(made.links.keep, 3)
@@ -268,7 +268,7 @@ async def dialling(nursery: trio.Nursery) -> Fixture:
 
 
 async def up(fixture: Fixture) -> bytes:
-    """Let the dial that is due succeed; the link's name."""
+    """Complete the pending dial, and return the link's name."""
     first = await fixture.answer(hello(3, link=b"of its own"))
     second = await fixture.answer(hello(3, link=b"of its own"))
     assert (first.link, first.stream, second.stream) == (second.link, 0, 1)
@@ -290,7 +290,7 @@ async def test_a_link_that_fails_is_dialled_again(
     assert await up(dialling) != link
 
 
-async def test_nobody_is_dialled_who_has_dialled_meanwhile(
+async def test_a_peer_that_has_connected_meanwhile_is_not_dialled_again(
     dialling: Fixture, autojump_clock: MockClock
 ) -> None:
     token, _ = await dialling.dialled()
@@ -303,7 +303,7 @@ async def test_nobody_is_dialled_who_has_dialled_meanwhile(
     assert dialling.links.connected == {3}
 
 
-async def test_a_dial_that_comes_to_nothing_is_repeated_ever_more_slowly(
+async def test_a_failed_dial_is_retried_with_backoff(
     dialling: Fixture, autojump_clock: MockClock
 ) -> None:
     waits = []
@@ -329,7 +329,7 @@ async def test_a_peer_that_refuses_is_asked_again_and_its_connection_closed(
 @pytest.mark.parametrize(
     "wrong", [hello(1), hello(3, cluster=bytes(8)), Refusal("WRONG_CLUSTER", "")]
 )
-async def test_who_is_not_whom_we_want_is_not_taken(
+async def test_an_answer_from_the_wrong_node_or_cluster_is_rejected(
     dialling: Fixture, wrong: Message, autojump_clock: MockClock
 ) -> None:
     await dialling.answer(wrong)
@@ -337,7 +337,7 @@ async def test_who_is_not_whom_we_want_is_not_taken(
     assert len(dialling.core.take("close")) == 1
 
 
-async def test_streams_of_two_lives_make_no_link(
+async def test_streams_of_two_incarnations_make_no_link(
     dialling: Fixture, autojump_clock: MockClock
 ) -> None:
     await dialling.answer(hello(3))
@@ -359,7 +359,7 @@ async def test_a_link_that_does_not_come_up_is_given_up(
     await up(dialling)
 
 
-async def test_a_process_that_is_told_of_its_twin_ends(autojump_clock: MockClock) -> None:
+async def test_a_process_ends_if_its_identity_is_taken(autojump_clock: MockClock) -> None:
     made = Fixture()
     with pytest.RaisesGroup(IdentityTaken):
         async with trio.open_nursery() as nursery:
@@ -380,7 +380,7 @@ async def test_the_node_with_the_higher_number_dials_later(autojump_clock: MockC
         nursery.cancel_scope.cancel()
 
 
-async def test_finishing_waits_until_peers_have_hung_up_and_takes_nobody_new(
+async def test_finishing_waits_for_peers_to_disconnect_and_accepts_no_new_link(
     dialling: Fixture, autojump_clock: MockClock
 ) -> None:
     link = await up(dialling)

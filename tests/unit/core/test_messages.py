@@ -43,7 +43,7 @@ ANY_MESSAGE: st.SearchStrategy[Message] = st.one_of(
     st.builds(Refusal, st.text(), st.text()),
     st.builds(GroupReport, st.lists(st.lists(U64))),
 )
-#: What CBOR can hold, nested a little.
+#: Arbitrary CBOR values, with shallow nesting.
 ANY_VALUE = st.recursive(
     st.none()
     | st.booleans()
@@ -56,7 +56,7 @@ ANY_VALUE = st.recursive(
 )
 
 
-def test_tags_are_the_protocol() -> None:
+def test_message_tags_are_stable() -> None:
     tags = {cls.__name__: tag for tag, cls in messages._BY_TAG.items()}
     assert tags == {
         "Probe": 1,
@@ -91,7 +91,7 @@ def test_tags_are_the_protocol() -> None:
     }
 
 
-def test_the_bytes_of_a_message_are_what_other_releases_read() -> None:
+def test_the_encoding_of_a_message_is_stable() -> None:
     assert encode(Refusal("CLOCK", "x")).hex() == "830665434c4f434b6178"
 
 
@@ -101,7 +101,7 @@ def test_a_message_round_trips(message: Message) -> None:
 
 
 @given(ANY_MESSAGE, st.lists(ANY_VALUE, max_size=3))
-def test_fields_of_a_newer_node_are_left_out(message: Message, more: list[Any]) -> None:
+def test_fields_from_a_newer_node_are_ignored(message: Message, more: list[Any]) -> None:
     known = [getattr(message, f.name) for f in fields(cast("Any", message))]
     assert decode(cbor2.dumps([message.tag, *known, *more])) == message
 
@@ -128,7 +128,7 @@ def test_any_fields_are_a_message_or_malformed(tag: int, values: list[Any]) -> N
 
 
 @given(ANY_MESSAGE, st.data())
-def test_a_message_that_was_cut_is_malformed(message: Message, data: st.DataObject) -> None:
+def test_a_truncated_message_is_malformed(message: Message, data: st.DataObject) -> None:
     frame = encode(message)
     end = data.draw(st.integers(0, len(frame) - 1))
     with pytest.raises(MalformedMessage):
@@ -165,7 +165,7 @@ def test_deep_nesting_is_malformed() -> None:
         decode(b"\x81" * 100_000)
 
 
-def test_a_text_that_no_formation_holds_is_malformed() -> None:
+def test_a_text_too_long_for_the_formation_record_is_malformed() -> None:
     long = "x" * ((1 << 16) - 2) + "\xe4"
     member = [1, b"u", "n1", "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"]
     for at in range(5, 9):

@@ -75,7 +75,7 @@ class TooManyColumns(PhantomError, sqlstate="54011"):
 #: The ALTER TABLE actions that also apply to views and sequences.
 _ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
-#: Those that also apply to indexes.
+#: The ALTER TABLE actions that also apply to indexes.
 _INDEX_ACTIONS = frozenset(("comment", "rename", "set_hint", "set_owner"))
 
 

@@ -411,7 +411,7 @@ impl Builder<'_> {
         Ok(Aggregator::new(states, (operands, aggregate.arguments.len()), filter, (distinct, sort)))
     }
 
-    /// The value of LIMIT or OFFSET; NULL is none.
+    /// The value of LIMIT or OFFSET; `None` if it is absent or NULL.
     fn row_count(&self, expr: Option<&Expr>, clause: Clause) -> Result<Option<u64>> {
         let Some(expr) = expr else { return Ok(None) };
         if expr.ty != TypeId::INT8 {

@@ -58,7 +58,7 @@ pub(crate) struct Watch {
     has_rows: bool,
     /// The number of removed rows that have already been counted.
     removed: u64,
-    /// The same for the keys that were read.
+    /// The number of read keys that have already been counted.
     keys_read: u64,
     /// Since when it has waited for the rows of a fragment. That time counts as its own.
     starved_at: Option<Nanos>,

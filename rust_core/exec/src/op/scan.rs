@@ -33,7 +33,7 @@ pub(crate) struct ScanParts {
 
 /// Conditions that read the same columns.
 pub(crate) struct ScanConditions {
-    /// Those columns, in the order of the programs' shape.
+    /// The columns read, in the order of the programs' shape.
     pub columns: Vec<usize>,
     pub programs: Vec<Program>,
 }

@@ -330,7 +330,7 @@ struct Choice {
     costs: Costs,
 }
 
-/// What the costs of all candidates depend on.
+/// The inputs of the cost model that all candidates share.
 struct Costs {
     has_statistics: bool,
     /// The wanted rows and the number of their sort keys.

@@ -35,7 +35,7 @@ use phantom_types::{BATCH_ROWS, TypeId, codec};
 /// The order in which the keys of each span are read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Direction {
-    /// Whatever is cheapest.
+    /// The cheapest order.
     Any,
     Forward,
     Backward,

@@ -266,7 +266,7 @@ impl Matcher<'_> {
         part.ty(self.scope.table).is_some_and(|own| same_keys(own, ty))
     }
 
-    /// Marks values with what is known of the expression that gave them.
+    /// Marks values as generic or unknown, according to their source expression.
     fn given_by(&self, expr: &Expr, is_unknown: bool, values: Values) -> Values {
         let is_generic = is_unknown || !self.scope.with.has_values && has_parameter(expr);
         Values { is_generic, is_unknown, ..values }

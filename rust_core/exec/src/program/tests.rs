@@ -179,7 +179,7 @@ impl Maker {
 }
 
 #[test]
-fn programs_say_what_scalar_says_row_for_row() {
+fn programs_agree_with_scalar_evaluation_on_every_row() {
     let eval = eval();
     let mut shape = Shape::default();
     for (at, ty) in (1..).zip(TYPES) {
@@ -240,7 +240,7 @@ fn programs_say_what_scalar_says_row_for_row() {
 }
 
 #[test]
-fn what_the_binder_would_not_make_is_refused() {
+fn malformed_expressions_are_refused() {
     let eval = eval();
     let mut shape = Shape::default();
     shape.push(Source::Column(0, 1), TypeId::INT4);

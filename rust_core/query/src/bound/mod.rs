@@ -308,7 +308,7 @@ pub struct Expr {
     pub kind: ExprKind,
     /// The type of its value.
     pub ty: TypeId,
-    /// The type modifier of its value; -1 is none.
+    /// The type modifier of its value, or -1 if it has none.
     pub typmod: i32,
 }
 

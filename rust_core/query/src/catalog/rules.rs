@@ -529,7 +529,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_python_half_says_of_constraints_is_read_and_written() {
+    fn constraints_encoded_by_python_round_trip() {
         let golden = include_str!("../../../../tests/unit/catalog/flights_with_constraints.hex");
         let byte = |at| u8::from_str_radix(&golden[at..at + 2], 16).unwrap();
         let bytes: Vec<u8> = (0..golden.trim().len()).step_by(2).map(byte).collect();

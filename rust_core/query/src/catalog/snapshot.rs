@@ -506,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_copies_what_is_near_it_and_shares_the_rest() {
+    fn a_changed_snapshot_shares_its_unchanged_pieces() {
         let table = |oid: u32| Table { oid, name: format!("t{oid}"), ..flights() };
         let first = flights().oid;
         let all = (first..first + 1_000).map(|oid| (oid, Some(table(oid)))).collect();

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_table_is_told_as_it_is() {
+    fn statistics_of_a_whole_table_are_exact() {
         let found = of((0..1_000).map(|n| (n % 4 > 0).then_some(n % 4)), 1_000.0);
         assert_eq!((found.nulls, found.distinct, found.width), (0.25, 3.0, 4));
         let frequencies: Vec<_> = found.common.iter().map(|(_, frequency)| *frequency).collect();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_tells_what_is_common_and_about_how_many_there_are() {
+    fn a_sample_estimates_common_values_and_the_distinct_count() {
         // One value has a half of the rows, 10,000 others the rest, each a hundred times.
         let row = |n: i32| Some(if n % 2 == 0 { -1 } else { n.wrapping_mul(7_919) % 10_000 });
         let found = of((0..20_000).map(row), 2_000_000.0);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_but_nulls_and_long_values_are_told_too() {
+    fn all_null_columns_and_long_values_get_statistics() {
         let found = of([None, None], 2.0);
         assert_eq!((found.nulls, found.distinct, found.width), (1.0, 0.0, 4));
         let long = [Datum::text(&"x".repeat(2_000)), Datum::text("y"), Datum::text("y")];

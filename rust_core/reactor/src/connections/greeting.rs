@@ -32,16 +32,16 @@ pub struct Greeting {
     /// The message is with the control plane, which decides the next step.
     is_asked: bool,
     /// The connection closes once its output is sent.
-    is_transferring: bool,
+    is_closing: bool,
 }
 
 impl Greeting {
     pub fn new(dial: Option<u64>) -> Self {
-        Self { dial, received: Vec::new(), is_asked: false, is_transferring: false }
+        Self { dial, received: Vec::new(), is_asked: false, is_closing: false }
     }
 
     pub fn wants_bytes(&self) -> bool {
-        !self.is_asked && !self.is_transferring
+        !self.is_asked && !self.is_closing
     }
 
     /// Reads no further than the message's end: the bytes after it belong to a link.
@@ -65,8 +65,8 @@ impl Greeting {
                     return Ok(Disposition::Closes(Ending::Malformed(why)));
                 }
             };
-            let free_space = wanted.min(context.buffer.len());
-            let into = context.buffer.get_mut(..free_space).unwrap_or_default();
+            let read_bytes = wanted.min(context.buffer.len());
+            let into = context.buffer.get_mut(..read_bytes).unwrap_or_default();
             let Some(count) = socket.recv(context.net, into)? else { break };
             if count == 0 {
                 return Ok(Disposition::Closes(Ending::Unfinished));
@@ -100,7 +100,7 @@ impl Greeting {
 
     /// Closes the connection once its queued output is sent.
     pub fn part(&mut self) {
-        self.is_transferring = true;
+        self.is_closing = true;
     }
 
     /// Sends the queued output.
@@ -110,7 +110,7 @@ impl Greeting {
         context: &mut StepContext<'_>,
     ) -> io::Result<Disposition> {
         socket.flush(context.net, &mut WRITE_BYTES_A_TURN.clone())?;
-        let is_over = self.is_transferring && socket.has_sent_all();
+        let is_over = self.is_closing && socket.has_sent_all();
         Ok(if is_over { Disposition::Closes(Ending::Answered) } else { Disposition::Stays })
     }
 }

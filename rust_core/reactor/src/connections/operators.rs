@@ -59,7 +59,7 @@ enum Phase {
     /// Reading resumes once the response is sent.
     Answered,
     /// The connection closes once the response is sent.
-    LeadershipTransfer,
+    Closing,
     /// Input is drained until the client closes: unread bytes would cause a reset and lose the
     /// response.
     Lingering,
@@ -158,7 +158,7 @@ impl Operator {
             socket.flush(context.net, &mut budget)?;
             match self.phase {
                 Phase::Answered if socket.has_sent_all() => self.phase = Phase::Reading,
-                Phase::LeadershipTransfer if socket.has_sent_all() => {
+                Phase::Closing if socket.has_sent_all() => {
                     socket.finish(context.net)?;
                     socket.deadline = Some(context.now + context.limits.linger_ns);
                     self.phase = Phase::Lingering;
@@ -232,6 +232,6 @@ impl Operator {
         let (bytes, is_last) = self.session.respond(response);
         socket.push(bytes);
         self.is_awaited = false;
-        self.phase = if is_last { Phase::LeadershipTransfer } else { Phase::Answered };
+        self.phase = if is_last { Phase::Closing } else { Phase::Answered };
     }
 }

@@ -226,7 +226,7 @@ impl Fabric {
     fn arrive(&mut self, line: usize, side: usize, packet: Packet) {
         let reader = self.end_of(line, 1 - side);
         if let Packet::Open(port) = packet {
-            return self.detector(line, reader.0, port);
+            return self.handle_open(line, reader.0, port);
         }
         let entry = self.lines.get(&line).expect("it has a packet").entry;
         let is_outside = side == 0 && entry == Entry::Waiting;
@@ -259,14 +259,14 @@ impl Fabric {
     }
 
     /// Handles a connection request for a host's port.
-    fn detector(&mut self, line: usize, host: usize, port: u16) {
+    fn handle_open(&mut self, line: usize, host: usize, port: u16) {
         let listeners = &mut self.hosts[host].listeners;
         let open =
             listeners.iter_mut().position(|it| it.as_ref().is_some_and(|it| it.port == port));
         let Some(at) = open else { return self.send(line, 1, Packet::Reset) };
         let id = ListenerId(at as u32);
         listeners[at].as_mut().expect("it is open").waiting.push_back(line);
-        self.lines.get_mut(&line).expect("it knocks").entry = Entry::Waiting;
+        self.lines.get_mut(&line).expect("the connection exists").entry = Entry::Waiting;
         self.hosts[host].accepts.insert(id);
         self.send(line, 1, Packet::Opened);
     }

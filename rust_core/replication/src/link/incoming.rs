@@ -24,7 +24,7 @@ pub(super) struct Assembly {
 }
 
 impl Link {
-    /// Takes bytes of the peer; whole frames come out of `next_frame`.
+    /// Buffers bytes from the peer. `next_frame` returns the complete frames.
     pub fn feed(&mut self, stream: u8, bytes: &[u8]) -> Result<(), BadFrame> {
         let peer = self.out_route.to;
         let decoder = self.decoders.get_mut(usize::from(stream));

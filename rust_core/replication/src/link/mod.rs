@@ -23,7 +23,7 @@ use incoming::Assembly;
 use outgoing::{Beats, OutQueue};
 use parts::PartOrder;
 
-/// Streams of a link.
+/// The number of streams in a link.
 pub const STREAMS: usize = 2;
 /// Control, Raft, and small requests and replies.
 pub const STREAM_CONTROL: u8 = 0;
@@ -33,7 +33,7 @@ pub const STREAM_BULK: u8 = 1;
 /// The time at which an urgent message is due.
 pub const AT_ONCE: Nanos = 0;
 
-/// Nothing was queued: the peer does not take bytes as fast as they come.
+/// A message was not queued: it is too large, the queue is full, or the link is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the queue to the peer is full, or the message is over 1 MiB")]
 pub struct QueueFull;
@@ -57,14 +57,14 @@ pub struct Link {
     out: [OutQueue; STREAMS],
     beats: Beats,
     decoders: [Decoder; STREAMS],
-    /// When the frame that is coming in on each stream began.
+    /// When the first bytes of each stream's incomplete frame arrived.
     began_at: [Option<Nanos>; STREAMS],
-    /// When a frame came last.
+    /// When the last frame arrived.
     heard_at: Option<Nanos>,
     assembly: Option<Assembly>,
     next_piece: u64,
     parts: PartOrder,
-    /// Bound of each out-queue in bytes.
+    /// The size limit of each send queue.
     queue_bytes_max: usize,
 }
 

@@ -10,7 +10,7 @@ use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
 
 /// A larger parcel travels in pieces: an entry of 512 KiB plus overhead.
 const WHOLE_BYTES_MAX: usize = (512 << 10) + 65;
-/// Content of one piece.
+/// The payload size of one piece.
 const PIECE_BYTES: usize = 256 << 10;
 const PIECE_HEADER_BYTES: usize = 16;
 /// A queue of this size is sent at once: waiting for more would save little.
@@ -29,17 +29,17 @@ pub(super) struct Beats {
 pub(super) struct OutQueue {
     pub waiting: VecDeque<(Section, Vec<u8>)>,
     pub bytes: usize,
-    /// When the most urgent of the waiting messages must leave. All others leave with it.
+    /// When the most urgent of the waiting messages must be sent. The others go with it.
     due_at: Nanos,
 }
 
 impl Link {
-    /// Whether bytes wait on a stream.
+    /// Whether a stream has queued messages.
     pub fn has_out(&self, stream: u8) -> bool {
         self.out.get(usize::from(stream)).is_some_and(|queue| !queue.waiting.is_empty())
     }
 
-    /// When a stream must be written; `None` if nothing waits on it.
+    /// When a stream must be written; `None` if its queue is empty.
     pub fn due_at(&self, stream: u8) -> Option<Nanos> {
         let queue = self.out.get(usize::from(stream))?;
         (!queue.waiting.is_empty()).then_some(queue.due_at)
@@ -50,13 +50,13 @@ impl Link {
         self.out.iter_mut().for_each(|queue| queue.due_at = AT_ONCE);
     }
 
-    /// Whether a heartbeat or an answer to one waits.
+    /// Whether a liveness message is pending.
     pub fn has_beats(&self) -> bool {
         let Beats { heartbeat, answer, asked, given } = &self.beats;
         [heartbeat, answer, asked, given].into_iter().any(Option::is_some)
     }
 
-    /// Queues a parcel, unless the peer is away or its queue is full: Raft sends again.
+    /// Queues a parcel, or drops it if the link is down or the queue is full. Raft retransmits.
     pub fn send_parcel(&mut self, parcel: &Parcel) {
         self.send_parcel_by(parcel, AT_ONCE);
     }
@@ -154,20 +154,20 @@ impl Link {
         *into = builder.finish();
     }
 
-    /// Writes frames of up to `limit` bytes in all, at least one frame if anything waits.
+    /// Writes frames of up to `limit` bytes in all, at least one frame if any message is queued.
     pub fn take_out(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize, hlc: Timestamp) {
         let Some(queue) = self.out.get_mut(usize::from(stream)) else { return };
         let start = into.len();
         while !queue.waiting.is_empty() {
             let taken = into.len() - start;
-            let free_space = if taken == 0 {
+            let capacity = if taken == 0 {
                 limit.clamp(HEADER_CAPACITY, FRAME_BYTES_MAX)
             } else {
                 limit.saturating_sub(taken).min(FRAME_BYTES_MAX)
             };
             let mut builder = FrameBuilder::behind(std::mem::take(into), &self.out_route, hlc);
             while let Some((section, bytes)) = queue.waiting.front() {
-                let fits = builder.len_with(bytes) <= free_space;
+                let fits = builder.len_with(bytes) <= capacity;
                 let must = taken == 0 && builder.is_empty();
                 if !fits && !must {
                     break;

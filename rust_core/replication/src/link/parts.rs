@@ -16,14 +16,14 @@ use crate::frame::{BadFrame, Section};
 
 /// A larger part takes stream 1.
 const SMALL_BYTES_MAX: usize = 16 << 10;
-/// All parts take stream 1 while this much waits on stream 0.
+/// All parts take stream 1 while this many bytes are queued on stream 0.
 const QUEUED_BYTES_MAX: usize = 64 << 10;
 const KINDS: [Section; 2] = [Section::Requests, Section::Replies];
 
 /// The order of one connection's parts, in both directions.
 #[derive(Debug, Default)]
 pub(super) struct PartOrder {
-    /// The number of the next outgoing part; `None` if the peer reads no numbers.
+    /// The number of the next outgoing part; `None` if the peer lacks numbered parts.
     next_out: Option<u64>,
     next_in: u64,
     /// Parts that have arrived before an earlier one, and their size.
@@ -32,7 +32,7 @@ pub(super) struct PartOrder {
 }
 
 impl PartOrder {
-    /// Takes a numbered part, and appends those to `inbound` whose turn has come.
+    /// Receives a numbered part, and appends all parts that are now in order to `inbound`.
     pub fn receive(
         &mut self,
         part: &[u8],
@@ -62,7 +62,7 @@ impl PartOrder {
 }
 
 impl Link {
-    /// Numbers the parts of a connection that has just begun.
+    /// Enables numbered parts on a new connection.
     pub fn number_parts(&mut self) {
         self.parts.next_out = Some(0);
     }

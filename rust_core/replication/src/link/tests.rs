@@ -98,7 +98,7 @@ fn a_missing_piece_closes_the_link() {
 #[test]
 fn a_full_queue_refuses_and_a_new_connection_starts_empty() {
     let mut link = Link::new(ROUTE, 1000);
-    assert_eq!(link.send(0, Section::Control, vec![1]), Err(QueueFull), "nobody is there");
+    assert_eq!(link.send(0, Section::Control, vec![1]), Err(QueueFull), "the link is down");
     link.connect(1);
     link.send(0, Section::Control, vec![0; 900]).unwrap();
     assert_eq!(link.send(0, Section::Control, vec![0; 200]), Err(QueueFull));
@@ -109,7 +109,7 @@ fn a_full_queue_refuses_and_a_new_connection_starts_empty() {
 }
 
 #[test]
-fn a_length_that_changed_on_the_way_closes_the_link_in_time() {
+fn a_corrupted_length_closes_the_link_after_a_timeout() {
     let (mut sender, mut receiver) = pair();
     sender.send_parcel(&append(10));
     let mut bytes = taken(&mut sender, STREAM_CONTROL, 1 << 20);
@@ -122,9 +122,9 @@ fn a_length_that_changed_on_the_way_closes_the_link_in_time() {
 }
 
 #[test]
-fn what_travels_beside_raft_leaves_without_a_stamp_and_raft_waits_in_its_order() {
+fn messages_that_need_no_timestamp_are_sent_while_the_others_stay_queued_in_order() {
     let (mut sender, mut receiver) = pair();
-    let Parcel::Group(message) = append(0) else { unreachable!("it is a group's") };
+    let Parcel::Group(message) = append(0) else { unreachable!("a group message") };
     let resignation =
         Parcel::Group(Message { body: Body::Resignation { served: Timestamp::MIN }, ..message });
     sender.send_parcel(&append(1));

@@ -254,7 +254,7 @@ Limit
     }
 
     #[test]
-    fn json_is_what_programs_read() {
+    fn a_plan_is_printed_as_json() {
         let text = "explain (format json) update flights set delay = 1 where carrier = E'a\"b\\n'";
         let wanted = r#"[
   {

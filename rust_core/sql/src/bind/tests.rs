@@ -277,7 +277,7 @@ fn a_merged_column_has_the_type_of_both_sides() {
 }
 
 #[test]
-fn what_is_wrong_is_refused_with_postgresqls_code_and_place() {
+fn errors_have_postgresqls_code_and_position() {
     let cases: &[(&str, &str, u32)] = &[
         ("select * from nowhere", "42P01", 15),
         ("select nothing from flights", "42703", 8),
@@ -312,7 +312,7 @@ fn what_is_wrong_is_refused_with_postgresqls_code_and_place() {
 }
 
 #[test]
-fn what_is_absent_is_named() {
+fn errors_name_the_unsupported_feature() {
     for (text, named) in [
         ("prepare transaction 'x'", "PREPARE TRANSACTION"),
         ("select xmlforest(1 as a)", "XMLFOREST"),
@@ -389,7 +389,7 @@ fn constants_fold_and_one_that_fails_refuses_its_statement() {
 }
 
 #[test]
-fn what_constants_decide_is_gone() {
+fn branches_with_constant_conditions_are_folded() {
     let first = |text: &str| planned(text).query.targets[0].expr.kind.clone();
     let flight = first("select flight from flights");
     for text in [
@@ -423,7 +423,7 @@ fn what_constants_decide_is_gone() {
 }
 
 #[test]
-fn constants_that_cost_much_or_take_much_are_left_to_those_who_run_them() {
+fn costly_or_large_constants_are_not_folded() {
     let first = |text: &str| planned(text).query.targets[0].expr.clone();
     assert!(matches!(first("select repeat('x', 8000)").kind, ExprKind::Const(_)));
     assert!(matches!(first("select repeat('x', 100000000)").kind, ExprKind::Call(..)));
@@ -519,7 +519,7 @@ fn keys_of_a_grouping_are_bounded_with_the_targets() {
 }
 
 #[test]
-fn create_table_keeps_what_it_says() {
+fn create_table_binds_its_columns_and_primary_key() {
     let Body::Schema(SchemaChange::CreateTable(create)) = bind(
         "create table if not exists t (a varchar(5) not null, b numeric(8,2), primary key (b, a))",
     )
@@ -535,7 +535,7 @@ fn create_table_keeps_what_it_says() {
 }
 
 #[test]
-fn a_bound_query_keeps_no_collate_but_what_it_means() {
+fn collate_clauses_are_resolved_during_binding() {
     let query = |text: &str| planned(text).query.clone();
     assert_eq!(
         query("select carrier collate \"default\" || 'x' from flights").targets[0].expr,

@@ -69,7 +69,7 @@ fn step(
 }
 
 #[test]
-fn what_is_kept_between_two_steps_is_held_and_comes_back_wherever_a_fragment_is_left() {
+fn memory_between_steps_is_charged_and_released_when_the_fragment_is_dropped() {
     let database = wide();
     for (text, least) in STATEMENTS {
         let account = Account::new(PLENTY);
@@ -88,7 +88,7 @@ fn what_is_kept_between_two_steps_is_held_and_comes_back_wherever_a_fragment_is_
 }
 
 #[test]
-fn what_the_account_has_not_is_refused_and_leaves_nothing_behind() {
+fn a_statement_over_the_limit_fails_and_releases_its_memory() {
     let database = wide();
     for (text, least) in STATEMENTS {
         let account = Account::new(least);

@@ -93,7 +93,7 @@ fn a_write_happens_and_tells_of_itself() {
 }
 
 #[test]
-fn programs_and_people_are_told_of_times() {
+fn explain_analyze_prints_times_in_text_and_json() {
     let database = shop();
     let explained = shown(&database.rows("EXPLAIN ANALYZE SELECT 1 FROM people LIMIT 2"));
     let wanted = "Limit (actual time=0.000..0.000 rows=2 loops=1); \
@@ -167,7 +167,7 @@ fn expected(database: &Database, text: &str) -> Option<f64> {
 }
 
 #[test]
-fn rows_are_estimated_where_statistics_say_how_many_there_are() {
+fn rows_are_estimated_only_with_statistics() {
     let mut database = numbers(1_000);
     let all = "SELECT a FROM numbers";
     assert_eq!(expected(&database, all), None);
@@ -259,7 +259,7 @@ impl Storage for Wide<'_> {
 }
 
 #[test]
-fn of_a_large_table_a_few_places_say_what_is_in_all() {
+fn a_large_table_is_analyzed_from_a_sample() {
     let mut database = numbers(6_000);
     let same = numbers(6_000);
     database.rows.entry(2619).or_default();

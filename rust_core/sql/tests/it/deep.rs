@@ -174,7 +174,7 @@ fn every_form_at_any_depth_is_answered_or_refused() {
 }
 
 #[test]
-fn what_is_as_deep_as_it_may_be_takes_a_quarter_of_a_stack() {
+fn the_deepest_allowed_statement_fits_in_a_quarter_of_the_stack() {
     let database = shop();
     let mut deepest = 0;
     for (form, place) in all_forms() {
@@ -241,7 +241,7 @@ fn an_expression_is_bounded_wherever_it_stands() {
 }
 
 #[test]
-fn what_is_too_deep_is_refused_as_postgresql_refuses_it() {
+fn excessive_nesting_fails_with_postgresqls_error() {
     let database = shop();
     let text = format!("select {} from people", nested(("1 + (", "id", ")"), 1_100));
     let error = bind(&database, &text).expect_err("too deep");
@@ -251,7 +251,7 @@ fn what_is_too_deep_is_refused_as_postgresql_refuses_it() {
 }
 
 #[test]
-fn operands_that_are_repeated_in_what_is_repeated_do_not_grow_without_end() {
+fn nested_duplication_of_operands_is_bounded() {
     let database = shop();
     for form in [
         ("(", "id = 1", ") between false and true"),
@@ -279,7 +279,7 @@ fn hundreds_of_tables_are_joined_in_whatever_order_they_are_written() {
 }
 
 #[test]
-fn a_peer_sends_nothing_that_is_deeper_than_what_is_bound_here() {
+fn decoding_enforces_the_binders_depth_limit() {
     let int4 = || Expr::constant(Datum::Int4(1), TypeId::INT4);
     let mut expr = int4();
     let mut query = (*bind(&shop(), "select 1 from people").expect("bound").query).clone();

@@ -183,7 +183,7 @@ impl Maker<'_> {
 }
 
 #[test]
-fn random_queries_return_what_their_definition_says() {
+fn random_queries_agree_with_the_reference_evaluator() {
     let mut found = 0;
     for seed in 0..1_500 {
         let mut random = SeededRandom::new(seed);

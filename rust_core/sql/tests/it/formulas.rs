@@ -129,7 +129,7 @@ fn implies(premise: &Expr, condition: &Expr) -> bool {
 }
 
 #[test]
-fn what_is_implied_is_true_of_every_row() {
+fn an_implied_condition_holds_for_every_matching_row() {
     let rows = rows(None);
     let database = database(&rows);
     let (mut random, eval) = (SeededRandom::new(1), crate::eval());
@@ -158,7 +158,7 @@ fn what_is_implied_is_true_of_every_row() {
 }
 
 #[test]
-fn what_people_write_is_implied() {
+fn common_implications_are_recognized() {
     let database = database(&[]);
     for (premise, condition, is_implied) in [
         ("a = 3", "a > 1", true),
@@ -214,7 +214,7 @@ fn a_scan_misses_no_row_by_such_an_index() {
 }
 
 #[test]
-fn entries_follow_what_they_are_over() {
+fn writes_maintain_expression_and_partial_indexes() {
     for rows_a_step in [1, 8_192] {
         let mut database = database(&rows(Some(&mut SeededRandom::new(3))));
         for index in ["(lower(t)) WHERE f", "((a + b)) WHERE t IS NOT NULL", "(a) WHERE b > 0"] {

@@ -138,7 +138,7 @@ fn a_value_that_another_row_has_is_refused() {
 }
 
 #[test]
-fn what_an_index_names_is_what_a_scan_would_find() {
+fn index_scans_and_table_scans_return_the_same_rows() {
     let (plain, mut database) = (shop(), indexed());
     for text in [
         "SELECT id FROM people WHERE name = 'Ada'",

@@ -139,7 +139,7 @@ fn distinct_on_keeps_the_first_row_of_each_key() {
 }
 
 #[test]
-fn limits_count_what_is_returned_and_refuse_negatives() {
+fn limits_count_returned_rows_and_refuse_negatives() {
     let shop = shop();
     for (text, wanted) in [
         ("SELECT id FROM people LIMIT 2", "1; 2"),
@@ -280,7 +280,7 @@ fn a_window_is_the_rows_beside_each_row() {
 }
 
 #[test]
-fn a_recursive_query_reads_what_it_has_made_last() {
+fn a_recursive_query_reads_the_rows_of_its_previous_iteration() {
     let shop = shop();
     for (text, wanted) in [
         ("SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 4", "1; 2; 3; 4"),
@@ -360,7 +360,7 @@ fn values_that_do_not_fit_into_the_memory_of_a_query_are_refused_before_they_are
 }
 
 #[test]
-fn what_a_batch_took_is_free_for_the_next() {
+fn memory_is_released_between_batches() {
     let mut database = letters();
     let rows = 8 * i32::try_from(BATCH_ROWS).unwrap();
     for row in 0..rows {

@@ -7,7 +7,7 @@ use crate::shop;
 
 /// Otherwise the subquery runs once per value.
 #[test]
-fn what_no_row_changes_is_a_set() {
+fn an_uncorrelated_subquery_becomes_a_set() {
     let database = shop();
     for (inside, is_set) in [
         ("select id from people", true),

@@ -1,14 +1,14 @@
 //! Script commands for the gateway of node 1; statements are for group 2.
 //!
 //! ```text
-//! leader N                         node N leads the group; 0 is nobody
+//! leader N                         node N leads the group; 0 means no leader
 //! link N  break N                  the link to a peer comes up, or breaks
-//! silent N  heard N                whether it says anything
-//! read S  write S  [in=TXN]        session S gives out a SELECT, an UPDATE
-//! commit S in=TXN  end TXN         it commits a transaction, or that ends without
-//! from N FLOW rows|finished|failed|need-plan|not-leader [N]     a leader says something
-//! taken S BYTES  cancel S  ask S   the session takes rows, wants no more, asks for an end
-//! pass MS                          time passes, and the gateway looks
+//! silent N  heard N                peer N stops or resumes responding
+//! read S  write S  [in=TXN]        session S starts a SELECT or an UPDATE
+//! commit S in=TXN  end TXN         a transaction commits, or ends without a commit
+//! from N FLOW rows|finished|failed|need-plan|not-leader [N]     a leader replies
+//! taken S BYTES  cancel S  ask S   the session consumes rows, abandons its flow, or requests cancellation
+//! pass MS                          time passes, and the gateway checks its deadlines
 //! ```
 
 use phantom_base::sync::Arc;

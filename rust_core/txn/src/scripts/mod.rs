@@ -70,7 +70,7 @@ fn scripts_of<S: Scene>(machine: &str, at_least: usize) {
         let text = std::fs::read_to_string(&path).expect("a script");
         let answered = answer::<S>(&text);
         if rewrite {
-            std::fs::write(&path, answered).expect("the source tree is ours");
+            std::fs::write(&path, answered).expect("the script is writable");
         } else if answered != text {
             let differs = text.lines().zip(answered.lines()).find(|(was, is)| was != is);
             wrong.push((path, differs.map(|(was, is)| (was.to_owned(), is.to_owned()))));
@@ -80,12 +80,12 @@ fn scripts_of<S: Scene>(machine: &str, at_least: usize) {
 }
 
 #[test]
-fn the_leader_answers_as_written() {
+fn leader_scripts_produce_their_expected_output() {
     scripts_of::<leader::LeaderScene>("leader", 12);
 }
 
 #[test]
-fn the_gateway_answers_as_written() {
+fn gateway_scripts_produce_their_expected_output() {
     scripts_of::<gateway::GatewayScene>("gateway", 8);
 }
 
@@ -147,7 +147,7 @@ fn bound(text: &str, version: u32) -> Arc<Planned> {
         bind::Context { catalog: &catalog, settings: &settings, role: "postgres", eval: &eval };
     match bind::prepare(text, &[], context).expect("a statement").body {
         Body::Query(planned) => planned,
-        _ => panic!("{text} is no query"),
+        _ => panic!("{text} is not a query"),
     }
 }
 
@@ -157,7 +157,7 @@ fn named(words: &[&str], name: &str) -> Option<u64> {
     found.map(|number| number.parse().expect("a number"))
 }
 
-/// The number at a place.
+/// Parses the word at index `at` as a number.
 fn number(words: &[&str], at: usize) -> u64 {
     words.get(at).and_then(|word| word.parse().ok()).unwrap_or_else(|| panic!("{words:?}"))
 }

@@ -1,15 +1,15 @@
-//! A spanning statement: the executor runs here, over all its groups.
+//! Executes a statement that spans several groups on the gateway.
 //!
 //! Each *run* opens a snapshot, computes rows and writes on a SQL worker, and sends the writes to
-//! their leaders, which lock and compare them. At READ COMMITTED a changed row discards the run
+//! their leaders, which lock and validate them. At READ COMMITTED a changed row discards the run
 //! and keeps its locks, and the statement runs again at a new snapshot. Higher levels get `40001`.
 //!
-//! - `INSERT .. VALUES` first runs without a snapshot, because leaders compare everything that it
-//!   rests on. An error or a skipped row may come from a stale replica, so it runs again with one.
-//! - A statement that has looked for child rows first only takes its locks, and then runs again:
+//! - `INSERT .. VALUES` first runs without a snapshot, because the leaders validate all of its
+//!   reads. An error or a skipped row may come from a stale replica, so it runs again with one.
+//! - A statement that checks for child rows only takes locks in its first run, and then runs again:
 //!   once the parents are locked, no child can be added unseen.
 //! - Intents cannot be discarded while their locks are kept. A statement that has written some
-//!   and must run again is undone; if that repeats, or it needs the second look, it locks its tables.
+//!   and must run again is undone; if that repeats, or it checks for child rows, it locks its tables.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
@@ -39,19 +39,19 @@ const UNDONE_MAX: u32 = 2;
 
 /// The stage at which a statement is waiting.
 enum Stage {
-    /// Values of sequences.
+    /// Waiting for sequence values.
     Values,
-    /// A clock round.
+    /// Waiting for a clock round.
     Clock,
-    /// The answers to its fences, then the local replicas, then stamps for row ids.
+    /// Waiting for fence replies, then for the local replicas, then for timestamps for row ids.
     Fences(Fences),
-    /// A worker.
+    /// A worker is running a step.
     Working,
-    /// The client, to consume rows; the fragments, to deliver some; or admission.
+    /// Waiting for the client to consume rows, for fragments to deliver rows, or for admission.
     Credit,
-    /// The leaders of its writes. With the end of the run, if these writes are its last.
+    /// Waiting for the leaders to accept writes. Holds the run's result if these are its last writes.
     Applying(Applying, Then, Option<Finished>),
-    /// The leader of the sequences, to take unused values back.
+    /// Returning unused sequence values to their leader.
     Returning(Finished),
 }
 
@@ -62,7 +62,7 @@ struct Run {
     parked: Option<Box<Running>>,
     /// The tasks of its fragments.
     gather: Option<Box<Gather>>,
-    /// Rows that may not leave before the run is final.
+    /// Result rows that are held back until the run is final.
     held: Vec<Delivery>,
     held_bytes: usize,
     /// The writes that the leaders have accepted.
@@ -83,14 +83,14 @@ pub struct Statement {
     is_unfenced: bool,
     /// The values of sequences that each run starts with.
     values: Vec<SequenceValues>,
-    /// How many times the values of one row it asks for next.
+    /// The size of the next request for sequence values, as a multiple of one row's needs.
     values_factor: u64,
     repeats: u32,
     undone: u32,
-    /// The keys that it has held since before this run.
+    /// The keys that were locked before this run began.
     held_keys: Option<Set<Vec<u8>>>,
     has_tables: bool,
-    /// Where the locks of discarded runs are.
+    /// The lock grants of discarded runs, by group.
     grants: Vec<(GroupId, Kept)>,
     /// The first flow of the statement, and the first that is undone when it runs again.
     first_flows: (FlowId, FlowId),
@@ -107,7 +107,7 @@ impl Drop for Statement {
 }
 
 impl Statement {
-    /// A statement that has not started; its flows will begin with `first_flow`.
+    /// Creates a statement without starting it. Its flows will begin with `first_flow`.
     pub fn new(mut query: Query, first_flow: FlowId) -> Self {
         Self {
             values: std::mem::take(&mut query.values),
@@ -128,12 +128,12 @@ impl Statement {
         }
     }
 
-    /// The first flow that it may have sent.
+    /// The first flow that the statement may have sent.
     pub fn first_flow(&self) -> FlowId {
         self.first_flows.0
     }
 
-    /// Starts it.
+    /// Starts the statement.
     pub fn start(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
         if self.query.planned.sequences.is_empty() || !self.values.is_empty() {
             return self.begin_run(flows);
@@ -260,7 +260,7 @@ impl Statement {
         Ok(())
     }
 
-    /// Takes the end of one of its flows.
+    /// Handles the completion of one of the statement's flows.
     pub fn answered(
         &mut self,
         group: GroupId,
@@ -293,7 +293,7 @@ impl Statement {
         }
     }
 
-    /// Takes a step back from its worker.
+    /// Handles the result of a worker's step.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
         flows.report_rows_read(stepped.rows_read());
         match stepped.result {
@@ -329,13 +329,13 @@ impl Statement {
         }
     }
 
-    /// Whether the run has lost a node of its fragments, and the client has seen nothing of it.
+    /// Whether a node that ran a fragment was lost before any rows reached the client.
     fn may_gather_again(&mut self) -> bool {
         let both = self.run.gather.as_ref().zip(self.query.pushdown.as_mut());
         !self.has_sent_rows && both.is_some_and(|(gather, pushdown)| gather.prepare_retry(pushdown))
     }
 
-    /// Takes an event of its fragments' tasks.
+    /// Handles an event from a fragment's task.
     pub fn on_task(&mut self, event: TaskEvent, flows: &mut Flows<'_, '_>) -> Result<()> {
         if let Stage::Fences(fences) = &mut self.stage {
             return if fences.on_event(event, flows) { self.resume(flows) } else { Ok(()) };
@@ -558,7 +558,7 @@ impl Statement {
         self.begin_run(flows)
     }
 
-    /// Forgets a run's rows. Its locks stay, unless it has written intents.
+    /// Discards a run's rows. Its locks stay, unless it has written intents.
     fn discard_run(&mut self, flows: &mut Flows<'_, '_>) {
         let run = std::mem::take(&mut self.run);
         if run.has_intents {
@@ -603,7 +603,7 @@ impl Statement {
     }
 }
 
-/// Whether leaders compare everything that a statement rests on, so that it needs no snapshot.
+/// Whether a statement is an INSERT that needs no snapshot, because the leaders validate its reads.
 fn is_plain_insert(query: &Query) -> bool {
     let bound = &query.planned.query;
     let Command::Insert(insert) = &bound.command else { return false };

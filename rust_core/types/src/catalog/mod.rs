@@ -133,9 +133,9 @@ pub struct Operator {
     pub ret: TypeId,
     /// `oprcode`, a procedure's OID
     pub procedure: u32,
-    /// `oprcom`: the operator with its sides swapped; 0 is none.
+    /// `oprcom`: the operator with its sides swapped, or 0.
     pub commutator: u32,
-    /// `oprnegate`; 0 is none.
+    /// `oprnegate`: the operator with the opposite result, or 0.
     pub negator: u32,
 }
 
@@ -204,7 +204,7 @@ pub const ROW_TO_RECORD: u32 = 9152;
 pub const ROW_NULL_TEST: u32 = 9153;
 /// A cast to a domain: the value, the domain's OID, and what its constraints need.
 pub const DOMAIN_CAST: u32 = 9154;
-/// The same for a column's value. It returns true.
+/// Checks a column's value against a domain's constraints, and returns true.
 pub const DOMAIN_TEST: u32 = 9155;
 /// `phantom.lock_token()`
 pub const LOCK_TOKEN: u32 = 9304;
@@ -250,7 +250,7 @@ pub const SET_LIMIT: u32 = 9590;
 pub const ASSIGN_HSTORE: u32 = 9660;
 /// `json_populate_record` with the fields of its row as columns.
 pub const POPULATE_ROW: u32 = 9680;
-/// The same for `json_populate_recordset`.
+/// `json_populate_recordset` with the fields of its rows as columns.
 pub const POPULATE_ROWS: u32 = 9681;
 
 /// The addition that a procedure belongs to, unless its types already show that.

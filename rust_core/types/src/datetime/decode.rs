@@ -58,7 +58,7 @@ enum Expected {
     JulianDay,
 }
 
-#[allow(clippy::struct_excessive_bools, reason = "each is one fact that a field told")]
+#[allow(clippy::struct_excessive_bools, reason = "independent flags set by the fields")]
 struct Decoder<'a> {
     today: Today<'a>,
     civil: Civil,

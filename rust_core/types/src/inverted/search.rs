@@ -5,11 +5,11 @@ use super::ITEM_BYTES_MAX;
 /// A condition on the items of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Search {
-    /// It has this item.
+    /// The value has this item.
     Item(Vec<u8>),
-    /// It has an item from the first bound, inclusive, to the second, exclusive. `None` is unbounded.
+    /// The value has an item from the first bound, inclusive, to the second, exclusive. `None` is unbounded.
     Span(Vec<u8>, Option<Vec<u8>>),
-    /// It passes at least so many of these searches.
+    /// The value matches at least this many of these searches.
     AtLeast(usize, Vec<Search>),
 }
 

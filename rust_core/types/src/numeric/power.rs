@@ -371,7 +371,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_power_costs_what_its_digits_cost() {
+    fn the_cost_of_a_power_depends_on_its_significant_digits() {
         let number = |text: &str| Numeric::parse(text).unwrap();
         let base = number("1").subtract(&number("1.5e-1000")).unwrap();
         // 1,000 digits of which 56 are not zero: little enough to be done beside other work.

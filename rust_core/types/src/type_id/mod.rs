@@ -38,7 +38,7 @@ const NUMERIC_SCALE_LIMIT: i32 = 1000;
 pub(crate) const LENGTH_MAX: i32 = 10_485_760;
 /// The most dimensions of a `vector`.
 pub(crate) const VECTOR_DIMENSIONS_MAX: usize = 16_000;
-/// The same for a `sparsevec`.
+/// The most dimensions of a `sparsevec`.
 pub(crate) const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 const FRACTION_DIGITS_MAX: i32 = 6;
 
@@ -719,7 +719,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_of_a_user_is_told_from_its_arrays_by_its_number() {
+    fn the_oid_distinguishes_a_user_type_from_its_array_type() {
         let (ty, array) = (TypeId(FIRST_USER_OID), TypeId(FIRST_USER_OID + 1));
         assert!(ty.is_enum() && !ty.is_array() && array.is_array() && !array.is_enum());
         assert_eq!((ty.array(), array.element()), (Some(array), Some(ty)));

@@ -49,9 +49,9 @@ pub(crate) struct TransientIndex {
     /// `None` before it is built, and if the entries did not fit in memory.
     entries: Option<Entries>,
     is_too_large: bool,
-    /// The only values that it has, if it is too large for all.
+    /// The values that the index is restricted to, if a full index is too large.
     only: Option<KeyTable>,
-    /// It outlives the runs, and so has its own account.
+    /// The index outlives the runs, and so has its own account.
     memory: Memory,
     held: Reservation,
 }

@@ -20,7 +20,7 @@
 //! window    [relation, partition, order, sort, [by_rows, start, end], [[procedure, arguments, filter, type]..]]
 //!           an end is [0] first | [1, offset] before | [2] current | [3, offset] behind | [4] last
 //! target    [expr, name, hidden, origin table, origin attnum]     sort key  [target, descending, nulls_first]
-//! expr      [tag, type, typmod, ..]          null stands for what is absent
+//! expr      [tag, type, typmod, ..]          null marks an absent field
 //! ```
 
 mod pure;

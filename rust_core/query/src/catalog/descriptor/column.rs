@@ -15,7 +15,7 @@ pub struct Column {
     pub name: String,
     /// Its type.
     pub ty: TypeId,
-    /// Its type's modifier; -1 is none.
+    /// Its type's modifier, or -1 if it has none.
     pub typmod: i32,
     /// Whether NULL is refused (23502).
     pub not_null: bool,

@@ -257,7 +257,7 @@ mod tests {
     use crate::catalog::{Namespace, Table};
 
     #[test]
-    fn what_is_in_a_database_is_seen_from_there_alone() {
+    fn an_object_is_visible_only_in_its_database() {
         let table =
             |schema: &str| Object::from(Table { schema: schema.into(), ..Table::default() });
         let sales = Object::from(Namespace { name: "sales".into(), ..Namespace::default() });

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_does_what_it_inherits_and_becomes_what_it_is_a_member_of() {
+    fn inheritance_gives_privileges_and_membership_allows_set_role() {
         let role = |oid: u32, attributes, of: &[u32]| {
             let member =
                 |role: &u32| Membership { role: *role, is_admin: false, grantor: POSTGRES };

@@ -1,23 +1,23 @@
-//! Whole nodes in one process: statements of clients, in PostgreSQL's bytes, under a seed.
+//! Seeded simulations of whole nodes, with clients that use the PostgreSQL protocol.
 //!
 //! `chaos` in the replication tests checks that replication keeps its guarantees. These tests check
 //! the same from the outside, for everything that a statement goes through: session, plan cache,
 //! gateway, flow, leader, latches, log, tables, and back.
 //!
 //! ```text
-//! scenario   clients under trouble, and what must hold when it has ended
-//! workload   clients that insert, add, read and scan, and are told what became of it
-//! cancels    what was cancelled answers nothing that comes after it
-//! collected  old versions go, while rows are read and written
-//! judges     what may be read after what was told
-//! client     one connection: messages out, one answer in
-//! control    the rows that make a table
-//! costly     statements that take long by what they compute
+//! scenario   clients under random faults, and the invariants that must hold afterwards
+//! workload   clients that run statements and report the outcomes to the checkers
+//! cancels    a cancelled statement's result never answers a later statement
+//! collected  garbage collection under concurrent reads and writes
+//! judges     the checkers, which generate statements and check their results
+//! client     a connection that sends messages and collects one answer at a time
+//! control    the catalog rows that create and drop a table
+//! costly     CPU-bound statements
 //! cuts       progress while one link is cut
 //! damage     every byte of a node's files flipped, then queried as a client
-//! returns    a leader is left, and comes back to lead
-//! resets     a link goes at every step of a statement
-//! commands   what a test asks of a cluster in one call
+//! returns    a deposed leader is elected again
+//! resets     a statement is interrupted at each of its steps
+//! commands   one-call operations on a cluster without faults
 //! ```
 
 mod cancels;

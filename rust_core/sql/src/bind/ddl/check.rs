@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_each_session_reads_otherwise_is_refused() {
+    fn session_dependent_check_constraints_are_refused() {
         let what = "the role or the schema of a session in a CHECK constraint is not supported";
         for condition in ["a <> current_user", "a = current_schema()"] {
             let (_, _, message) = refused(&format!("create table t (a text check ({condition}))"));

@@ -37,7 +37,7 @@ pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
 
 /// Whether `OPERATOR(public.name)` is an operator of an extension.
 pub(in crate::bind) fn has_operator(name: &str) -> bool {
-    // Those of `citext` become operators of `text`.
+    // The pattern operators of `citext` become operators of `text`.
     name.trim_start_matches('!').starts_with('~')
         || catalog::operators_named(name).any(|row| is_of_extension(row.oid))
 }

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lists_hold_what_is_ours() {
+    fn the_lists_include_our_operators_and_functions() {
         for row in catalog::OPERATORS.iter().filter(|row| !catalog::is_of_extension(row.oid)) {
             let found = match row.left {
                 Some(left) => infix(row.name).contains(&vec![left, row.right]),

@@ -155,7 +155,7 @@ fn lock(
                 let Query { from, locks: own, limit, offset, .. } = &mut nested.query;
                 // The outer query takes the locks, so that only the rows it returns are locked. A subquery
                 // with LIMIT or OFFSET takes them itself, because SKIP LOCKED decides which rows it counts.
-                // One that has locks already takes them too, so that the stricter wait policy applies.
+                // A subquery with its own locks does too, so that the stricter wait policy applies.
                 let is_inside = limit.is_some() || offset.is_some() || !own.is_empty();
                 lock_all(from, if is_inside { own } else { locks }, request, seen)
             }

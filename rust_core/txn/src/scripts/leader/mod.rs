@@ -2,40 +2,40 @@
 //! node 1 unless a peer is named.
 //!
 //! ```text
-//! led TERM  lost                          leadership
-//! run FLOW [peer=N] [catalog=N] SQL..     work
-//! run FLOW in=TXN [level=0|1|2] SQL..     a statement of a transaction, or its COMMIT; with rows=0 its
-//!                                         leader should have what it has written
+//! led TERM  lost                          leadership is gained or lost
+//! run FLOW [peer=N] [catalog=N] SQL..     an autocommit statement
+//! run FLOW in=TXN [level=0|1|2] SQL..     a statement of a transaction, or its COMMIT; with rows=0 the
+//!                                         request omits the transaction's earlier writes
 //! run FLOW in=TXN ALTER VERSION           a schema change: the table gets a descriptor of this version
-//! run FLOW .. of=VERSION SQL..            a statement that was bound to that
+//! run FLOW .. of=VERSION SQL..            a statement bound to that version of the table
 //! run FLOW in=TXN PREPARE OWNER           its part of a commit across groups, registered by request OWNER in term 1
 //! run FLOW DECIDE TXN STAMP               the announcement of that commit
 //! run FLOW in=TXN KEY NAME                the transaction takes an idempotency key
 //! run FLOW in=TXN [beside=TXN] LOCK KEY [shared] [try]      an advisory lock; the session has another transaction
-//! run FLOW in=TXN LEAVE [KEY [shared]]                      it is let go, or shared from now on
-//! run FLOW .. held=TXN ..                 work of a session whose advisory locks that transaction has
-//! run .. patience=MS ..                   work that waits for locks no longer
+//! run FLOW in=TXN LEAVE [KEY [shared]]                      the lock is released, or downgraded to shared
+//! run FLOW .. held=TXN ..                 a request of a session whose advisory locks TXN holds
+//! run .. patience=MS ..                   a request with a lock timeout
 //! run .. only=TERM ..                     a write for the leader of that term
-//! run FLOW in=TXN ASK TERM                whether what the leader of that term was given has committed
-//! run .. stale=MS ..                      a read of what a replica has, if that is no older
-//! end TXN                                 its end without a commit
+//! run FLOW in=TXN ASK TERM                queries the outcome of a commit sent in that term
+//! run .. stale=MS ..                      a follower read with this staleness bound
+//! end TXN                                 the transaction ends without a commit
 //! open R|ready [at=STAMP] [term=TERM]     a barrier of request R opens
-//! refuse R not-leader|full|leaving        replication does not take what R asked
-//! work R                                  a worker does the task of R and tells
-//! take R  tell R                          the same in two
-//! turns R                                 the same, and prints how many turns on a worker that takes
-//! drive R                                 worker after worker, as long as R has a task
-//! commit R  superseded R  unknown R       the end of R's entry; a committed one is applied
+//! refuse R not-leader|full|leaving        replication refuses R's proposal or barrier
+//! work R                                  a worker runs R's task and reports the result
+//! take R  tell R                          the two halves of `work`: run, then report
+//! turns R                                 like `work`, and prints the number of worker turns
+//! drive R                                 repeats `work` while R has a task
+//! commit R  superseded R  unknown R       the outcome of R's entry; a committed one is applied
 //! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
-//! clock stuck|runs  stamps                whether there are stamps; they may be asked for again
+//! clock stuck|runs  stamps                the clock stops or runs; requests for timestamps are retried
 //! pass MS                                 time passes
 //! catalog R [error]                       the barrier for R's catalog has ended
-//! schema VERSION                          the table's schema key says so
-//! descriptor VERSION                      the newest applied descriptor; 0 is none
+//! schema VERSION                          sets the version in the table's schema key
+//! descriptor VERSION                      the newest applied descriptor; 0 drops the table
 //! keyless                                 the table loses its primary key; statements need of=99
-//! intents BYTES                           what a transaction writes beyond goes into its group at once
-//! room BYTES                              all that statements may hold
-//! hold                                    prints what is held, and how many requests there are
+//! intents BYTES                           the size from which a transaction's writes become intents
+//! memory BYTES                            the memory limit of all statements
+//! hold                                    prints the number of requests and the memory that they hold
 //! ```
 
 mod words;
@@ -134,7 +134,7 @@ pub struct LeaderScene {
     transactions: Map<u64, Open>,
 }
 
-/// A transaction as its gateway has it.
+/// The gateway's state of a transaction.
 #[derive(Clone, Default)]
 struct Open {
     read_ts: Option<Timestamp>,
@@ -174,7 +174,7 @@ impl Scene for LeaderScene {
     fn run(&mut self, words: &[&str], seen: &mut Vec<String>) {
         match words[0] {
             "clock" => self.replica.is_stuck = words[1] == "stuck",
-            "free_space" => {
+            "memory" => {
                 let bytes = number(words, 1) as usize;
                 self.shared = Self::shared(&self.engine, &self.catalog, bytes);
             }
@@ -294,7 +294,7 @@ impl LeaderScene {
         self.index += 1;
         let needs = self.engine.log().durable();
         let (batch, at) = (batch_of(&entry), [(GROUP.0, self.index)]);
-        self.engine.apply(&[batch.ops], &at, needs).expect("free_space");
+        self.engine.apply(&[batch.ops], &at, needs).expect("the memtable has space");
         let (index, term) = (LogIndex(self.index), Term(self.term));
         let seen_from = phantom_mvcc::intents::seen_from(batch.ops);
         let applied = Applied { gid: GROUP, index, term, batch, seen_from };

@@ -6,22 +6,22 @@ use crate::TypeId;
 /// The schema whose existence records that a database has `pgcrypto`.
 pub const PGCRYPTO_MARKER: &str = "pg_pgcrypto";
 
-/// The same for `uuid-ossp`.
+/// The marker schema of `uuid-ossp`.
 pub const UUID_OSSP_MARKER: &str = "pg_uuid_ossp";
 
-/// The same for `pg_trgm`.
+/// The marker schema of `pg_trgm`.
 pub const PG_TRGM_MARKER: &str = "pg_trgm";
 
-/// The same for `btree_gin`.
+/// The marker schema of `btree_gin`.
 pub const BTREE_GIN_MARKER: &str = "pg_btree_gin";
 
-/// The same for `citext`.
+/// The marker schema of `citext`.
 pub const CITEXT_MARKER: &str = "pg_citext";
 
-/// The same for `hstore`.
+/// The marker schema of `hstore`.
 pub const HSTORE_MARKER: &str = "pg_hstore";
 
-/// The same for `unaccent`.
+/// The marker schema of `unaccent`.
 pub const UNACCENT_MARKER: &str = "pg_unaccent";
 
 /// The marker of the extension that provides a type.
