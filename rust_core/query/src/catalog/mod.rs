@@ -1,6 +1,8 @@
 //! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
 
 mod check;
+#[cfg(test)]
+mod codec_tests;
 mod collation;
 mod descriptor;
 mod distribution;

@@ -62,7 +62,7 @@ impl PolicyCondition {
 
     fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
-        let condition = Self { query: View::read(input)?, shown: Formula::read_optional(input)? };
+        let condition = Self { query: View::read(input)?, shown: input.decode()? };
         skip(input, fields, 2).map(|()| condition)
     }
 }
@@ -106,7 +106,7 @@ impl Policy {
         for condition in [&self.using, &self.check] {
             if let Some(PolicyCondition { query, shown }) = condition {
                 query.write(out.array(2)?)?;
-                out.encode(shown.as_ref().map(|it| (&it.text, &it.shown)))?;
+                out.encode(shown)?;
             } else {
                 out.null()?;
             }

@@ -3,10 +3,9 @@
 //! An index is a separate relation, whose entries are written in the same transaction as the row
 //! (`docs/internals/catalog.md`).
 
-use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_types::{Datum, TypeId};
 
 use super::descriptor::{Method, Table, counted, skip};
@@ -51,11 +50,13 @@ pub struct IndexKey {
 }
 
 /// A stored expression over the columns of a table, as SQL text in which `$3` is the third column.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Formula {
     /// The fully parenthesized text.
+    #[n(0)]
     pub text: String,
     /// The text for display, without redundant parentheses.
+    #[n(1)]
     pub shown: String,
 }
 
@@ -130,15 +131,19 @@ pub enum Deferral {
 }
 
 /// A COMMENT ON a table or one of its parts.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Comment {
     /// The OID of the system catalog that lists the object: `pg_class` or `pg_constraint`.
+    #[n(0)]
     pub class: u32,
     /// The object's OID; for a column, that of its table.
+    #[n(1)]
     pub oid: u32,
     /// The column's number; 0 for all else.
+    #[n(2)]
     pub column: u16,
     /// The text.
+    #[n(3)]
     pub text: String,
 }
 
@@ -302,7 +307,7 @@ impl Index {
             for _ in 0..counted(input)? {
                 expressions.push(KeyExpression::read(input)?);
             }
-            condition = Formula::read_optional(input)?;
+            condition = input.decode()?;
         }
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
             return Err(DecodeError::message("an index has as many expressions as it says"));
@@ -343,40 +348,14 @@ pub fn write_formulas<W: Write>(
 ) -> Written<W> {
     out.array(expressions.len() as u64)?;
     expressions.iter().try_for_each(|expression| expression.write(out))?;
-    match condition {
-        Some(condition) => condition.write(out),
-        None => out.null().map(drop),
-    }
-}
-
-impl Formula {
-    /// [text, text as it is shown]
-    pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(2)?.str(&self.text)?.str(&self.shown)?;
-        Ok(())
-    }
-
-    pub(super) fn read_optional(input: &mut Decoder<'_>) -> Result<Option<Self>, DecodeError> {
-        match input.datatype()? {
-            Type::Null => input.null().map(|()| None),
-            _ => Self::read(input).map(Some),
-        }
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (text, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
-        skip(input, fields, 2)?;
-        Ok(Self { text, shown })
-    }
+    out.encode(condition).map(drop)
 }
 
 impl KeyExpression {
     /// [name, type, collation, formula, call]
     pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         out.array(5)?.str(&self.name)?.u32(self.ty.0)?.str(self.collation.name())?;
-        self.formula.write(out)?;
-        out.bool(self.is_call)?;
+        out.encode(&self.formula)?.bool(self.is_call)?;
         Ok(())
     }
 
@@ -386,7 +365,7 @@ impl KeyExpression {
         let (ty, collation) = (TypeId::from_oid(input.u32()?), Collation::known(input.str()?));
         let unknown = || DecodeError::message("an index over values that this release has not");
         let (ty, collation) = ty.zip(collation).ok_or_else(unknown)?;
-        let (formula, is_call) = (Formula::read(input)?, input.bool()?);
+        let (formula, is_call) = (input.decode()?, input.bool()?);
         skip(input, fields, 5)?;
         Ok(Self { name, ty, collation, formula, is_call })
     }
@@ -410,25 +389,6 @@ impl Check {
         let is_unproven = fields > 4 && input.bool()?;
         skip(input, fields, 5)?;
         Ok(Self { oid, name, condition, shown, is_unproven })
-    }
-}
-
-impl Comment {
-    /// Writes [class, oid, column, text].
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(4)?.u32(self.class)?.u32(self.oid)?.u16(self.column)?.str(&self.text)?;
-        Ok(())
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (class, oid, column) = (input.u32()?, input.u32()?, input.u16()?);
-        let text = input.str()?.to_owned();
-        skip(input, fields, 4)?;
-        Ok(Self { class, oid, column, text })
     }
 }
 

@@ -134,10 +134,7 @@ impl Trigger {
         out.array(10)?.u32(self.oid)?.str(&self.name)?.u32(self.function)?.u8(self.type_bits())?;
         out.encode(numbers)?.encode(&self.arguments)?;
         out.encode(&self.old_table)?.encode(&self.new_table)?.str(self.firing.letter())?;
-        match &self.when {
-            Some(when) => when.write(out),
-            None => out.null().map(drop),
-        }
+        out.encode(&self.when).map(drop)
     }
 
     pub(super) fn read(input: &mut Decoder<'_>, table: &Table) -> Result<Self, DecodeError> {
@@ -149,7 +146,7 @@ impl Trigger {
         let all = [Firing::Origin, Firing::Replica, Firing::Always, Firing::Disabled];
         let firing = all.into_iter().find(|firing| firing.letter() == letter);
         let firing = firing.ok_or_else(|| DecodeError::message("unknown state of a trigger"))?;
-        let when = Formula::read_optional(input)?;
+        let when: Option<Formula> = input.decode()?;
         skip(input, fields, 10)?;
         let mut used = numbers.iter().copied().chain(when.iter().flat_map(Formula::columns));
         if used.any(|number| table.column(number).is_none()) {

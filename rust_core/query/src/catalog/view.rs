@@ -4,7 +4,7 @@
 //! The view does not see columns and labels added later.
 
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 
 use super::descriptor::{counted, skip};
 
@@ -20,30 +20,39 @@ pub struct View {
 }
 
 /// An enum type as of a view's creation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ViewType {
     /// Its schema at that time.
+    #[n(0)]
     pub schema: String,
     /// Its name at that time.
+    #[n(1)]
     pub name: String,
     /// Its OID.
+    #[n(2)]
     pub oid: u32,
     /// Its labels at that time, by position.
+    #[n(3)]
     pub labels: Vec<(u32, String)>,
 }
 
 /// A table as of a view's creation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ViewTable {
     /// The schema as written in the query.
+    #[n(0)]
     pub schema: String,
     /// The name as written in the query.
+    #[n(1)]
     pub name: String,
     /// Its OID.
+    #[n(2)]
     pub oid: u32,
     /// The numbers and names of its columns at that time.
+    #[n(3)]
     pub columns: Vec<(u16, String)>,
     /// The numbers of the columns that the query reads.
+    #[n(4)]
     pub used: Vec<u16>,
 }
 
@@ -76,74 +85,20 @@ impl View {
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
         out.array(2 + u64::from(!self.types.is_empty()))?;
-        out.str(&self.text)?.array(self.tables.len() as u64)?;
-        for table in &self.tables {
-            out.array(5)?.str(&table.schema)?.str(&table.name)?.u32(table.oid)?;
-            out.array(table.columns.len() as u64)?;
-            for (attnum, name) in &table.columns {
-                out.array(2)?.u16(*attnum)?.str(name)?;
-            }
-            out.array(table.used.len() as u64)?;
-            for attnum in &table.used {
-                out.u16(*attnum)?;
-            }
-        }
-        if self.types.is_empty() {
-            return Ok(());
-        }
-        out.array(self.types.len() as u64)?;
-        for ty in &self.types {
-            out.array(4)?.str(&ty.schema)?.str(&ty.name)?.u32(ty.oid)?;
-            out.array(ty.labels.len() as u64)?;
-            for (position, label) in &ty.labels {
-                out.array(2)?.u32(*position)?.str(label)?;
-            }
-        }
-        Ok(())
+        out.str(&self.text)?.encode(&self.tables)?;
+        if self.types.is_empty() { Ok(()) } else { out.encode(&self.types).map(drop) }
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let text = input.str()?.to_owned();
-        let tables = (0..counted(input)?).map(|_| ViewTable::read(input));
+        let tables = (0..counted(input)?).map(|_| input.decode());
         let tables = tables.collect::<Result<_, _>>()?;
         let mut types = Vec::new();
         if fields > 2 {
-            types =
-                (0..counted(input)?).map(|_| ViewType::read(input)).collect::<Result<_, _>>()?;
+            types = (0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?;
         }
         skip(input, fields, 3)?;
         Ok(Self { text, tables, types })
-    }
-}
-
-impl ViewType {
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
-        let oid = input.u32()?;
-        let mut labels = Vec::new();
-        for _ in 0..counted(input)? {
-            counted(input)?;
-            labels.push((input.u32()?, input.str()?.to_owned()));
-        }
-        skip(input, fields, 4)?;
-        Ok(Self { schema, name, oid, labels })
-    }
-}
-
-impl ViewTable {
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
-        let oid = input.u32()?;
-        let mut columns = Vec::new();
-        for _ in 0..counted(input)? {
-            counted(input)?;
-            columns.push((input.u16()?, input.str()?.to_owned()));
-        }
-        let used = (0..counted(input)?).map(|_| input.u16()).collect::<Result<_, _>>()?;
-        skip(input, fields, 5)?;
-        Ok(Self { schema, name, oid, columns, used })
     }
 }

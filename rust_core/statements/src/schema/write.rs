@@ -3,9 +3,7 @@
 use std::convert::Infallible;
 
 use minicbor::Encoder;
-use phantom_query::catalog::{
-    CatalogSnapshot, Hint, Table, more_fields, write_formulas, write_more,
-};
+use phantom_query::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
 
 use super::{
     Action, CreateSequence, CreateTable, CreateView, Drop, Hinted, NewIndex, NewType, PolicyAction,
@@ -192,9 +190,8 @@ impl CreateTable {
         self.checks.iter().try_for_each(|check| check.write(out))?;
         out.bool(self.if_not_exists)?;
         self.prefixes.write(out)?;
-        out.encode(&self.search_mapping)?.array(self.comments.len() as u64)?;
-        self.comments.iter().try_for_each(|comment| comment.write(out))?;
-        Hint::write_all(&self.hints, out)?;
+        out.encode(&self.search_mapping)?.encode(&self.comments)?;
+        out.encode(&self.hints)?;
         self.partitioning.iter().try_for_each(|it| it.write(out))
     }
 }
@@ -350,7 +347,7 @@ impl Action {
             Self::AddKey { name, columns } => drop(out.encode(("add_key", name, columns))?),
             Self::Comment(comment) => {
                 out.array(2)?.str("comment")?;
-                comment.write(out)?;
+                out.encode(comment)?;
             }
             Self::AddCheck(check) => {
                 out.array(2)?.str("add_check")?;

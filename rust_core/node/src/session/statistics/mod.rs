@@ -6,11 +6,11 @@
 
 mod normalize;
 
-use minicbor::Encoder;
+use minicbor::Encode;
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, NumberIndex};
 use phantom_query::catalog::CatalogSnapshot;
-use phantom_txn::cbor::{WRITES, Written};
+use phantom_txn::cbor::WRITES;
 use phantom_wire::pg::PgSession;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -31,22 +31,35 @@ pub struct Execution {
     pub rows_read: u64,
 }
 
-#[derive(Default)]
+#[derive(Default, Encode)]
 struct Entry {
+    #[n(0)]
     role: u32,
+    #[n(1)]
     database: u32,
-    query_id: u64,
+    #[n(2)]
+    query_id: i64,
+    #[n(3)]
     text: String,
+    #[n(4)]
     calls: u64,
+    #[n(5)]
     errors: u64,
+    #[n(6)]
     rows: u64,
+    #[n(7)]
     rows_read: u64,
+    #[n(8)]
     total_ns: Nanos,
+    #[n(9)]
     min_ns: Nanos,
+    #[n(10)]
     max_ns: Nanos,
     /// The sum of the squared times, in square nanoseconds.
+    #[n(11)]
     squares: f64,
     /// Its time, which decays at each eviction.
+    #[cbor(skip)]
     weight: u64,
 }
 
@@ -127,6 +140,7 @@ impl Statistics {
             if self.entries.len() >= self.entries_max {
                 self.evict();
             }
+            let query_id = query_id.cast_signed();
             self.entries.insert(key, Entry { role, database, query_id, text, ..Entry::default() });
         }
         if self.aliases.len() >= self.entries_max.saturating_mul(ALIASES_PER_ENTRY) {
@@ -150,22 +164,37 @@ impl Statistics {
     /// Writes [evicted, [[role, database, query id, text, calls, errors, rows, rows read, total ns, least ns,
     /// greatest ns, sum of squares]..]] as CBOR, in no order.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        let mut out = Encoder::new(&mut bytes);
-        let mut write = || -> Written {
-            out.array(2)?.u64(self.evicted)?.array(self.entries.len() as u64)?;
-            for it in self.entries.values() {
-                out.array(12)?.u32(it.role)?.u32(it.database)?.i64(it.query_id.cast_signed())?;
-                out.str(&it.text)?
-                    .u64(it.calls)?
-                    .u64(it.errors)?
-                    .u64(it.rows)?
-                    .u64(it.rows_read)?;
-                out.u64(it.total_ns)?.u64(it.min_ns)?.u64(it.max_ns)?.f64(it.squares)?;
-            }
-            Ok(())
+        let entries: Vec<&Entry> = self.entries.values().collect();
+        minicbor::to_vec((self.evicted, entries)).expect(WRITES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_keeps_its_bytes() {
+        let entry = Entry {
+            role: 1,
+            database: 2,
+            query_id: -1,
+            text: "x".into(),
+            calls: 3,
+            errors: 4,
+            rows: 5,
+            rows_read: 6,
+            total_ns: 9,
+            min_ns: 7,
+            max_ns: 8,
+            squares: 2.0,
+            weight: 10,
         };
-        write().expect(WRITES);
-        bytes
+        let mut statistics = Statistics::new(1);
+        statistics.entries.insert(1, entry);
+        assert_eq!(
+            statistics.encode(),
+            b"\x82\x00\x81\x8c\x01\x02\x20\x61x\x03\x04\x05\x06\x09\x07\x08\xfb\x40\0\0\0\0\0\0\0"
+        );
     }
 }

@@ -125,7 +125,7 @@ impl Column {
             out.bool(self.is_dropped)?;
         }
         match &self.generated {
-            Some(formula) => formula.write(out)?,
+            Some(formula) => drop(out.encode(formula)?),
             None if fields > 8 => drop(out.null()?),
             None => {}
         }
@@ -162,7 +162,7 @@ impl Column {
             value.map_err(|_| DecodeError::message("no value of the column"))?;
         }
         let is_dropped = fields >= 8 && input.bool()?;
-        let generated = if fields >= 9 { Formula::read_optional(input)? } else { None };
+        let generated = if fields >= 9 { input.decode()? } else { None };
         let domain = if fields >= 10 { input.decode()? } else { None };
         skip(input, fields, 10)?;
         let column = Self { name, ty, typmod, not_null, collation, default, ..Self::new("", ty) };

@@ -2,20 +2,24 @@
 //! for dumps.
 
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder, encode};
+use minicbor::{Decoder, Encode};
 
 use super::{Table, counted};
 
 /// A hint on a table, a column or an index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode)]
 pub struct Hint {
     /// `Hint::TABLE`, `Hint::PRIMARY_KEY`, or the OID of an index.
+    #[n(0)]
     pub of: u32,
     /// The number of a column of the table, or 0.
+    #[n(1)]
     pub column: u16,
     /// The name of a parameter, or one of the names in capitals below.
+    #[n(2)]
     pub name: String,
     /// Its value.
+    #[n(3)]
     pub value: String,
 }
 
@@ -35,20 +39,7 @@ impl Hint {
     /// CLUSTER ON an index.
     pub const CLUSTER: &str = "CLUSTER";
 
-    /// Writes [[of, column, name, value]..].
-    ///
-    /// # Errors
-    /// Errors from the encoder.
-    pub fn write_all<W: encode::Write>(
-        hints: &[Self],
-        out: &mut Encoder<W>,
-    ) -> Result<(), encode::Error<W::Error>> {
-        out.array(hints.len() as u64)?;
-        hints
-            .iter()
-            .try_for_each(|it| out.encode((it.of, it.column, &it.name, &it.value)).map(drop))
-    }
-
+    /// Reads [[of, column, name, value]..]. Unlike a derived decoder, it refuses extra fields.
     pub(super) fn read_all(input: &mut Decoder<'_>) -> Result<Vec<Self>, DecodeError> {
         let count = counted(input)?;
         let read = |_| {

@@ -256,8 +256,7 @@ impl Table {
             self.write_rules(out)?;
         }
         if says_comments {
-            out.array(self.comments.len() as u64)?;
-            self.comments.iter().try_for_each(|comment| comment.write(out))?;
+            out.encode(&self.comments)?;
         }
         match &self.view {
             Some(view) => view.write(out)?,
@@ -287,7 +286,7 @@ impl Table {
             out.encode(self.search_mapping.as_deref())?;
         }
         if format >= FORMAT_WITH_ROUTINES || !self.hints.is_empty() {
-            Hint::write_all(&self.hints, out)?;
+            out.encode(&self.hints)?;
         }
         if format >= FORMAT_WITH_ROUTINES {
             out.array(self.triggers.len() as u64)?;
@@ -371,7 +370,7 @@ impl Table {
     ) -> Result<(), DecodeError> {
         if fields > 16 {
             self.comments =
-                (0..counted(input)?).map(|_| Comment::read(input)).collect::<Result<_, _>>()?;
+                (0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?;
         }
         if is_view {
             self.view = Some(View::read(input)?);

@@ -5,7 +5,7 @@
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_types::Right;
 
 use super::{Attribute, POSTGRES};
@@ -21,15 +21,19 @@ const WRITES_ALL: u32 = 6182;
 pub(super) const DATABASE_OWNER: u32 = 6171;
 
 /// Privileges that one role has granted to another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Grant {
     /// The role that holds the privileges; 0 is PUBLIC.
+    #[n(0)]
     pub grantee: u32,
     /// The role that granted them.
+    #[n(1)]
     pub grantor: u32,
     /// The privileges, as a mask of `Right`s.
+    #[n(2)]
     pub rights: u16,
     /// The privileges that were granted WITH GRANT OPTION.
+    #[n(3)]
     pub options: u16,
 }
 
@@ -87,17 +91,7 @@ impl Access {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(2)?.u32(self.owner)?;
-        let Some(grants) = &self.grants else {
-            out.null()?;
-            return Ok(());
-        };
-        out.array(grants.len() as u64)?;
-        for grant in grants {
-            out.array(4)?.u32(grant.grantee)?.u32(grant.grantor)?;
-            out.u16(grant.rights)?.u16(grant.options)?;
-        }
-        Ok(())
+        out.encode((self.owner, &self.grants)).map(drop)
     }
 
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -107,15 +101,7 @@ impl Access {
         if input.datatype()? == Type::Null {
             input.null()?;
         } else {
-            let mut all = Vec::new();
-            for _ in 0..counted(input)? {
-                let fields = counted(input)?;
-                let (grantee, grantor) = (input.u32()?, input.u32()?);
-                let (rights, options) = (input.u16()?, input.u16()?);
-                skip(input, fields, 4)?;
-                all.push(Grant { grantee, grantor, rights, options });
-            }
-            grants = Some(all);
+            grants = Some((0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?);
         }
         skip(input, fields, 2)?;
         Ok(Self { owner, grants })

@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_types::ROLES;
@@ -43,13 +43,16 @@ pub enum Attribute {
 }
 
 /// A membership in a role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Membership {
     /// The OID of that role.
+    #[n(0)]
     pub role: u32,
     /// WITH ADMIN OPTION.
+    #[n(1)]
     pub is_admin: bool,
     /// The role that granted the membership.
+    #[n(2)]
     pub grantor: u32,
 }
 
@@ -136,10 +139,7 @@ impl Role {
                 None => out.null()?,
             };
         }
-        out.array(self.member_of.len() as u64)?;
-        for it in &self.member_of {
-            out.array(3)?.u32(it.role)?.bool(it.is_admin)?.u32(it.grantor)?;
-        }
+        out.encode(&self.member_of)?;
         out.array(self.settings.len() as u64)?;
         for (name, value) in &self.settings {
             out.array(2)?.str(name)?.str(value)?;
@@ -162,10 +162,7 @@ impl Role {
         let comment = if is_null(input)? { None } else { Some(input.str()?.to_owned()) };
         let mut member_of = Vec::new();
         for _ in 0..counted(input)? {
-            let fields = counted(input)?;
-            let (role, is_admin, grantor) = (input.u32()?, input.bool()?, input.u32()?);
-            skip(input, fields, 3)?;
-            member_of.push(Membership { role, is_admin, grantor });
+            member_of.push(input.decode()?);
         }
         let mut settings = Vec::new();
         for _ in 0..counted(input)? {
