@@ -121,12 +121,14 @@ class NodeCore:
         """Return the name of an unformed directory, durably storing `fresh` if it has none."""
 
     @staticmethod
-    def form(directory: str, formation: bytes, charter: bytes, peers: bytes | None = None) -> None:
+    def form(
+        directory: str, formation: bytes, bootstrap_record: bytes, peers: bytes | None = None
+    ) -> None:
         """Initialise a directory as a node of a cluster, once only; durable on return.
 
-        `formation` is CBOR [cluster, node, [[node, name, address]..]]. `charter` is the bootstrap
-        record, which is stored with it. `peers` is as for `Reactor.set_peers`; it is needed if the
-        cluster has other nodes than its founders.
+        `formation` is CBOR [cluster, node, [[node, name, address]..]]. `bootstrap_record` is stored
+        with it. `peers` is as for `Reactor.set_peers`; it is needed if the cluster has other nodes
+        than its founders.
         """
 
     @staticmethod
@@ -313,13 +315,13 @@ class Reactor:
     def campaign(self, groups: list[int]) -> None:
         """Begin elections."""
 
-    def leave(self, token: int, group: int, heir: int) -> None:
-        """Transfer leadership once the target `heir` has caught up; 0 is any member.
+    def leave(self, token: int, group: int, target: int) -> None:
+        """Transfer leadership once `target` has caught up; 0 is any member.
 
         Ends with false if this node does not lead the group, or if no member can take over.
         """
 
-    def leave_when_idle(self, token: int, group: int, heir: int, pause_ns: int) -> None:
+    def leave_when_idle(self, token: int, group: int, target: int, pause_ns: int) -> None:
         """Like `leave`, but ends with false unless the open transactions end within `pause_ns`."""
 
     def control(self, peer: int, message: bytes) -> None:

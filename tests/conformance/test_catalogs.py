@@ -119,7 +119,7 @@ def engines(both: tuple[Database, Database]) -> Iterator[tuple[sa.Engine, sa.Eng
 
 
 @pytest.mark.usefixtures("engines")
-def test_psql_shows_what_it_shows_of_postgresql(both: tuple[Database, Database]) -> None:
+def test_psql_output_matches_postgresql(both: tuple[Database, Database]) -> None:
     commands = [f"--command={command}" for command in COMMANDS]
     wanted, found = (database.psql(*commands) for database in both)
     assert "shown_people" in wanted[1]
@@ -138,7 +138,7 @@ def test_each_relation_of_the_system_can_be_read(engines: tuple[sa.Engine, sa.En
             connection.execute(sa.text(f'SELECT * FROM {schema}."{name}"')).all()
 
 
-def test_sqlalchemy_lists_what_there_is(engines: tuple[sa.Engine, sa.Engine]) -> None:
+def test_sqlalchemy_lists_existing_objects(engines: tuple[sa.Engine, sa.Engine]) -> None:
     for what in ("get_table_names", "get_view_names", "get_schema_names"):
         wanted, found = ({*getattr(sa.inspect(one), what)()} for one in engines)
         assert found == wanted, what

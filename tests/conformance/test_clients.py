@@ -175,7 +175,7 @@ def test_asyncpg_learns_types_of_parameters_and_columns(both: tuple[Database, Da
 BECOMES = ["int8", "text", "numeric", "int4"]
 
 
-def test_psycopg_is_told_of_drop_and_create_as_by_postgresql(
+def test_psycopg_sees_drop_and_create_as_on_postgresql(
     pair: tuple[Connection, Connection],
 ) -> None:
     def ask(connection: Connection) -> object:
@@ -323,9 +323,9 @@ def test_an_error_has_postgresqls_fields(
     def ask(connection: Connection) -> object:
         connection.execute("CREATE TABLE errors (k int PRIMARY KEY, v int NOT NULL, w varchar(5))")
         connection.execute("INSERT INTO errors VALUES (1, 1, 'a'), (2, 0, NULL)")
-        return [told(connection, sql) for sql in ERRORS[sqlstate]]
+        return [error_fields(connection, sql) for sql in ERRORS[sqlstate]]
 
-    def told(connection: Connection, sql: str) -> dict[str, str | None]:
+    def error_fields(connection: Connection, sql: str) -> dict[str, str | None]:
         with pytest.raises(psycopg.Error) as caught:
             connection.execute(sql.encode())
         assert caught.value.sqlstate == sqlstate

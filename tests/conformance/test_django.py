@@ -19,7 +19,7 @@ def seen(port: int) -> str:
     return done.stdout
 
 
-def test_django_sees_what_it_does_on_postgresql(
+def test_django_gets_the_same_results_as_on_postgresql(
     oracle: int, shared_node: NodeProcess, shared_cluster: Cluster
 ) -> None:
     leader = leader_of(shared_cluster, ROWS_GROUP)

@@ -170,13 +170,13 @@ def test_where_no_majority_has_space_writes_are_refused_and_reads_go_on(tmp_path
         check(cluster, ledger)
         errors: list[psycopg.Error] = []
 
-        def is_told_why() -> bool:
+        def attempt_is_refused() -> bool:
             error = refusal(cluster.nodes[2])
             if error is not None:
                 errors.append(error)
             return error is not None
 
-        wait_until(cluster.nodes[2], "it says why", is_told_why)
+        wait_until(cluster.nodes[2], "it says why", attempt_is_refused)
         [error] = errors
         assert 'could not extend table "counter"' in str(error)
         assert error.diag.message_detail is not None

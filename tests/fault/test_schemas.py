@@ -182,7 +182,7 @@ class Session:
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_tables_are_what_was_committed_whoever_is_killed(tmp_path: Path, oracle: int) -> None:
+def test_tables_match_the_commits_whichever_node_is_killed(tmp_path: Path, oracle: int) -> None:
     draw = random.Random(SEED)
     stops = threading.Event()
     with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(SESSIONS) as threads:

@@ -39,7 +39,7 @@ INSERT = "INSERT INTO rows VALUES ($1) ON CONFLICT DO NOTHING"
 SYNC_A_FILE = "import os, sys; print('begins', flush=True); os.fsync(os.open(sys.argv[1], 2))"
 
 
-def test_the_library_lets_a_sync_that_hangs_go_on_when_it_is_told_so(tmp_path: Path) -> None:
+def test_the_library_resumes_a_hung_sync_on_request(tmp_path: Path) -> None:
     told = tmp_path / "told"
     told.write_text(f"{FOR_EVER_MS}\n")
     trouble = {

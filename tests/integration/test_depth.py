@@ -150,7 +150,9 @@ def test_a_long_chain_is_answered_as_postgresql_does(deep: Cluster, oracle: int,
 
 
 @pytest.mark.parametrize("form", [FORMS["+"], FORMS["brackets"], FORMS["||"], FORMS["CASE"]])
-def test_what_is_written_out_again_ends_no_node(node: NodeProcess, form: tuple[str, ...]) -> None:
+def test_deparsing_a_deep_expression_crashes_no_node(
+    node: NodeProcess, form: tuple[str, ...]
+) -> None:
     before, _, after = form
     deep = f"{before * 9_900}1{after.replace('w', '2') * 9_900}"
     with session(node) as db:

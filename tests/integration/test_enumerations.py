@@ -43,7 +43,7 @@ def test_a_transaction_uses_what_it_has_made(shared_node: NodeProcess) -> None:
             db.execute("SELECT 'a'::made_here")
 
 
-def test_what_was_prepared_follows_its_labels(shared_cluster: Cluster) -> None:
+def test_a_prepared_statement_follows_changed_labels(shared_cluster: Cluster) -> None:
     first, second, _ = shared_cluster.nodes
     with session(first) as one, session(second) as other:
         one.execute("CREATE TYPE followed AS ENUM ('a', 'b')")

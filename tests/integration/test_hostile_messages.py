@@ -38,7 +38,7 @@ def ports(oracle: int, node: NodeProcess) -> Iterator[tuple[int, int]]:
 Told = tuple[str, list[tuple[str, str]], int]
 
 
-def told(port: int, script: list[bytes], *, answers: int) -> list[Told]:
+def replies_to(port: int, script: list[bytes], *, answers: int) -> list[Told]:
     """Return what a server says to a script, and to a query after it: kinds, errors, rows."""
     with Frontend.connect(port) as db:
         db.send(*script, query("SELECT count(*) FROM messages"))
@@ -105,13 +105,13 @@ def test_invalid_and_unusual_messages_are_answered_as_by_postgresql(
     ports: tuple[int, int], name: str
 ) -> None:
     script = (WRONG | ODD)[name]
-    theirs, ours = (told(port, script, answers=1) for port in ports)
+    theirs, ours = (replies_to(port, script, answers=1) for port in ports)
     assert ours == theirs
 
 
 def test_a_function_called_by_its_number_is_refused(ports: tuple[int, int]) -> None:
     call = message(b"F", struct.pack("!IhhH", 1598, 0, 0, 0))
-    refused, answered = told(ports[1], [call], answers=1)
+    refused, answered = replies_to(ports[1], [call], answers=1)
     assert refused == ("EZ", [("ERROR", "0A000")], 0)
     assert answered[2] == 1
 
@@ -119,7 +119,7 @@ def test_a_function_called_by_its_number_is_refused(ports: tuple[int, int]) -> N
 def test_a_write_is_not_done_with_a_wrong_message_behind_it(ports: tuple[int, int]) -> None:
     script = [parse("DELETE FROM messages"), bind(), execute(), message(b"B"), SYNC]
     for port in ports:
-        told(port, script, answers=1)
+        replies_to(port, script, answers=1)
         with Frontend.connect(port) as db:
             assert db.query("SELECT count(*) FROM messages").values() == [("50",)]
 

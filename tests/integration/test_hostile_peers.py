@@ -107,7 +107,7 @@ def test_a_stranger_is_told_why_it_is_refused(shared_cluster: Cluster) -> None:
     first, second, _ = shared_cluster.nodes
     founding = Founding.of(first.peer)
 
-    def told(name: str) -> tuple[str, str]:
+    def refusal_codes(name: str) -> tuple[str, str]:
         good = founding.hello(2, FORGED_START, hlc=now_hlc(), link=b"none", stream=0)
         hello, code = strangers(good)[name]
         with Peer(first.peer) as peer:
@@ -117,7 +117,7 @@ def test_a_stranger_is_told_why_it_is_refused(shared_cluster: Cluster) -> None:
         return answer.code, code
 
     for name in strangers(founding.hello(2, FORGED_START, hlc=0, link=b"none", stream=0)):
-        found, code = told(name)
+        found, code = refusal_codes(name)
         assert found == code, name
     # The link to the node that they impersonated is still up.
     assert linked([first], second)
@@ -138,7 +138,7 @@ def test_a_handshake_with_numbers_that_no_node_has_is_closed(
     assert serves([first])
 
 
-def test_what_is_no_question_is_no_handshake(shared_cluster: Cluster) -> None:
+def test_a_message_that_is_no_request_is_no_handshake(shared_cluster: Cluster) -> None:
     first = shared_cluster.nodes[0]
     for message in (
         DiskReport(is_short=False, free=1, total=1, reserve=1),

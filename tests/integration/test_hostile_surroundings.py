@@ -173,7 +173,7 @@ def test_nodes_told_to_stop_under_load_have_what_was_acknowledged(tmp_path: Path
         check(cluster, ledger)
 
 
-def test_a_node_told_twice_stops_whatever_its_clients_do(tmp_path: Path) -> None:
+def test_a_second_signal_stops_a_node_whatever_its_clients_do(tmp_path: Path) -> None:
     with running_cluster(tmp_path, nodes=1) as cluster:
         [node] = cluster.nodes
         with Frontend.connect(node.pg.port) as deaf, Frontend.connect(node.pg.port) as busy:

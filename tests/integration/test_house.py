@@ -61,7 +61,7 @@ def test_a_stray_signal_does_not_stop_a_node(node: NodeProcess, name: str) -> No
 @pytest.mark.parametrize(
     ("name", "said"), [("SIGHUP", "reload requested"), ("SIGUSR1", '\\"log_bytes\\":')]
 )
-def test_a_node_says_what_a_signal_has_made_it_do(node: NodeProcess, name: str, said: str) -> None:
+def test_a_node_logs_its_response_to_a_signal(node: NodeProcess, name: str, said: str) -> None:
     before = node.log.read_text().count(said)
     os.kill(node.pid, signal.Signals[name])
     wait_until(node, f"it says {said}", lambda: node.log.read_text().count(said) > before)

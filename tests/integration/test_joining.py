@@ -104,12 +104,12 @@ def test_a_waiting_node_says_what_it_waits_for_and_can_be_stopped(stranger, tmp_
     wait_said(first, f"waiting for file:{tmp_path}/peers: there is no such file")
     second = stranger("second", join=[first.peer])
     why = f"waiting for {first.peer} (belongs to no cluster yet)"
-    wait_until(second, "it says why", lambda: is_told(second, why))
+    wait_until(second, "it says why", lambda: has_readiness_reason(second, why))
     assert command(second, "stop", "--yes").returncode == 0
     assert second.wait_stopped() == 0
 
 
-def is_told(node: NodeProcess, why: str) -> bool:
+def has_readiness_reason(node: NodeProcess, why: str) -> bool:
     try:
         return answer_of(node, "/readiness").get("why") == why
     except OSError:

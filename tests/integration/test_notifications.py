@@ -89,7 +89,7 @@ def test_listen_and_unlisten_take_effect_at_commit(both: tuple[Connection, Conne
     assert received(listener, sender) == ["to itself"]
 
 
-def test_a_session_in_a_transaction_is_told_at_its_end(database: Database) -> None:
+def test_a_session_in_a_transaction_is_notified_at_its_end(database: Database) -> None:
     with Frontend.connect(database.port) as listener, database.connect() as sender:
         listener.query("LISTEN jobs")
         listener.query("BEGIN")

@@ -108,7 +108,7 @@ def test_an_impossible_action_is_refused_and_leaves_no_row(cluster: Cluster) -> 
     assert get(primary, "/v1/audit") == before
 
 
-def test_what_is_scheduled_waits_for_the_end_of_maintenance(cluster: Cluster) -> None:
+def test_a_scheduled_action_waits_for_the_end_of_maintenance(cluster: Cluster) -> None:
     old, new, third = settled(cluster.nodes)
     api, at = Admin(third.admin), soon()
     api.ask(

@@ -353,7 +353,7 @@ def answers_of(script: list[bytes]) -> int:
     return sum(part[:1] in b"QS" for part in script)
 
 
-def test_flush_sends_what_is_there(db: Frontend) -> None:
+def test_flush_sends_pending_output(db: Frontend) -> None:
     db.send(parse("SELECT 1", "s"), FLUSH)
     assert db.until("1").kinds == "1"
     db.send(bind(name="s"), describe("P"), FLUSH)

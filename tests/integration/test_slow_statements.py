@@ -35,7 +35,7 @@ def slow_lines(path: Path) -> list[dict[str, Any]]:
     return [line for line in lines if line.get("logger") == "phantomdb.node.logs.statements"]
 
 
-def told_of(path: Path) -> list[dict[str, Any]]:
+def join_log_lines(path: Path) -> list[dict[str, Any]]:
     """Return the log lines about the join."""
     return [line for line in slow_lines(path) if line["statement"] == JOIN]
 
@@ -53,8 +53,8 @@ def test_a_slow_statement_is_in_the_log_once(node: NodeProcess) -> None:
     while metric(node, counted) == before:
         node.watch(0.01)
     # Others may have been slow too, on a machine that has much to do.
-    wait_until(node, "it is told", lambda: len(told_of(node.log)) > 0)
-    [line] = told_of(node.log)
+    wait_until(node, "it is told", lambda: len(join_log_lines(node.log)) > 0)
+    [line] = join_log_lines(node.log)
     assert line["level"] == "warning"
     assert line["statement"] == JOIN
     assert (line["sqlstate"], line["rows"]) == (TIMED_OUT, 0)

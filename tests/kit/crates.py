@@ -23,7 +23,7 @@ SEEDS = 10
 #: Generous, because one test may run hundreds of seeds.
 TIMEOUT_S = 3_600
 #: An ignored function that is no test by itself: tests/fault/test_workloads.py drives it.
-DRIVEN_BY_PYTHON = "clients_of_processes_are_told_the_truth"
+DRIVEN_BY_PYTHON = "clients_of_processes_get_correct_answers"
 #: Cargo's arguments for each build, by the prefix of its programs' names. Selecting the whole
 #: workspace gives the crates the wheel's features, so they are compiled once for both.
 _BUILDS = {"": ["--workspace"], "loom-": ["--package=phantom_base", "--features=model"]}

@@ -17,7 +17,6 @@ from kit.fake_world import FakeWorld
 from phantomdb import _core
 from phantomdb.base.world import World
 from phantomdb.core import Node, Reactor
-from phantomdb.core.events import Event, Reply, decode_event
 
 #: The id of the three-node cluster.
 CLUSTER = 0x0123456789ABCDEF
@@ -104,8 +103,3 @@ class FakeCore:
     def hlc(self) -> int:
         """Return a time."""
         return 1 << 16
-
-
-def told(*event: object) -> Event | Reply:
-    """Return an event as the reactor's task reads it."""
-    return decode_event(event)

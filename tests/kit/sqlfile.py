@@ -64,12 +64,12 @@ def differences(path: Path) -> dict[str, dict[str, str]]:
     return found
 
 
-def told(fields: Fields) -> Fields:
+def compared_fields(fields: Fields) -> Fields:
     """Return the compared fields of an error or notice."""
-    told = {letter: value for letter, value in fields.items() if letter not in UNCOMPARED}
-    if told.get("s", "").startswith("pg_temp_"):
-        told["s"] = "pg_temp"  # Which one it is, is each server's own.
-    return told
+    kept = {letter: value for letter, value in fields.items() if letter not in UNCOMPARED}
+    if kept.get("s", "").startswith("pg_temp_"):
+        kept["s"] = "pg_temp"  # Which one it is, is each server's own.
+    return kept
 
 
 def shown(answer: Answer, *, ordered: bool) -> dict[str, object]:
@@ -85,8 +85,8 @@ def shown(answer: Answer, *, ordered: bool) -> dict[str, object]:
         ],
         "rows": rows,
         "tags": answer.tags,
-        "errors": [told(fields) for fields in answer.errors],
-        "notices": [told(fields) for fields in answer.notices],
+        "errors": [compared_fields(fields) for fields in answer.errors],
+        "notices": [compared_fields(fields) for fields in answer.notices],
     }
 
 

@@ -317,6 +317,6 @@ def _query(**query):
     ],
     ids=lambda it: it if isinstance(it, str) else "",
 )
-def test_what_is_absent_is_refused_by_name(search_node, request_, name):
+def test_unsupported_features_are_refused_by_name(search_node, request_, name):
     status, reason = refusal(search_node, *request_)
     assert (status, name in reason) == (400, True), reason

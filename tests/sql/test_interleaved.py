@@ -526,7 +526,7 @@ def schema(request: pytest.FixtureRequest) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS.keys())
-def test_two_sessions_see_what_postgresqls_do(oracle, port, schema, script):
+def test_two_interleaved_sessions_match_postgresql(oracle, port, schema, script):
     with ExitStack() as stack:
         wanted, found = Sessions(oracle, stack), Sessions(port, stack, schema)
         lines = [line.strip() for line in script.strip().splitlines()]

@@ -217,7 +217,7 @@ def test_a_python_package_declares_the_licence_of_its_line(name: str) -> None:
     assert PYTHON[name]["licence"] == SAID.get(said, said)
 
 
-def test_our_python_imports_only_what_has_a_line() -> None:
+def test_our_python_imports_only_listed_dependencies() -> None:
     imported = imports("phantomdb")
     for name, files in imported.items():
         assert PYTHON[name]["use"] in ("run", "client", "kubernetes", "s3"), files
@@ -229,7 +229,7 @@ def test_our_python_imports_only_what_has_a_line() -> None:
 
 
 @pytest.mark.parametrize("folder", ["tests", "bench", "rust_core"])
-def test_tests_import_only_what_has_a_line(folder: str) -> None:
+def test_tests_import_only_listed_dependencies(folder: str) -> None:
     # These get environments of their own, which folders of `tests/clients` pin.
     pinned = list(ROOT.glob(f"{folder}/clients/*/*.txt"))
     lines = [line for path in pinned for line in path.read_text().splitlines()]

@@ -326,7 +326,7 @@ impl Log {
 
     /// The typical, recent and current sync latency.
     pub fn pace(&self, now: Nanos) -> Paced {
-        self.state.lock().queue.pace.told(now)
+        self.state.lock().queue.pace.report(now)
     }
 
     /// The histogram of sync latencies since the log was opened.

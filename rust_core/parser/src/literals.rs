@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_plain_has_no_shape() {
+    fn a_statement_that_is_not_plain_has_no_shape() {
         for text in [
             "SELECT $1, 2",
             "SELECT 1; SELECT 2",

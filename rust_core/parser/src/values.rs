@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_around_the_rows_keeps_its_place() {
+    fn text_around_the_rows_keeps_its_position() {
         let rows = vec!["(1, 'x')"; 500].join(",");
         for text in [
             format!("insert into \"A b\".\"c\" (k, \"V\") values {rows} on conflict do nothing"),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_alone_is_told_from_one_that_is_not() {
+    fn a_single_statement_is_distinguished_from_several() {
         let one = insert(2_000, "(1)");
         for behind in ["", ";", " ;\n", "\n"] {
             assert!(is_alone(&format!("{one}{behind}")), "{behind:?}");

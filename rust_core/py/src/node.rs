@@ -65,19 +65,19 @@ impl NodeCore {
     }
 
     #[staticmethod]
-    #[pyo3(signature = (directory, formation, charter, peers = None))]
+    #[pyo3(signature = (directory, formation, bootstrap_record, peers = None))]
     fn form(
         py: Python<'_>,
         directory: &str,
         formation: &[u8],
-        charter: &[u8],
+        bootstrap_record: &[u8],
         peers: Option<&[u8]>,
     ) -> PyResult<()> {
         let peers = peers.map(control::decode_peers).transpose().map_err(|error| raise(&error))?;
         let formation = control::decode_formation(formation).map_err(|error| raise(&error))?;
         let fs = file_layer(directory);
         let dir = Path::new(directory);
-        py.detach(|| form_with_peers(&fs, dir, &formation, charter, peers.as_ref()))
+        py.detach(|| form_with_peers(&fs, dir, &formation, bootstrap_record, peers.as_ref()))
             .map_err(|error| replication_error(&error))
     }
 

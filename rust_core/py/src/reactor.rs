@@ -236,12 +236,12 @@ impl Reactor {
         self.say(Command::Campaign(groups.into_iter().map(GroupId).collect()));
     }
 
-    fn leave(&self, token: u64, group: u64, heir: u32) {
-        self.say(Command::Leave(token, GroupId(group), NodeId(heir)));
+    fn leave(&self, token: u64, group: u64, target: u32) {
+        self.say(Command::Leave(token, GroupId(group), NodeId(target)));
     }
 
-    fn leave_when_idle(&self, token: u64, group: u64, heir: u32, pause_ns: u64) {
-        self.say(Command::LeaveWhenIdle(token, GroupId(group), NodeId(heir), pause_ns));
+    fn leave_when_idle(&self, token: u64, group: u64, target: u32, pause_ns: u64) {
+        self.say(Command::LeaveWhenIdle(token, GroupId(group), NodeId(target), pause_ns));
     }
 
     fn control(&self, peer: u32, message: Vec<u8>) {

@@ -142,7 +142,7 @@ impl Verifier {
 
     /// A mock verifier that no password matches. It looks real, and is stable for a given `secret`
     /// and role.
-    pub fn of_nobody(secret: &[u8], role: &str) -> Self {
+    pub fn mock(secret: &[u8], role: &str) -> Self {
         let drawn = |what: &str| sign(secret, format!("{what}\0{role}").as_bytes());
         let salt = drawn("salt").iter().copied().take(SALT_BYTES).collect();
         let (stored_key, server_key) = (drawn("stored key"), drawn("server key"));
@@ -447,7 +447,7 @@ pub(crate) mod tests {
         let challenge = exchange().challenge(MECHANISM, FIRST.as_bytes()).unwrap();
         let wrong = answer("pencils", FIRST, challenge.message(), b"n,,");
         assert_eq!(challenge.finish(wrong.as_bytes()), Ok(None));
-        let nobody = |secret: &[u8], role| Verifier::of_nobody(secret, role);
+        let nobody = |secret: &[u8], role| Verifier::mock(secret, role);
         assert_eq!(nobody(b"1", "eve"), nobody(b"1", "eve"));
         assert_ne!(nobody(b"1", "eve").salt, nobody(b"1", "ada").salt);
         assert_ne!(nobody(b"1", "eve").salt, nobody(b"2", "eve").salt);

@@ -105,7 +105,7 @@ def test_dropping_a_role_removes_its_memberships() -> None:
     assert (objects[TEAM.oid], ada.member_of) == (None, ())
 
 
-def test_nobody_drops_itself_or_the_first_role() -> None:
+def test_no_role_drops_itself_or_the_first_role() -> None:
     with pytest.raises(InUse):
         decide(POSTGRES, ["drop_role", ["postgres"], False, [[]]])
     with pytest.raises(Denied):

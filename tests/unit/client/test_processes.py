@@ -227,7 +227,7 @@ class TestTheKit:
             other.directory.with_suffix(".cluster").write_text(told)
             assert leader_of(cluster, 2, without=[gone]) is other
 
-    def test_what_a_lost_leader_leaves_open_is_run_again_and_nothing_else(self):
+    def test_only_statements_interrupted_by_a_lost_leader_are_retried(self):
         answers = [*sorted(LEADER_CHANGED), "23505", "never asked"]
 
         def run() -> None:

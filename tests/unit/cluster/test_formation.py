@@ -148,7 +148,7 @@ async def test_nodes_wait_for_the_last_and_say_for_whom(
         nursery.cancel_scope.cancel()
 
 
-async def test_a_node_that_did_not_hear_of_the_formation_asks_and_is_told(
+async def test_a_node_that_missed_the_formation_requests_and_receives_it(
     autojump_clock: MockClock,
 ) -> None:
     network = Neighbourhood()

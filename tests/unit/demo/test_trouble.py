@@ -156,7 +156,7 @@ class TestWhatWasRead:
             ([1, 2, 2, 5], "1 rows come twice"),
         ],
     )
-    def test_what_must_not_be_is_told(self, there: list[int], message: str):
+    def test_wrong_rows_are_reported(self, there: list[int], message: str):
         assert self.WRITES.wrong(there) == [message]
 
     def test_the_gap_is_the_longest_time_between_two_acknowledgements(self):
@@ -177,7 +177,7 @@ class TestTheLoader:
         assert script.seen == [["wren", "9", "swift", None]]
 
     @pytest.mark.parametrize("first", ["40001", "57P03", "25006", "40003", LOST])
-    def test_what_may_go_better_is_tried_again(self, monkeypatch: pytest.MonkeyPatch, first: str):
+    def test_a_transient_error_is_retried(self, monkeypatch: pytest.MonkeyPatch, first: str):
         script = Script(first, "ok")
         self.write(monkeypatch, script)
         assert len(script.seen) == 2

@@ -11,13 +11,13 @@ from phantomdb.core.session_events import PlanWanted
 from phantomdb.server.node.events import Events, ListenerEvents
 
 
-class Told:
+class Recorder:
     """Records the calls that each handler receives."""
 
     def __init__(self) -> None:
         self.did: list[tuple[str, object]] = []
 
-    def who(self, name: str, *commands: str) -> Any:
+    def fake_handler(self, name: str, *commands: str) -> Any:
         """Return a fake handler that records calls of these methods."""
 
         def tell(what: object) -> None:
@@ -27,43 +27,45 @@ class Told:
 
 
 @pytest.fixture
-def told() -> Told:
-    return Told()
+def recorder() -> Recorder:
+    return Recorder()
 
 
-def listeners(told: Told, clients_gone: trio.Event | None = None) -> ListenerEvents:
+def listeners(recorder: Recorder, clients_gone: trio.Event | None = None) -> ListenerEvents:
     stopping: Any = SimpleNamespace(clients_gone=clients_gone)
     return ListenerEvents(
-        told.who("listeners", "log_failure"),
-        told.who("greetings", "heard"),
+        recorder.fake_handler("listeners", "log_failure"),
+        recorder.fake_handler("greetings", "heard"),
         stopping,
-        told.who("admin", "asked"),
+        recorder.fake_handler("admin", "asked"),
     )
 
 
-def test_each_event_reaches_its_handler(told: Told, caplog: pytest.LogCaptureFixture) -> None:
+def test_each_event_reaches_its_handler(
+    recorder: Recorder, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level("INFO")
-    who = told.who
+    fake_handler = recorder.fake_handler
     left, allocated = events.TablesLeft(), events.ShardsAllocated()
     all_of_them = Events(
-        listeners(told),
-        who("links", "came", "went", "heard"),
-        who("decisions", "wanted", "gone"),
-        who("elections", "due"),
-        who("control", "received"),
+        listeners(recorder),
+        fake_handler("links", "came", "went", "heard"),
+        fake_handler("decisions", "wanted", "gone"),
+        fake_handler("elections", "due"),
+        fake_handler("control", "received"),
         snapshots=SimpleNamespace(look=lambda: None),
         orphaned_schemas=SimpleNamespace(
-            has_more=lambda: told.did.append(("orphaned_schemas", left))
+            has_more=lambda: recorder.did.append(("orphaned_schemas", left))
         ),
-        disks=who("disks", "changed"),
-        disk_log=who("disk log", "changed"),
+        disks=fake_handler("disks", "changed"),
+        disk_log=fake_handler("disk log", "changed"),
         roster=SimpleNamespace(linked=lambda _: None),
         event_history=SimpleNamespace(look=lambda: None),
         shards=SimpleNamespace(
-            on_rows_applied=lambda: told.did.append(("shards", allocated)),
+            on_rows_applied=lambda: recorder.did.append(("shards", allocated)),
             on_group_changed=lambda: None,
         ),
-        transactions=who("transactions", "take"),
+        transactions=fake_handler("transactions", "take"),
         on_link_changed=lambda _: None,
     )
     disk = events.DiskChanged("none", 1, 20, 5)
@@ -83,11 +85,11 @@ def test_each_event_reaches_its_handler(told: Told, caplog: pytest.LogCaptureFix
     ]
     for _, event in concerned:
         all_of_them.take(event)
-    assert told.did == concerned
-    told.did.clear()
+    assert recorder.did == concerned
+    recorder.did.clear()
     all_of_them.take(message := events.ControlReceived(2, b"m"))
-    assert told.did == [("links", 2), ("control", message)]
-    told.did.clear()
+    assert recorder.did == [("links", 2), ("control", message)]
+    recorder.did.clear()
     for event in (
         events.ElectionDue((1, 2)),
         disk,
@@ -97,7 +99,7 @@ def test_each_event_reaches_its_handler(told: Told, caplog: pytest.LogCaptureFix
         events.ClockChanged("forward", 1_000),
     ):
         all_of_them.take(event)
-    assert told.did == [("elections", (1, 2)), ("disks", disk), ("disk log", disk)]
+    assert recorder.did == [("elections", (1, 2)), ("disks", disk), ("disk log", disk)]
     assert [record.getMessage() for record in caplog.records] == [
         "became_leader [1, 5]",
         "lost_leadership [2, 5, 'Asked']",
@@ -109,24 +111,26 @@ def test_each_event_reaches_its_handler(told: Told, caplog: pytest.LogCaptureFix
 
 @pytest.mark.parametrize(("dialled", "whence"), [(True, "to"), (False, "from")])
 def test_nodes_that_reject_each_other_are_logged(
-    told: Told,
+    recorder: Recorder,
     caplog: pytest.LogCaptureFixture,
     dialled: bool,  # noqa: FBT001 - pytest gives it by name
     whence: str,
 ) -> None:
-    listeners(told).take(events.Distrusted("10.0.0.7:7400", dialled, "the certificate has expired"))
+    listeners(recorder).take(
+        events.Distrusted("10.0.0.7:7400", dialled, "the certificate has expired")
+    )
     [record] = caplog.records
     assert record.getMessage() == (
         f"a link {whence} 10.0.0.7:7400 failed: the certificate has expired"
     )
 
 
-async def test_the_departure_of_the_last_client_is_noticed(told: Told) -> None:
+async def test_the_departure_of_the_last_client_is_noticed(recorder: Recorder) -> None:
     gone = trio.Event()
-    listeners(told, gone).take(events.ClientsGone())
+    listeners(recorder, gone).take(events.ClientsGone())
     assert gone.is_set()
 
 
-def test_a_core_event_before_there_is_a_core_is_a_bug(told: Told) -> None:
+def test_a_core_event_before_there_is_a_core_is_a_bug(recorder: Recorder) -> None:
     with pytest.raises(AssertionError, match="before there is a core"):
-        listeners(told).take(events.BecameLeader(1, 5))
+        listeners(recorder).take(events.BecameLeader(1, 5))

@@ -89,7 +89,7 @@ class Told:
         self.disk_log.changed(disk)
 
 
-async def test_a_follower_shows_what_the_leader_of_this_term_has_told() -> None:
+async def test_a_follower_shows_the_report_of_the_current_leader() -> None:
     told = Told()
     told.reports.heard(2, GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
     both = (ReplicaHealth("n1", 8, 2), ReplicaHealth("n2", 10, 0))

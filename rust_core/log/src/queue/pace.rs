@@ -70,7 +70,7 @@ impl Pace {
         self.ended_at + (usual / PAUSE_PART).min(PAUSE_MAX_NS)
     }
 
-    pub fn told(&self, now: Nanos) -> Paced {
+    pub fn report(&self, now: Nanos) -> Paced {
         let pending = self.since.map_or(0, |since| now.saturating_sub(since));
         let last = self.turns.iter().rev().take(RECENT).copied().max().unwrap_or_default();
         Paced { usual: self.usual(), recent: last.max(pending), pending }
@@ -95,15 +95,15 @@ mod tests {
             pace.wanted(now);
             pace.wanted(now + takes / 2);
             now += takes;
-            let pending = pace.told(now).pending;
+            let pending = pace.report(now).pending;
             pace.synced(now);
             pending
         };
         assert!((0..TURNS).all(|_| turn(&mut pace, 2) == 2));
         assert_eq!(turn(&mut pace, 500), 500, "it began with what was wanted first");
-        assert_eq!(pace.told(9_999), Paced { usual: 2, recent: 500, pending: 0 });
+        assert_eq!(pace.report(9_999), Paced { usual: 2, recent: 500, pending: 0 });
         assert!((0..4).all(|_| turn(&mut pace, 500) == 500));
-        assert_eq!(pace.told(9_999), Paced { usual: 500, recent: 500, pending: 0 });
+        assert_eq!(pace.report(9_999), Paced { usual: 500, recent: 500, pending: 0 });
     }
 
     #[test]

@@ -62,7 +62,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         visible: AtomicU64::new(replay.last_seq),
         view_change: Mutex::new(()),
         commit: Mutex::new(Commit {
- deferred: super::deferred::Deferred::default(),
+            deferred: super::deferred::Deferred::default(),
             next_seq: replay.last_seq + 1,
             positions: state.positions.clone(),
         }),

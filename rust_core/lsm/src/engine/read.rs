@@ -189,7 +189,7 @@ impl Engine {
 
     /// Scans a plain keyspace.
     pub fn scan(&self, at: &Snapshot, k: Keyspace, span: Span<'_>, d: Direction) -> Result<Iter> {
- self.inner.prepare_read(Some(at), k)?;
+        self.inner.prepare_read(Some(at), k)?;
         let (keyspace, options) = self.inner.keyspace(k)?;
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
@@ -218,7 +218,7 @@ impl Engine {
     /// Scans all versions and tombstones in `start..end`, past the block cache. The snapshot may be
     /// dropped as soon as this returns.
     pub fn writes(&self, at: &Snapshot, k: Keyspace, span: (&[u8], &[u8])) -> Result<Writes> {
- self.inner.prepare_read(Some(at), k)?;
+        self.inner.prepare_read(Some(at), k)?;
         let (keyspace, _) = self.inner.keyspace(k)?;
         let sources = self.uncached_sources(at, keyspace, span, None);
         Writes::new(Merge::new(sources, Direction::Backward), k, at.seq().0, span)
@@ -307,7 +307,9 @@ impl Inner {
             return Ok(());
         }
         if at.is_some() {
-            return Err(Error::InvalidArgument { what: format!("{k:?} needs a complete snapshot") });
+            return Err(Error::InvalidArgument {
+                what: format!("{k:?} needs a complete snapshot"),
+            });
         }
         self.write_back(&mut self.commit.lock());
         Ok(())

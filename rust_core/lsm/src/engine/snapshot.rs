@@ -68,11 +68,11 @@ impl Engine {
     /// Takes a complete snapshot, and returns with it the position applied under `id` at that moment.
     pub fn snapshot_at_position(&self, id: u64) -> (Snapshot, u64) {
         let mut commit = self.inner.commit.lock();
- self.inner.write_back(&mut commit);
+        self.inner.write_back(&mut commit);
         let position = commit.positions.get(&id).copied().unwrap_or(0);
         let mut snapshot = self.snapshot();
- snapshot.is_complete = true;
- (snapshot, position)
+        snapshot.is_complete = true;
+        (snapshot, position)
     }
 }
 

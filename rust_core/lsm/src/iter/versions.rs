@@ -38,7 +38,7 @@ pub struct VersionIter {
     /// Whether a version of `key` has been returned or skipped.
     inside: bool,
     /// Forward: whether the merge is still on the entry that was returned last.
-    is_given: bool,
+    is_on_returned: bool,
     deleted: DeletedRun,
     /// The entries that were visited, and those of them that were returned.
     visited: u64,
@@ -62,7 +62,7 @@ impl VersionIter {
             key: Vec::new(),
             value: Vec::new(),
             inside: false,
-            is_given: false,
+            is_on_returned: false,
             deleted: DeletedRun::default(),
             visited: 0,
             returned: 0,
@@ -93,7 +93,7 @@ impl VersionIter {
     }
 
     fn forward(&mut self) -> Result<Option<Version<'_>>> {
-        if std::mem::take(&mut self.is_given) {
+        if std::mem::take(&mut self.is_on_returned) {
             self.merge.step()?;
         }
         let mut steps = 0;
@@ -131,7 +131,7 @@ impl VersionIter {
                 self.pass_deleted()?;
                 continue;
             }
-            self.is_given = true;
+            self.is_on_returned = true;
             self.returned += 1;
             self.deleted.end();
             let entry = self.merge.entry().map(|(_, _, value)| value);

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_cancellation_is_left_to_the_control_plane() {
+    fn messages_other_than_cancellations_are_left_to_the_control_plane() {
         let strange: [&[u8]; 7] = [
             &[],
             &[0x83],

@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_password_is_told() {
+    fn no_password_is_reported() {
         assert_eq!(cut("ALTER ROLE ada PassWord 'pencil'"), "ALTER ROLE ada PassWord");
         assert_eq!(cut("SELECT 1"), "SELECT 1");
         let long = "\u{e9}".repeat(TEXT_BYTES);

@@ -24,7 +24,7 @@ impl Group {
         if prev.index < self.commit {
             // A stale append: it starts below the commit index.
             mark!("append_below_commit");
-            let epoch = self.told_epoch(from, true, cx);
+            let epoch = self.reported_epoch(from, true, cx);
             return self.answer(from, Body::Accepted { matched: self.commit, epoch }, cx);
         }
         if self.log.term_at(prev.index) != Some(prev.term) {
@@ -46,7 +46,7 @@ impl Group {
         }
         self.commit = commit;
         self.lacks = None;
-        let epoch = self.told_epoch(from, true, cx);
+        let epoch = self.reported_epoch(from, true, cx);
         self.answer(from, Body::Accepted { matched, epoch }, cx);
     }
 
@@ -123,7 +123,7 @@ impl Group {
             to: line.from,
             term: self.term,
             applied: self.applied,
-            epoch: self.told_epoch(line.from, false, cx),
+            epoch: self.reported_epoch(line.from, false, cx),
             all_have: self.all_have,
         }))
     }

@@ -98,7 +98,7 @@ impl Group {
 
     /// The epoch in which `leader` is fortified in this term, or 0. A promise that is not yet
     /// durable is reported only in an answer that `waits` for the sync.
-    pub(super) fn told_epoch(&self, leader: ReplicaId, waits: bool, cx: &Context<'_>) -> u64 {
+    pub(super) fn reported_epoch(&self, leader: ReplicaId, waits: bool, cx: &Context<'_>) -> u64 {
         let holds = |it: &Fortified| {
             let is_durable = waits || it.needs <= cx.out.durable;
             it.leader == leader && it.term == self.term && it.released.is_none() && is_durable

@@ -131,7 +131,7 @@ impl Client {
     }
 
     /// Whether the server has sent a TLS `close_notify`.
-    pub fn was_told_end(&self) -> bool {
+    pub fn has_close_notify(&self) -> bool {
         self.tls.as_ref().is_some_and(Tls::has_ended)
     }
 

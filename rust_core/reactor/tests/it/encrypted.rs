@@ -108,7 +108,7 @@ fn responses_are_the_same_however_encrypted_reads_and_writes_are_split() {
         assert_eq!(client.errors(), ["22012"]);
         client.say(b"X\0\0\0\x04");
         cluster.until_ended(&mut client);
-        assert!(client.was_told_end() && !client.was_reset, "it knows that this is the end");
+        assert!(client.has_close_notify() && !client.was_reset, "it knows that this is the end");
         client.close();
         cluster.until("nothing is held", |cluster| counts(cluster) == (0, 0, 0));
     }
@@ -158,7 +158,7 @@ fn a_client_over_the_limit_is_refused_over_tls() {
     let mut second = dial(&mut cluster, side(&authority, None, &[]));
     second.say(&startup());
     cluster.until_ended(&mut second);
-    assert_eq!((second.errors(), second.was_told_end()), (vec!["53300".to_owned()], true));
+    assert_eq!((second.errors(), second.has_close_notify()), (vec!["53300".to_owned()], true));
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn statuses(cluster: &mut Cluster, mut client: Client) -> Vec<u16> {
     heard.split("HTTP/1.1 ").skip(1).map(|answer| answer[..3].parse().unwrap()).collect()
 }
 
-fn told_to_the_control_plane(cluster: &mut Cluster, n: usize, client: &mut Client) -> ConnId {
+fn wait_for_http_event(cluster: &mut Cluster, n: usize, client: &mut Client) -> ConnId {
     cluster.calm_until("the control plane is asked", |cluster| {
         client.pump();
         cluster.take_events(n).into_iter().find_map(|event| match event {
@@ -159,7 +159,7 @@ fn a_request_for_the_control_plane_blocks_only_its_own_connection() {
     let n = primary(&mut cluster, None);
     let mut slow =
         asking(&cluster, n, &[b"GET /cluster HTTP/1.1\r\nHost: h\r\n\r\n", CHECK].concat());
-    let conn = told_to_the_control_plane(&mut cluster, n, &mut slow);
+    let conn = wait_for_http_event(&mut cluster, n, &mut slow);
     assert_eq!(check(&mut cluster, n), 200);
     for status in [202, 500] {
         cluster.post(n, Command::Respond(conn, Response::json(status, String::new())));
@@ -172,7 +172,7 @@ fn a_full_admin_listener_still_serves_health_checks() {
     let mut cluster = serving_with(Plan { slots: 8, ..Plan::of(3) });
     let n = primary(&mut cluster, None);
     let mut owed = asking(&cluster, n, b"GET /cluster HTTP/1.0\r\n\r\n");
-    let conn = told_to_the_control_plane(&mut cluster, n, &mut owed);
+    let conn = wait_for_http_event(&mut cluster, n, &mut owed);
     let mut idlers = Vec::new();
     for _ in 0..20 {
         let mut idler = asking(&cluster, n, b"OPTIONS /liveness HTTP/1.1\r\nHost: h\r\n\r\n");

@@ -37,7 +37,7 @@ fn value(input: &mut Decoder<'_>) -> String {
 }
 
 /// The slow statements reported since the last call, and the counts of omitted reports.
-fn told(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
+fn take_reports(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
     let (mut statements, mut left_out) = (Vec::new(), Vec::new());
     for event in cluster.take_events(0) {
         let Event::Core(event) = event else { continue };
@@ -66,8 +66,8 @@ fn told(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
     (statements, left_out)
 }
 
-fn one_told(cluster: &mut Cluster) -> Told {
-    let (mut statements, left_out) = told(cluster);
+fn take_one_report(cluster: &mut Cluster) -> Told {
+    let (mut statements, left_out) = take_reports(cluster);
     assert_eq!((statements.len(), left_out.len()), (1, 0), "{statements:?}");
     statements.remove(0)
 }
@@ -96,7 +96,7 @@ fn a_slow_statement_is_logged_in_full_except_for_its_values() {
     nothing_is_worked(&mut cluster, SLOW_MS);
     assert_eq!(answer(&mut cluster, &mut client), None);
 
-    let told = one_told(&mut cluster);
+    let told = take_one_report(&mut cluster);
     let find = |name: &str| told.get(name).map(String::as_str);
     assert_eq!(find("statement"), Some(INSERT));
     assert_eq!((find("user"), find("database")), (Some("postgres"), Some("postgres")));
@@ -121,7 +121,7 @@ fn a_fast_statement_is_not_logged() {
         // The time that the client takes to send the next statement does not count for this one.
         nothing_is_worked(&mut cluster, 2 * SLOW_MS);
     }
-    assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()));
     assert_eq!(cluster.counter(0, "slow_statements"), 0);
 }
 
@@ -136,7 +136,7 @@ fn a_failed_statement_is_logged_with_its_sqlstate() {
     cluster.until("it is bound", |cluster| cluster.counter(0, "flows") == 1);
     nothing_is_worked(&mut cluster, 700);
     assert_eq!(answer(&mut cluster, &mut client).expect("it has had its time").0, "57014");
-    let told = one_told(&mut cluster);
+    let told = take_one_report(&mut cluster);
     assert_eq!((told["sqlstate"].as_str(), told["rows"].as_str()), ("57014", "0"));
 }
 
@@ -151,7 +151,7 @@ fn a_statement_is_logged_when_its_client_disconnects() {
     cluster.net.reset(0, 1);
     nothing_is_worked(&mut cluster, 1);
     assert_eq!(cluster.counter(0, "sessions"), 0);
-    assert_eq!(one_told(&mut cluster)["sqlstate"], "08006");
+    assert_eq!(take_one_report(&mut cluster)["sqlstate"], "08006");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn the_wait_for_a_decision_is_logged_separately() {
     let (session, number, plan) = cluster.take_events(0).iter().find_map(wanted).expect("a plan");
     cluster.post(0, Command::Resume(session, number, plan));
     assert_eq!(answer(&mut cluster, &mut client), None);
-    let told = one_told(&mut cluster);
+    let told = take_one_report(&mut cluster);
     let decision: u64 = told["waited_ms.decision"].parse().unwrap();
     assert!(decision >= SLOW_MS, "{told:?}");
     assert!(!told.contains_key("waited_ms.client"), "{told:?}");
@@ -186,9 +186,9 @@ fn the_wait_for_a_slow_client_is_logged_separately() {
     client.query("SELECT v, v FROM rows");
     // The client does not read, so more output is pending than its socket holds.
     cluster.steps(SLOW_MS + 100);
-    assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()), "it is not over");
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()), "it is not over");
     assert_eq!(answer(&mut cluster, &mut client), None);
-    let told = one_told(&mut cluster);
+    let told = take_one_report(&mut cluster);
     assert_eq!(told["rows"], "2");
     let client: u64 = told["waited_ms.client"].parse().unwrap();
     assert!(client >= SLOW_MS, "{told:?}");
@@ -206,17 +206,17 @@ fn reports_are_rate_limited_and_omitted_ones_are_counted() {
     for client in &mut clients {
         assert_eq!(answer(&mut cluster, client), None);
     }
-    let (statements, left_out) = told(&mut cluster);
+    let (statements, left_out) = take_reports(&mut cluster);
     assert_eq!((statements.len(), left_out.as_slice()), (10, &[][..]));
     for told in statements {
         // A character is not cut in two.
         assert!((999..=1_000).contains(&told["statement"].len()), "{told:?}");
     }
     cluster.steps(1_100);
-    assert_eq!(told(&mut cluster), (Vec::new(), vec![3]));
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), vec![3]));
     assert_eq!(cluster.counter(0, "slow_statements"), 13);
     cluster.steps(1_100);
-    assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()), "and that once");
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()), "and that once");
 }
 
 #[test]
@@ -233,9 +233,9 @@ fn a_pause_between_fetches_of_a_portal_counts_as_client_time() {
     cluster.steps(2 * SLOW_MS);
     client.sync();
     assert_eq!(answer(&mut cluster, &mut client), None);
-    assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()));
     // The next statement is timed separately.
     client.query(COUNT);
     assert_eq!(answer(&mut cluster, &mut client), None);
-    assert_eq!(told(&mut cluster), (Vec::new(), Vec::new()));
+    assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()));
 }

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_refused() {
+    fn an_invalid_network_is_refused() {
         for wrong in ["", "10", "10.0.0.0/33", "10.0.0.1/8", "::/129", "here", "10.0.0.0/8,", "/8"]
         {
             assert_eq!(Networks::read(wrong), None, "{wrong}");

@@ -63,7 +63,7 @@ fn modes_of_a_transaction_begin_with_the_defaults_and_end_with_it() {
 }
 
 #[test]
-fn what_is_set_for_a_transaction_ends_with_it() {
+fn a_local_setting_ends_with_its_transaction() {
     let mut settings = Settings::new("postgres");
     let shown = |settings: &Settings| settings.show("work_mem").expect("known");
     settings.set_local("work_mem", Some("8MB")).expect("valid");
@@ -147,7 +147,7 @@ fn a_switch_without_another_side_stays_off() {
 }
 
 #[test]
-fn what_would_change_answers_is_refused() {
+fn settings_that_would_change_results_are_refused() {
     let mut settings = Settings::new("postgres");
     let code = |result: Result<()>| result.expect_err("refused").sqlstate;
     assert_eq!(

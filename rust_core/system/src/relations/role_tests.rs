@@ -6,7 +6,7 @@ use phantom_query::catalog::{CatalogSnapshot, Membership, Role};
 use phantom_sql::settings::Settings;
 
 #[test]
-fn a_session_becomes_what_its_role_may_be_and_goes_back() {
+fn a_session_switches_to_a_permitted_role_and_back() {
     let membership = |role| Membership { role, is_admin: false, grantor: 10 };
     let role = |oid, name: &str, member_of| {
         let name = name.to_owned();

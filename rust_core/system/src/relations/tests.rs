@@ -50,7 +50,7 @@ fn each_relation_has_rows_that_are_read_again() {
 }
 
 #[test]
-fn what_makes_rows_names_a_relation() {
+fn each_row_generator_names_a_relation() {
     for (name, _) in MAKERS {
         let is_known = |schema| named(schema, name).is_some();
         assert!(is_known("pg_catalog") || is_known("information_schema"), "{name}");

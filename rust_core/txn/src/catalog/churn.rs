@@ -39,7 +39,7 @@ impl Catalog {
         let tables = analysed.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
         let mut churn = self.churn.lock();
         tables.for_each(|table| _ = churn.0.remove(&table.storage_id));
- self.sizes.clear();
+        self.sizes.clear();
     }
 
     /// Writes [[database, OID, rows written, rows then or null, bytes then, bytes now, parameters]..] for the

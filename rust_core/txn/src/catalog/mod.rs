@@ -331,7 +331,7 @@ impl Catalog {
     /// Sets the placement of rows.
     pub fn place(&self, placement: Placement) {
         *self.placement.write() = placement;
- self.sizes.clear();
+        self.sizes.clear();
     }
 
     /// The colocation sets of this node's readable replicas, that of the system too.

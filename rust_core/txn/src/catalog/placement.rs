@@ -97,7 +97,7 @@ impl Catalog {
     /// Takes the sizes that a peer has measured.
     pub fn note_remote_sizes(&self, sizes: ShardSizes) {
         self.remote_sizes.lock().extend(sizes);
- self.sizes.clear();
+        self.sizes.clear();
     }
 
     /// Writes [[table's OID, set, bytes]..] for all shards of the distributed tables of all databases.

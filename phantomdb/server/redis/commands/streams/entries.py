@@ -35,7 +35,7 @@ class _Trim:
     limit: int | None = None
 
     @property
-    def is_given(self) -> bool:
+    def has_threshold(self) -> bool:
         return self.length is not None or self.least_id is not None
 
     def parse(self, words: Args) -> int:
@@ -48,7 +48,7 @@ class _Trim:
             return 2
         if option not in (b"maxlen", b"minid") or not words[1:]:
             return 0
-        if self.is_given:
+        if self.has_threshold:
             raise ReplyError(
                 "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
             )
@@ -63,18 +63,18 @@ class _Trim:
         return at + 1
 
     def check(self, *, is_required: bool) -> None:
-        if self.limit and not self.is_given:
+        if self.limit and not self.has_threshold:
             raise ReplyError(
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
             )
-        if is_required and not self.is_given:
+        if is_required and not self.has_threshold:
             raise ReplyError("ERR syntax error, XTRIM must be called with a trimming strategy")
         if self.limit is not None and not self.is_approximate:
             raise ReplyError("ERR syntax error, LIMIT cannot be used without the special ~ option")
 
     async def excess(self, stream: Stream, new_id: int | None = None) -> list[int]:
         """Return the IDs to remove, from a stream that is about to get the entry `new_id`."""
-        if not self.is_given:
+        if not self.has_threshold:
             return []
         length = stream.header.length + (new_id is not None)
         last = ID_MAX if self.least_id is None else self.least_id - 1

@@ -504,7 +504,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_older_releases_would_misread_waits_for_all_members() {
+    fn changes_that_older_releases_would_misread_wait_for_all_members() {
         let condition = Some(Formula { text: "($1 > 0)".into(), shown: "$1 > 0".into() });
         let partial = Index { condition, ..Index::default() };
         let table = |index| Table { indexes: vec![index], ..Table::default() }.into();

@@ -202,7 +202,7 @@ impl Sessions {
         let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
         password
             .and_then(Verifier::read)
-            .unwrap_or_else(|| Verifier::of_nobody(&self.logins.cluster, name))
+            .unwrap_or_else(|| Verifier::mock(&self.logins.cluster, name))
     }
 
     /// Describes a role for the control plane's authentication, as CBOR.
@@ -307,7 +307,7 @@ mod tests {
     const S: Nanos = 1_000_000_000;
 
     #[test]
-    fn who_guesses_waits_and_nobody_else() {
+    fn only_a_client_that_guesses_passwords_is_delayed() {
         let mut logins = Logins::new(Vec::new(), [0; 32]);
         let key = |place: &str| (place.to_owned(), "ada".to_owned());
         let mut now = S;

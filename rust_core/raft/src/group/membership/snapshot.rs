@@ -64,7 +64,7 @@ impl Group {
     }
 
     fn accept(&self, leader: ReplicaId, matched: LogIndex, cx: &mut Context<'_>) {
-        let epoch = self.told_epoch(leader, true, cx);
+        let epoch = self.reported_epoch(leader, true, cx);
         self.answer(leader, Body::Accepted { matched, epoch }, cx);
     }
 

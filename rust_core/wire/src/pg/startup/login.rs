@@ -151,7 +151,7 @@ pub(super) mod tests {
     impl Login {
         /// The login of a role that may log in without a password.
         pub fn trusted() -> Self {
-            let verifier = Verifier::of_nobody(b"", "");
+            let verifier = Verifier::mock(b"", "");
             Self {
                 verifier,
                 nonce: [0; 18],

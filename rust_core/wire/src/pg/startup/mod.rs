@@ -221,7 +221,7 @@ mod tests {
 
     const CANCEL: &[u8] = b"\0\0\0\x10\x04\xd2\x16\x2e\0\0\0\x07\0\0\0\x09";
 
-    fn nobody() -> Admission {
+    fn refusing_admission() -> Admission {
         let code = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
         Admission::Nobody(fatal(code, "a client from elsewhere must show a certificate"))
     }
@@ -245,13 +245,13 @@ mod tests {
         assert!(heard(Admission::Role("alice".to_owned()), "alice").starts_with('R'));
         let other = heard(Admission::Role("alice".to_owned()), "bob");
         assert!(other.contains("C28000\0") && other.contains("for user \"bob\""), "{other}");
-        assert!(heard(nobody(), "alice").contains("must show a certificate"));
+        assert!(heard(refusing_admission(), "alice").contains("must show a certificate"));
     }
 
     #[test]
     fn a_cancel_request_needs_no_admission() {
         let mut session = PgSession::new(Identity { pid: 1, secret: 2 });
-        session.admit(nobody());
+        session.admit(refusing_admission());
         session.feed(CANCEL);
         assert_eq!(session.step(0), Progress::Closing);
         let asked = session.next_request();

@@ -144,12 +144,12 @@ mod tests {
 
     const DONE: Told = Told::Done(true);
 
-    fn told(call: Call, began: u64, ended: u64, told: Told) -> Event {
+    fn completed(call: Call, began: u64, ended: u64, told: Told) -> Event {
         Event { call, began, ended: Some((ended, told)) }
     }
 
     fn read(began: u64, ended: u64, value: u64) -> Event {
-        told(Call::Read, began, ended, Told::Value(Some(value)))
+        completed(Call::Read, began, ended, Told::Value(Some(value)))
     }
 
     fn unknown(call: Call, began: u64) -> Event {
@@ -158,29 +158,39 @@ mod tests {
 
     #[test]
     fn each_planted_anomaly_is_found() {
-        let made = told(Call::Make(1), 1, 2, DONE);
-        let written = told(Call::Write(2), 3, 4, DONE);
+        let made = completed(Call::Make(1), 1, 2, DONE);
+        let written = completed(Call::Write(2), 3, 4, DONE);
         let histories: [(&str, Vec<Event>); 9] = [
             ("a stale read", vec![made, written, read(5, 6, 1)]),
-            ("a read of nothing", vec![made, told(Call::Read, 3, 4, Told::Value(None))]),
+            ("a read of nothing", vec![made, completed(Call::Read, 3, 4, Told::Value(None))]),
             (
                 "a lost update",
-                vec![made, told(Call::Swap(1, 2), 3, 6, DONE), told(Call::Swap(1, 3), 4, 5, DONE)],
+                vec![
+                    made,
+                    completed(Call::Swap(1, 2), 3, 6, DONE),
+                    completed(Call::Swap(1, 3), 4, 5, DONE),
+                ],
             ),
-            ("a lost write", vec![made, written, told(Call::Swap(2, 3), 5, 6, Told::Done(false))]),
+            (
+                "a lost write",
+                vec![made, written, completed(Call::Swap(2, 3), 5, 6, Told::Done(false))],
+            ),
             ("a value from nowhere", vec![made, read(3, 4, 9)]),
             (
                 "a write that is seen, unseen, and seen again",
                 vec![made, unknown(Call::Write(2), 3), read(4, 5, 2), read(6, 7, 1), read(8, 9, 2)],
             ),
-            ("a read of the future", vec![made, read(3, 4, 2), told(Call::Write(2), 5, 6, DONE)]),
+            (
+                "a read of the future",
+                vec![made, read(3, 4, 2), completed(Call::Write(2), 5, 6, DONE)],
+            ),
             (
                 "two that read in other orders",
-                vec![made, told(Call::Write(2), 3, 9, DONE), read(4, 5, 2), read(6, 7, 1)],
+                vec![made, completed(Call::Write(2), 3, 9, DONE), read(4, 5, 2), read(6, 7, 1)],
             ),
             (
                 "one that was removed and is there",
-                vec![made, told(Call::Remove, 3, 4, DONE), read(5, 6, 1)],
+                vec![made, completed(Call::Remove, 3, 4, DONE), read(5, 6, 1)],
             ),
         ];
         for (anomaly, events) in histories {
@@ -191,15 +201,15 @@ mod tests {
 
     #[test]
     fn concurrent_and_unanswered_calls_may_take_effect_in_any_order() {
-        let made = told(Call::Make(1), 1, 2, DONE);
-        let writing = told(Call::Write(2), 3, 9, DONE);
+        let made = completed(Call::Make(1), 1, 2, DONE);
+        let writing = completed(Call::Write(2), 3, 9, DONE);
         assert!(is_linearizable(&[made, writing, read(4, 5, 1), read(6, 7, 2)]));
         let lost = unknown(Call::Write(2), 3);
         assert!(is_linearizable(&[made, lost, read(4, 5, 1), read(6, 7, 1)]));
         assert!(is_linearizable(&[made, lost, read(4, 5, 1), read(60, 70, 2)]));
         // Two unanswered calls, one of which explains the read.
         let removed = unknown(Call::Remove, 3);
-        let again = told(Call::Make(5), 4, 5, DONE);
+        let again = completed(Call::Make(5), 4, 5, DONE);
         assert!(is_linearizable(&[made, lost, removed, again, read(6, 7, 5)]));
     }
 

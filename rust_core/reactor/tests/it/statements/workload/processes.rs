@@ -57,7 +57,7 @@ struct Shared {
 
 #[test]
 #[ignore = "needs nodes that run: tests/fault/test_workloads.py starts them, and this"]
-fn clients_of_processes_are_told_the_truth() {
+fn clients_of_processes_get_correct_answers() {
     // The first panic ends all threads.
     std::panic::set_hook(Box::new(|finding| {
         eprintln!("{finding}");

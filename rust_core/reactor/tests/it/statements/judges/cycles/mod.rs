@@ -143,7 +143,7 @@ pub fn first_wrong(level: Level, order: Order, history: &[Transaction]) -> Optio
 }
 
 /// The lists that were returned to a transaction, each with its key.
-fn told(transaction: &Transaction) -> impl Iterator<Item = (u64, &List)> {
+fn returned_lists(transaction: &Transaction) -> impl Iterator<Item = (u64, &List)> {
     let is_known = matches!(transaction.fate, Fate::Committed(_));
     let steps = transaction.steps.iter().filter(move |_| is_known);
     steps.flat_map(|step| -> Vec<(u64, &List)> {
@@ -177,7 +177,7 @@ impl Lists {
             }
         }
         for transaction in history {
-            for (key, list) in told(transaction) {
+            for (key, list) in returned_lists(transaction) {
                 lists.add(key, list, history)?;
             }
         }
