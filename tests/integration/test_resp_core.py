@@ -321,7 +321,7 @@ def test_prefixes_take_keys_from_the_shortcut_and_survive_a_dump(bridge, wire, d
         ("CREATE TABLE u (k int); ALTER TABLE u SET (phantom.key_prefix = 'x')", "42P16"),
         ("CREATE TABLE u (a int, b int, PRIMARY KEY (a, b)) WITH (phantom.key_prefix=x)", "42P16"),
         ("CREATE TEMP TABLE u (k int PRIMARY KEY) WITH (phantom.key_prefix = 'x')", "42P16"),
-        ("CREATE VIEW u AS SELECT 1; ALTER TABLE u SET (phantom.key_prefix = 'x')", "0A000"),
+        ("CREATE VIEW u AS SELECT 1; ALTER TABLE u SET (phantom.key_prefix = 'x')", "22023"),
         (
             (
                 "CREATE ROLE owner; ALTER TABLE t OWNER TO owner; SET LOCAL ROLE owner; "
