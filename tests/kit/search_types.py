@@ -122,6 +122,17 @@ INDEXES = {
         },
         _SHOPS,
     ),
+    "unindexed": (
+        {},
+        {
+            "title": TEXT,
+            "note": TEXT | {"index": False},
+            "code": KEYWORD | {"index": False, "doc_values": False},
+            "size": LONG | {"index": False},
+            "rank": LONG | {"doc_values": False},
+        },
+        [{"note": "tea", "code": "tea", "size": 1, "rank": 2}, {"title": "tea", "size": 3}],
+    ),
 }
 
 
@@ -410,7 +421,21 @@ _SHOP_BODIES = [
     _aggs(r={"nested": {"path": "nothing"}, "aggs": _STARS}),
     _aggs(r={"reverse_nested": {}}),
 ]
+_UNINDEXED_QUERIES = [
+    *({kind: {name: "tea"}} for kind in ("match", "term", "prefix") for name in ("note", "code")),
+    *({"exists": {"field": name}} for name in ("note", "code", "size", "rank")),
+    *({"range": {name: {"gte": 2}}} for name in ("size", "rank")),
+    *({kind: {"query": "tea"}} for kind in ("query_string", "simple_query_string", "multi_match")),
+    {"query_string": {"query": "te*"}},
+    {"query_string": {"query": "tee~"}},
+    {"query_string": {"query": "[a TO z]"}},
+    {"multi_match": {"query": "tea", "fields": ["title", "no*"]}},
+    _scored({"field_value_factor": {"field": "rank", "missing": 1}}),
+]
 SEARCHES = [
+    *(("unindexed", {"query": it}) for it in _UNINDEXED_QUERIES),
+    *(("unindexed", {"sort": name}) for name in ("size", "rank")),
+    *(("unindexed", _aggs(it={"terms": {"field": name}})) for name in ("size", "code")),
     *(("texts", {"query": it}) for it in _TEXT_QUERIES),
     *(("texts", it) for it in _HIGHLIGHTS),
     ("texts", {"sort": "title.raw", **_aggs(titles={"terms": {"field": "title.raw"}}), "size": 9}),

@@ -194,3 +194,8 @@ def test_a_pattern_beyond_the_limits_is_refused(search_node, pattern):
     name = index_of(search_node, {"k": KEYWORD}, {"k": "a"})
     body = {"query": {"regexp": {"k": pattern}}}
     assert send(search_node.search, "POST", f"/{name}/_search", body)[0] == 400
+
+
+def test_a_search_of_all_fields_skips_those_that_are_not_indexed(search):
+    found = search("unindexed", query={"query_string": {"query": "tea"}})
+    assert [hit["_id"] for hit in found["hits"]["hits"]] == ["1"]

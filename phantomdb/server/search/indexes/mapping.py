@@ -77,6 +77,12 @@ class Field:
         """Whether it can be sorted and aggregated."""
         return self.type not in ("text", "geo_point", "vector")
 
+    @property
+    def is_searchable(self) -> bool:
+        """Whether its mapping allows queries. Without an index, they use its doc values."""
+        has_doc_values = self.type != "text" and self.mapping.get("doc_values", True)
+        return bool(self.mapping.get("index", True) or has_doc_values)
+
     def rounded(self, value: Any) -> Any:
         """Return a converted value as a `scaled_float` stores it. Those of other types stay."""
         factor = self.mapping.get("scaling_factor")

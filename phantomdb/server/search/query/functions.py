@@ -79,6 +79,8 @@ def _numeric(leaves: Leaves, name: str, *others: str) -> Field:
     field = leaves.fields.get(name)
     if field is None or field.type not in ("long", "double", "float", "date", "boolean", *others):
         raise misfit(f"[function_score] cannot compute with the field [{values.shown(name)}]")
+    if not field.mapping.get("doc_values", True):
+        raise misfit(f"[function_score] needs doc values, which [{field.name}] does not have")
     return field
 
 

@@ -68,6 +68,14 @@ class Leaves:
         finally:
             self._depth -= 1
 
+    def searched(self, name: str) -> Field | None:
+        """Return the field that a query names; raises a 400 if its mapping allows no queries."""
+        field = self.fields.get(name)
+        if field and not field.is_searchable:
+            reason = f"Cannot search on field [{name}] since it is not indexed"
+            raise misfit(reason, "query_shard_exception")
+        return field
+
     def matching(self, pattern: str) -> list[Field]:
         """Return the fields that a name or a pattern selects, each once."""
         if "*" not in pattern:
@@ -97,11 +105,11 @@ class Leaves:
             return ALL
         fields = self.matching(pattern) or self.matching(f"{pattern}.*")
         self.count(max(len(fields) - 1, 0))
-        tests = [{"type": "exists", "field": it.position} for it in fields]
+        tests = [{"type": "exists", "field": it.position} for it in fields if it.is_searchable]
         return tests[0] if len(tests) == 1 else constant(either(tests))
 
     def _with_terms(self, name: str, query: str) -> Field | None:
-        field = self.fields.get(name)
+        field = self.searched(name)
         if field is None:
             _unmapped(name, query)
         elif not field.has_terms:
@@ -144,7 +152,7 @@ class Leaves:
 
     def equal(self, name: str, value: object) -> Json:
         """Match one value. A date stands for all instants that begin with it."""
-        field = self.fields.get(name)
+        field = self.searched(name)
         if field and field.has_terms:
             return {"type": "term", "field": field.position, "value": field.convert(value, int)}
         if field and field.type == "date":
@@ -156,7 +164,7 @@ class Leaves:
         self._terms += len(given)
         if self._terms > TERMS_MAX:
             raise illegal(f"a request has at most {TERMS_MAX} values in [terms] and [ids] queries")
-        field = self.fields.get(name)
+        field = self.searched(name)
         if field and field.is_address:
             return self._any_address(field, given)
         if field is None or field.is_string:
@@ -210,7 +218,7 @@ class Leaves:
         zone, format_ = options.get("time_zone"), options.get("format")
         zone = UTC if zone is None else zone_of(values.text(zone, "time_zone"))
         format_ = None if format_ is None else date_format(values.text(format_, "format"))
-        field = self.fields.get(name)
+        field = self.searched(name)
         if field is None:
             return _unmapped(name, "range")
         compiled: Json = {"type": "range" if bounds else "exists", "field": field.position}
@@ -270,7 +278,7 @@ class Leaves:
         fuzziness, analyzer = _read_fuzziness(options), self.analyzer_of(name, options)
         if fuzziness and kind.startswith("phrase"):
             raise illegal("[fuzziness] cannot be used with a phrase")
-        if analyzer:
+        if analyzer and self.fields[name].is_searchable:
             if fuzziness:
                 self.count(len(analyzer.tokens(text, CLAUSES_MAX)))
                 compiled |= {"type": kind.replace("match", "fuzzy"), "fuzziness": fuzziness}
@@ -279,7 +287,7 @@ class Leaves:
 
     def _one_value(self, kind: str, name: str, options: Json) -> Json:
         """Match a text in a field without an analyzer."""
-        field, text = self.fields.get(name), checked_text(options["query"])
+        field, text = self.searched(name), checked_text(options["query"])
         if kind == "phrase_prefix" and field:
             reason = (
                 f"a phrase prefix needs a text field, but [{name}] is [{field.mapping['type']}]"

@@ -153,6 +153,8 @@ def check_has_column(field: Field) -> None:
         raise misfit(
             f"the {field.mapping['type']} field [{field.name}] cannot be sorted or aggregated"
         )
+    if not field.mapping.get("doc_values", True):
+        raise misfit(f"[{field.name}] cannot be sorted or aggregated since it has no doc values")
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,7 @@ _OF_OPENSEARCH = ("vector", "k", "filter", "boost", "method_parameters")
 
 def _within(leaves: Leaves, name: str, options: Json, area: Json) -> Json:
     values.choice(options.get("validation_method", "strict"), "validation_method", ["strict"])
-    field = leaves.fields.get(name)
+    field = leaves.searched(name)
     if values.flag(options, "ignore_unmapped") and field is None:
         return NONE
     if field is None or field.type != "geo_point":
