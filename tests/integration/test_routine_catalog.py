@@ -8,6 +8,7 @@ import pytest
 from kit.backups import back_up, restored
 from kit.cluster import running_cluster
 from kit.databases import Database, fresh_database
+from kit.pg_tools import dump, run
 
 DEFINITIONS = r"""
 CREATE SCHEMA "Shop";
@@ -38,18 +39,6 @@ DEFINED = """
 SELECT pg_get_functiondef(oid) FROM pg_proc WHERE oid >= 16384
 UNION ALL SELECT pg_get_triggerdef(oid) || tgenabled::text FROM pg_trigger ORDER BY 1
 """
-
-
-def run(database: Database, *arguments: str) -> str:
-    code, output, errors = database.psql("-v", "ON_ERROR_STOP=1", *arguments)
-    assert (code, errors) == (0, "")
-    return output
-
-
-def dump(database: Database) -> list[str]:
-    done = subprocess.run(["pg_dump", database.url], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
-    return [line for line in done.stdout.splitlines() if line and not line.startswith(("--", "\\"))]
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ import pytest
 from kit.backups import back_up, restored
 from kit.cluster import running_cluster
 from kit.databases import Database, fresh_database
+from kit.pg_tools import dump, run
 
 DEFINITIONS = """
 CREATE TABLE kinds (name text PRIMARY KEY);
@@ -37,18 +38,6 @@ CREATE MATERIALIZED VIEW grand AS SELECT sum(sum) FROM totals;
 CREATE MATERIALIZED VIEW later AS SELECT * FROM kinds WITH NO DATA;
 CREATE POLICY known ON logs USING (EXISTS (SELECT FROM kinds WHERE name = kind));
 """
-
-
-def run(database: Database, *arguments: str) -> str:
-    code, output, errors = database.psql("-v", "ON_ERROR_STOP=1", *arguments)
-    assert (code, errors) == (0, "")
-    return output
-
-
-def dump(database: Database) -> list[str]:
-    done = subprocess.run(["pg_dump", database.url], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
-    return [line for line in done.stdout.splitlines() if line and not line.startswith(("--", "\\"))]
 
 
 @pytest.fixture
