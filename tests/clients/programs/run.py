@@ -44,6 +44,7 @@ SCRIPTS = {
     "langgraph": "langgraph_store.py",
     "langchain": "langchain_store.py",
     "llama-index": "llamaindex_store.py",
+    "pgvector": "pgvector_suites.py",
     "wagtail": "wagtail_site.py",
     "multitenant": "multitenant_site.py",
     "pgcli": "pgcli_session.py",
@@ -57,7 +58,7 @@ SCRIPTS = {
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
 #: These need Citus or pgvector.
-NOT_ON_POSTGRESQL = {"langchain", "llama-index", "multitenant"}
+NOT_ON_POSTGRESQL = {"langchain", "llama-index", "pgvector", "multitenant"}
 
 
 def run(*command: str | Path, folder: Path) -> str:
