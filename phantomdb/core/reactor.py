@@ -28,12 +28,13 @@ from phantomdb.core.events import (
     decode_event,
 )
 from phantomdb.core.messages.cache import STREAMS
+from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.profile import Profile
 from phantomdb.core.replies import Replies
 from phantomdb.core.security import Security
 
 #: Feature bits: the formats added since the first release. Sent in every handshake.
-FEATURES: int = _core.FEATURES | STREAMS
+FEATURES: int = _core.FEATURES | STREAMS | ROUTING
 
 
 class NobodyAnswers(OSError):

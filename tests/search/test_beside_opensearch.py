@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from kit import search_options, search_requests, search_types, search_vectors
+from kit import search_options, search_requests, search_routing, search_types, search_vectors
 from kit.opensearch import VECTOR_PLUGINS, has_opensearch, opensearch
 from kit.search import WORDS, client_of, corpus, load, send
 from kit.search_corpus import BODIES, QUERIES, aggregation
@@ -21,6 +21,7 @@ VOLATILE = ("took", "_seq_no", "_shards", "print_format", "_ignored")
 # Equal scores are ordered by id here and by arrival there, so ids are in the order of arrival.
 DOCUMENTS = {f"{int(key):04}": it for key, it in corpus(500).items()}
 SESSIONS = search_requests.SESSIONS | search_types.SESSIONS | search_vectors.SESSIONS
+SESSIONS |= search_routing.SESSIONS
 
 
 @pytest.fixture(scope="module")

@@ -100,6 +100,11 @@ def check_writes(node, name):
         assert db.execute(NEAREST.format(s=name)).fetchone()[0] == 99
     send(node.search, "PUT", f"/{name}/_doc/9?refresh=true", {"title": "lamp", "n": 9})
     assert send(node.search, "POST", f"/{name}/_search", SEARCH)[1]["hits"]["total"]["value"] == 3
+    for n in range(10, 14):
+        send(node.search, "PUT", f"/{name}/_doc/{n}?routing=r", {"title": "lamp", "n": n})
+    hits = send(node.search, "POST", f"/{name}/_search", SEARCH)[1]["hits"]["hits"]
+    assert [it.get("_routing") for it in hits] == [None] * 3 + ["r"] * 4
+    assert send(node.search, "GET", f"/{name}/_count?routing=r&q=_routing:r")[1]["count"] == 4
     saga = order_saga()
     with phantomdb.connect(dsn_of([node])) as app, app.sagas.worker(saga):
         # The key finds the recorded saga. A new one would fail, because this input has no price.

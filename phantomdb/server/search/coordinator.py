@@ -18,6 +18,7 @@ from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import follow_ups, values
 from phantomdb.server.search.aggregations.base import FollowUp, Round, compile_all, reduce_all
 from phantomdb.server.search.errors import Misfit, SearchError, misfit
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query.compiler import Compiler
@@ -56,14 +57,19 @@ class Pin:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The body of a reply, its last hit, and the node that answered for each group."""
+    """The body of a reply, the hits of its page, and the node that answered for each group."""
 
     body: Json
-    last: Hit | None
+    hits: Sequence[Hit]
     nodes: dict[int, int]
     follow_ups: Sequence[FollowUp] = ()
     #: Whether the mapping of an index, as this node has cached it, made its shards fail.
     has_misfits: bool = False
+
+    @property
+    def last(self) -> Hit | None:
+        """Its last hit."""
+        return self.hits[-1] if self.hits else None
 
 
 class _Compiled(NamedTuple):
@@ -73,6 +79,8 @@ class _Compiled(NamedTuple):
     #: The values of the sort keys that the index lacks, by position.
     absent: dict[int, Any]
     details: Details | None
+    #: Whether the documents that its shards send may have a routing.
+    has_routing: bool
 
 
 def context_missing(why: str) -> SearchError:
@@ -109,11 +117,13 @@ class Coordinator:
         earlier: list[Json] = []
         if search.ranks_first:
 
-            async def run(further: Search) -> Json:
-                return (await self._complete(further, indexes, began, pin, now_ms)).body
+            async def run(further: Search) -> Sequence[Hit]:
+                found = await self._complete(further, indexes, began, pin, now_ms)
+                earlier.append(found.body)
+                return found.hits
 
-            retrieval = Retrieval(search, run, sum(len(it.groups) for it in indexes))
-            search, earlier = replace(search, query=await retrieval.query()), retrieval.replies
+            retrieval = Retrieval(search, run, sum(len(it.searched) for it in indexes))
+            search = replace(search, query=await retrieval.query())
         result = await self._complete(search, indexes, began, pin, now_ms)
         for reply in earlier:
             follow_ups.note_failures(result.body, reply)
@@ -133,7 +143,7 @@ class Coordinator:
     ) -> Result:
         """Run the first round of a search, and those that its result calls for."""
         first = follow_ups.first_search(search)
-        shard_count = sum(len(it.groups) for it in indexes)
+        shard_count = sum(len(it.searched) for it in indexes)
         new_round = partial(Round, shard_count, search.has_typed_keys, search.has_plain_total)
         if not indexes:
             with suppress(Misfit):
@@ -180,7 +190,7 @@ class Coordinator:
                     raise
                 misfits += [replace(it, error=error) for it in shard_calls(index, {})]
             else:
-                charge(len(index.groups) * (len(values.dumps(own.request)) + _CALL_BYTES))
+                charge(len(index.searched) * (len(values.dumps(own.request)) + _CALL_BYTES))
                 calls += shard_calls(index, own.request, search.staleness_ms, pin)
             await round_.pacer.pause()
         if not calls and misfits and misfits[0].error:
@@ -218,6 +228,7 @@ class Coordinator:
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
         hits = await _merge_hits(search, replies, compiled, round_) if search.size else []
+        hits = await _unpacked(hits, compiled, round_.pacer)
         shown = await _show(search, hits, indexes, compiled, round_.pacer) if hits else []
         body = {
             "took": 0,
@@ -232,7 +243,7 @@ class Coordinator:
             self._metrics.timings["aggregation_merge_seconds"].add(trio.current_time() - merging)
         nodes = {it.group: it.node for it in calls if it.reply is not None}
         has_misfits = any(isinstance(it.error, Misfit) for it in calls)
-        return Result(body, hits[-1] if hits else None, nodes, round_.follow_ups, has_misfits)
+        return Result(body, hits, nodes, round_.follow_ups, has_misfits)
 
     async def close_pin(self, name: str, opened: Sequence[ShardCall]) -> int:
         """Release a pin at the calls' nodes, as far as they answer. Returns how many did."""
@@ -286,14 +297,14 @@ async def _refined(first: Result, exact: Callable[[], Awaitable[Result]]) -> Res
 def shard_calls(
     index: Index, request: Json, staleness_ms: int = 0, pin: Pin | None = None
 ) -> list[ShardCall]:
-    """Return one call for each shard of an index."""
+    """Return one call for each of an index's shards to search."""
     request = request | {"pin": pin.for_core()} if pin else request
     nodes = (pin and pin.nodes) or {}
     return [
         ShardCall(
             index.name, at, it, index.oid, index.version, request, staleness_ms, nodes.get(it, 0)
         )
-        for at, it in enumerate(index.groups)
+        for at, it in ((at, index.groups[at]) for at in index.searched)
     ]
 
 
@@ -323,12 +334,13 @@ def _compile(
     has_details = search.highlight or compiler.inner_hits
     details = Details(search, compiler, index.checker, query) if index and has_details else None
     details = details if details and details.is_wanted else None
+    has_routing = bool(definition.routing_fields) and search.shows_id
     skip = search.skip if round_.shard_count == 1 else 0
     request: Json = {
         "query": _scoped(query, search, index, compiler),
         "skip": skip,
         "size": search.skip + search.size - skip if search.size else 0,
-        "source": search.needs_source or details is not None,
+        "source": search.needs_source or details is not None or has_routing,
         "track_scores": search.tracks_scores,
         "aggs": compile_all(search.aggregations, compiler, round_),
     }
@@ -346,7 +358,7 @@ def _compile(
     if search.min_score is not None:
         request["min_score"] = search.min_score
     order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
-    return _Compiled(request | order, absent, details)
+    return _Compiled(request | order, absent, details, bool(definition.routing_fields))
 
 
 async def _merge_hits(
@@ -359,10 +371,10 @@ async def _merge_hits(
     hits: list[Hit] = []
     end, key_count = search.skip + search.size, len(search.order.keys)
     for index, reply in replies:
-        for at, (document_id, score, keys, *rest) in enumerate(reply["hits"]):
+        for at, (key, score, keys, *rest) in enumerate(reply["hits"]):
             for position, value in compiled[index].absent.items():
                 keys.insert(position, value)
-            hits.append(Hit(index, document_id, score, keys[:key_count], *rest))
+            hits.append(Hit(index, key, score, keys[:key_count], *rest))
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
                 await round_.pacer.pause()
         if len(hits) > max(end, HITS_AT_ONCE):
@@ -372,6 +384,16 @@ async def _merge_hits(
         return hits
     await search.order.sort(hits, round_.pacer)
     return hits[search.skip : end]
+
+
+async def _unpacked(hits: list[Hit], compiled: Mapping[str, _Compiled], pacer: Pacer) -> list[Hit]:
+    """Take the routing out of the hits' documents."""
+    for at, hit in enumerate(hits if any(it.has_routing for it in compiled.values()) else ()):
+        if hit.source is not None and compiled[hit.index_name].has_routing:
+            source, own = routing.unpack(hit.source)
+            hits[at] = hit._replace(source=source, routing=own)
+            await pacer.pause()
+    return hits
 
 
 async def _show(

@@ -89,11 +89,16 @@ class PointInTime:
     async def indexes(self, catalog: Catalog) -> list[Index]:
         """Return its indexes, or raise a 404 if one was deleted or has other shards now."""
         found = await catalog.resolve([name for name, _ in self.tables], skips_missing=True)
-        groups = {group for it in found for group in it.groups}
+        pinned = self.pin.nodes or {}
+        # With `routing`, it has pinned only some shards.
+        shards = [tuple(at for at, it in enumerate(own.groups) if it in pinned) for own in found]
         is_same = [(it.name, it.oid) for it in found] == list(self.tables)
-        if not is_same or groups != set(self.pin.nodes or ()):
+        if not is_same or not all(shards) or sum(map(len, shards)) != len(pinned):
             raise context_missing("one of its indexes was deleted")
-        return [replace(it, filters=tuple(self.filters.get(it.name, ()))) for it in found]
+        return [
+            replace(it, filters=tuple(self.filters.get(it.name, ())), shards=own)
+            for it, own in zip(found, shards, strict=True)
+        ]
 
 
 @dataclass(slots=True)

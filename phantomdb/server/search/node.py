@@ -4,15 +4,12 @@ from http import HTTPStatus
 
 import trio
 
-from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.core.events import HttpRequest
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError
 from phantomdb.server.search.rest.service import SearchService
-from phantomdb.server.search.shards.peers import Peers
-from phantomdb.server.search.shards.topology import Topology
 
 #: How long a read goes on after its client has left. It may have closed only its sending half.
 LEFT_S = 1.0
@@ -25,18 +22,12 @@ class NodeSearch:
     """Takes the events of the search listener."""
 
     def __init__(
-        self,
-        node: Node,
-        topology: Topology,
-        peers: Peers,
-        metrics: SearchMetrics,
-        random: Random,
-        nursery: trio.Nursery,
+        self, node: Node, service: SearchService, metrics: SearchMetrics, nursery: trio.Nursery
     ) -> None:
         self._reactor = node.reactor
         self._metrics = metrics
         self._nursery = nursery
-        self.service = SearchService(node, topology, peers, metrics, random)
+        self.service = service
         #: The pending reads, by connection.
         self._reads: dict[int, trio.CancelScope] = {}
         nursery.start_soon(self.service.run)

@@ -4,7 +4,7 @@ Each takes a search of its own. Its hits then enter the request's query as given
 given scores, so sorting, paging and aggregations work as for any query.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal, unsupported
@@ -12,6 +12,7 @@ from phantomdb.server.search.query.compiler import Ranked
 from phantomdb.server.search.query.fusion import QUERIES_MAX, RANK_CONSTANT, Fusion
 from phantomdb.server.search.query.pages import WINDOW_MAX
 from phantomdb.server.search.query.request import Search
+from phantomdb.server.search.query.sorting import Hit
 from phantomdb.server.search.query.source import SourceFilter
 from phantomdb.server.search.query.spatial import NEAREST_MAX, OF_KNN
 from phantomdb.server.search.values import Json
@@ -23,15 +24,13 @@ class Retrieval:
     """Resolves the retrievers of one request."""
 
     def __init__(
-        self, search: Search, run: Callable[[Search], Awaitable[Json]], shard_count: int
+        self, search: Search, run: Callable[[Search], Awaitable[Sequence[Hit]]], shard_count: int
     ) -> None:
-        """`run` returns the body of a search's reply."""
+        """`run` returns the hits of a search."""
         self._search = search
         self._run = run
         self._shard_count = shard_count
         self._count = 0
-        #: The replies so far.
-        self.replies: list[Json] = []
 
     async def query(self) -> object:
         """Return the query that stands for the request's `query`, `knn` and `retriever`."""
@@ -67,13 +66,13 @@ class Retrieval:
             query=query,
             post_filter=post_filter,
             size=size,
+            shows_id=False,
             source=SourceFilter(is_wanted=False),
             timeout_s=search.timeout_s,
             allows_partial=search.allows_partial,
             staleness_ms=search.staleness_ms,
         )
-        self.replies.append(reply := await self._run(own))
-        return {(it["_index"], it["_id"]): it["_score"] for it in reply["hits"]["hits"]}
+        return {(it.index_name, it.key): it.score or 0.0 for it in await self._run(own)}
 
     async def _nearest(self, body: Json) -> object:
         values.required(body, "field", "knn")

@@ -14,7 +14,7 @@ import trio
 from phantomdb.base.errors import NotSupported
 from phantomdb.core import messages
 from phantomdb.core.events import ControlReceived, SearchRequest
-from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
+from phantomdb.core.messages.cache import STREAMS, CacheAnswer, CacheRequest
 from phantomdb.core.messages.search import SearchPart
 from phantomdb.core.remote import (
     VERSION,
@@ -129,11 +129,13 @@ class Child:
 
     def _make_search(self) -> "NodeSearch":
         from phantomdb.server.search.node import NodeSearch  # noqa: PLC0415 - only with its listener
+        from phantomdb.server.search.rest.service import SearchService  # noqa: PLC0415 - the same
 
-        random = self._world.random
-        return NodeSearch(
-            self._node, self._topology, self._peers, self._metrics, random, self._nursery
+        has_feature = partial(self._ask_node, "has_feature")
+        service = SearchService(
+            self._node, self._topology, self._peers, self._metrics, self._world.random, has_feature
         )
+        return NodeSearch(self._node, service, self._metrics, self._nursery)
 
     def _make_cache(self) -> "CacheService":
         from phantomdb.server.redis.service import CacheService  # noqa: PLC0415 - the same
@@ -151,7 +153,8 @@ class Child:
     def _has_streams(self) -> bool:
         """Whether all members have the feature `STREAMS`. No older node can join after that."""
         if not self._is_upgraded and trio.current_time() >= self._asked_at + REPORT_S:
-            self._is_upgraded, self._asked_at = self._ask_node("has_streams"), trio.current_time()
+            self._is_upgraded = self._ask_node("has_feature", STREAMS)
+            self._asked_at = trio.current_time()
         return self._is_upgraded
 
     async def run(self) -> None:

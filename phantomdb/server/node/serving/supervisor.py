@@ -16,7 +16,7 @@ import trio
 from phantomdb.base.errors import Refused
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node
-from phantomdb.core.messages.cache import CACHE, STREAMS
+from phantomdb.core.messages.cache import CACHE
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.core.remote import VERSION, Route
 from phantomdb.server.admin.search_metrics import SearchMetrics
@@ -230,7 +230,7 @@ class Supervisor:
         calls.on_note |= {
             "setup": lambda: answers.append(self._setup(generation)),
             "layout": lambda known: answers.append(self._layouts.current(known)),
-            "has_streams": lambda: answers.append(self._has_feature(STREAMS)),
+            "has_feature": lambda feature: answers.append(self._has_feature(feature)),
             "alive": watchdog.heard,
             "report": on_report,
             "ready": self._on_ready,

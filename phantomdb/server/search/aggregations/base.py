@@ -199,7 +199,7 @@ class OfField(Aggregation):
     def read(self, body: Json) -> None:
         """Validate and store its options."""
         self.field_name = values.text(values.required(body, "field", self.kind), "field")
-        if self.field_name in ("_id", "_index", "_seq_no", "_version"):
+        if self.field_name in ("_id", "_index", "_routing", "_seq_no", "_version"):
             raise illegal(f"aggregations of [{self.field_name}] are not supported")
         missing = body.get("missing")
         self.missing = None if missing is None else values.scalar(missing, "missing")

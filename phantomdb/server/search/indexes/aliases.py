@@ -12,6 +12,7 @@ from typing import Self
 
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import Misfit, SearchError, illegal, invalid, no_index
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.query.compiler import Compiler
@@ -37,8 +38,11 @@ def read_options(given: object) -> Json:
     body = {k: it for k, it in values.members(given, "alias", OPTIONS).items() if it is not None}
     options: Json = {name: values.boolean(body[name], name) for name in _FLAGS if name in body}
     for name in _ROUTINGS:
-        if (routing := body.get(name, body.get("routing"))) is not None:
-            options[name] = values.text(routing, name)
+        if text := values.text(body.get(name, body.get("routing", "")), name):
+            routing.read_list(text)
+            options[name] = text
+    if "," in options.get("index_routing", ""):
+        raise illegal("an alias cannot have several index routing values associated with it")
     if body.get("filter"):
         with suppress(Misfit):
             Compiler("", Definition.empty({}), int).compile(body["filter"])

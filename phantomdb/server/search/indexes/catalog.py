@@ -22,6 +22,7 @@ from phantomdb.core.search import Mapping
 from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, no_index
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
@@ -51,15 +52,37 @@ class Index:
     #: If a request names it only by filtered aliases, their filters. A hit must pass one of them.
     filters: tuple[Json, ...] = ()
     has_row_security: bool = False
+    #: The numbers of the shards that a request's routing selects; empty means all.
+    shards: tuple[int, ...] = ()
 
     @property
     def table(self) -> str:
         """The SQL name of its table."""
         return table_name(self.name)
 
-    def shard_of(self, document_id: str) -> int:
-        """Return the number of the shard that holds a document."""
-        return shard_of_text(document_id, len(self.groups))
+    @property
+    def searched(self) -> Sequence[int]:
+        """The numbers of the shards to search."""
+        return self.shards or range(len(self.groups))
+
+    @property
+    def _first_shard_count(self) -> int:
+        """The count that keys depend on. SQL can distribute the table again, over another count."""
+        return int(self.definition.settings.get("number_of_shards", len(self.groups)))
+
+    def key_of(self, document_id: str, given: str | None) -> str:
+        """Return the primary key of a document with the `given` routing."""
+        return routing.key_of(document_id, given, self._first_shard_count)
+
+    def shard_of(self, key: str) -> int:
+        """Return the number of the shard that holds a row."""
+        return shard_of_text(key, len(self.groups))
+
+    def routed(self, given: Collection[str]) -> "Index":
+        """Return it for a search of the documents with some routing values."""
+        if not given or self._first_shard_count != len(self.groups):
+            return self
+        return replace(self, shards=tuple(sorted(set(map(self.shard_of, given)))))
 
 
 class Catalog:
@@ -137,14 +160,16 @@ class Catalog:
         *,
         skips_missing: bool = False,
         states: Collection[str] = ("open",),
+        routings: frozenset[str] = frozenset(),
     ) -> list[Index]:
         """Return the indexes that names, aliases and patterns select. `-pattern` removes some.
 
-        Patterns select only indexes in the `states` of `expand_wildcards`.
+        Patterns select only indexes in the `states` of `expand_wildcards`. `routings`, and
+        those of the aliases, select shards.
         """
         if not all(it in self.indexes for it in patterns):
             await self.refresh()
-        found: dict[str, list[Json | None]] = {}
+        found: dict[str, list[Json]] = {}
         for given in patterns:
             pattern = "*" if given == "_all" else given
             if pattern.startswith("-"):
@@ -154,8 +179,8 @@ class Catalog:
                 raise no_index(pattern)
             for name in self._expand(pattern, states) if "*" in pattern else [pattern]:
                 for index, options in self.members(name).items():
-                    found.setdefault(index, []).append(options.get("filter"))
-        return [self._filtered(name, found[name]) for name in sorted(found)]
+                    found.setdefault(index, []).append(options)
+        return [self._narrowed(name, found[name], routings) for name in sorted(found)]
 
     def _expand(self, pattern: str, states: Collection[str]) -> list[str]:
         if "open" not in states:
@@ -170,8 +195,9 @@ class Catalog:
             return self.indexes[name].definition.is_set("hidden")
         return any(it.get("is_hidden") for it in self.aliases[name].values())
 
-    def _filtered(self, name: str, filters: list[Json | None]) -> Index:
-        index = self.indexes[name]
+    def _narrowed(self, name: str, aliases: list[Json], routings: frozenset[str]) -> Index:
+        index = self.indexes[name].routed(routing.of_search(aliases, routings))
+        filters = [it.get("filter") for it in aliases]
         return replace(index, filters=tuple(filter(None, filters))) if all(filters) else index
 
 
@@ -181,7 +207,8 @@ def _read(encoded: bytes) -> Index | None:
     if table.schema != SCHEMA or text is None or sharding is None:
         return None
     try:
-        definition, checker = Definition(values.loads(text)), Mapping(text)
+        definition = Definition(values.loads(text))
+        checker = Mapping(definition.text_for_checks)
     except (SearchError, LookupError, TypeError, ValueError, AttributeError) as error:
         logger.warning("table %s has an invalid search mapping: %r", table_name(table.name), error)
         return None

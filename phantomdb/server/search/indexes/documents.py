@@ -6,14 +6,15 @@ the document was deleted and written again. A write that depends on a row names 
 
 import json
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from http import HTTPStatus
 from typing import Any
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.server.search.errors import SearchError, bad_mapping, translated
-from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes import routing
+from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.values import Json
 
@@ -34,6 +35,7 @@ class Document:
     version: int
     seq_no: int
     source: str
+    routing: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +57,9 @@ class Write:
     source: bytes = b""
     update: Update | None = None
     if_seq_no: int | None = None
-    #: Whether it may write to an index that requires `routing`.
-    is_routed: bool = True
+    routing: str | None = None
+    #: The primary key of its row. Unless a search has found the row, the writer sets it.
+    key: str = ""
     requires_alias: bool = False
     result: str = ""
     version: int = 1
@@ -69,6 +72,11 @@ class Write:
         if self.error:
             return self.error.status
         return {"created": 201, "not_found": 404}.get(self.result, 200)
+
+    @property
+    def stored(self) -> bytes:
+        """The `_source` of its row."""
+        return routing.pack(self.source, self.routing, self.key)
 
     def conflict(self, why: str) -> SearchError:
         """Return the error for a condition that the document does not meet."""
@@ -104,19 +112,25 @@ def batches(writes: Sequence[Write]) -> Iterator[Sequence[Write]]:
 class Rows:
     """One role's access to one index, for one request. `seq_no` is the least that it writes."""
 
+    catalog: Catalog
     sessions: Sessions
     role: str
     index: Index
     seq_no: int = 0
 
-    async def get(self, ids: Sequence[str]) -> dict[str, Document]:
-        """Read at most `BATCH_ROWS` documents, best of one shard."""
-        text = _statement("get", self.index.table, len(ids))
-        result = await self.sessions.execute(self.role, text, *ids)
-        return {row[0]: Document(*row[1:]) for row in result.rows}
+    async def get(self, keys: Sequence[str]) -> dict[str, Document]:
+        """Read at most `BATCH_ROWS` documents by key, best of one shard."""
+        index, text = self.index, _statement("get", self.index.table, len(keys))
+        rows = (await self.sessions.execute(self.role, text, *keys)).rows
+        if not index.definition.routing_fields and any(routing.may_be_packed(it[3]) for it in rows):
+            await self.catalog.refresh()  # Its first routed document may have just been written.
+            index = self.catalog.indexes.get(index.name, index)
+        if index.definition.routing_fields:
+            return {it[0]: Document(it[1], it[2], *routing.unpack(it[3])) for it in rows}
+        return {row[0]: Document(*row[1:]) for row in rows}
 
     async def write_batch(self, writes: Sequence[Write]) -> None:
-        """Run unconditional writes of one action and distinct ids, and record their outcomes."""
+        """Run unconditional writes of one action and distinct keys, and record their outcomes."""
         try:
             await self._write_batch(writes)
         except PhantomError as failure:
@@ -129,14 +143,14 @@ class Rows:
 
     async def _write_batch(self, writes: Sequence[Write]) -> None:
         action = writes[0].action
-        parameters: list[Any] = [it.id for it in writes]
+        parameters: list[Any] = [it.key for it in writes]
         if action != "delete":
-            parameters = [self.seq_no, *(part for it in writes for part in (it.id, it.source))]
+            parameters = [self.seq_no, *(part for it in writes for part in (it.key, it.stored))]
         text = _statement(action, self.index.table, len(writes))
         result = await self.sessions.execute(self.role, text, *parameters)
         written = {row[0]: row for row in result.rows}
         for write in writes:
-            if row := written.get(write.id):
+            if row := written.get(write.key):
                 _, write.version, write.seq_no = row
                 existed = "deleted" if action == "delete" else "updated"
                 write.result = "created" if write.version == 1 else existed
@@ -151,7 +165,7 @@ class Rows:
             if write.update:
                 await self._update(write, write.update, partial(admit, write))
             elif not await self._swap(write, write.if_seq_no or 0):
-                raise self._stale(write, (await self.get([write.id])).get(write.id))
+                raise self._stale(write, (await self.get([write.key])).get(write.key))
         except (SearchError, PhantomError) as error:
             write.error = translated(error)
 
@@ -162,13 +176,13 @@ class Rows:
     async def _swap(self, write: Write, seen: int) -> bool:
         """Replace or delete a row if it still has the `_seq_no` that was `seen`."""
         table, where = self.index.table, "WHERE _id = $1 AND _seq_no = $2"
-        parameters: list[Any] = [write.id, seen]
+        parameters: list[Any] = [write.key, seen]
         if write.action == "delete":
             text = f"DELETE FROM {table} {where} RETURNING _id, _version + 1, _seq_no + 1"
         else:
             changes = "_source = $3, _version = _version + 1, _seq_no = $4"
             text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
-            parameters += [write.source, max(seen + 1, self.seq_no)]
+            parameters += [write.stored, max(seen + 1, self.seq_no)]
         for row in (await self.sessions.execute(self.role, text, *parameters)).rows:
             _, write.version, write.seq_no = row
             write.result = "deleted" if write.action == "delete" else "updated"
@@ -177,8 +191,10 @@ class Rows:
     async def _update(
         self, write: Write, update: Update, admit: Callable[[], Awaitable[None]]
     ) -> None:
+        requested = write.routing
         for _ in range(_UPDATE_ATTEMPTS):
-            current = (await self.get([write.id])).get(write.id)
+            current = (await self.get([write.key])).get(write.key)
+            write.routing = requested or (current.routing if current else None)
             if current is None and update.upsert is None:
                 reason = f"[{write.id}]: document missing"
                 raise SearchError(404, "document_missing_exception", reason, index=write.index)
@@ -190,7 +206,7 @@ class Rows:
                 return
             await admit()
             if current is None:
-                created = Write("create", write.index, write.id, write.source)
+                created = replace(write, action="create")
                 await self._write_batch([created])
                 write.result, write.seq_no = created.result, created.seq_no
             if write.result or (current and await self._swap(write, current.seq_no)):

@@ -8,8 +8,9 @@ from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
+from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
-from phantomdb.server.search.errors import SearchError, no_index
+from phantomdb.server.search.errors import SearchError, illegal, no_index
 from phantomdb.server.search.indexes import aliases
 from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
@@ -36,7 +37,15 @@ def _literal(text: str) -> str:
 class Lifecycle:
     """Runs those schema changes. Each returns once the catalog's view includes it."""
 
-    def __init__(self, catalog: Catalog, sessions: Sessions, random: Random) -> None:
+    def __init__(
+        self,
+        catalog: Catalog,
+        sessions: Sessions,
+        random: Random,
+        has_feature: Callable[[int], bool],
+    ) -> None:
+        """`has_feature` tests whether all members have announced a feature."""
+        self._has_feature = has_feature
         self._catalog = catalog
         self._sessions = sessions
         self._random = random
@@ -130,6 +139,12 @@ class Lifecycle:
 
         await self.change_all(role, plan)
         return self._catalog.get(name)
+
+    async def add_routing(self, name: str) -> None:
+        """Let an index take routed documents. Raises a 400 while a node could not read them."""
+        if not self._has_feature(ROUTING):
+            raise illegal("[routing] needs a newer release on some nodes; upgrade them first")
+        await self.change(SUPERUSER, name, Definition.with_routing)
 
     async def change_all(self, role: str, plan: Plan) -> None:
         """Apply a plan to the newest definitions, all of it or nothing."""

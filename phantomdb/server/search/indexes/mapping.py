@@ -5,7 +5,8 @@
     format                      2, as the first member, if an older release would misread the rest
     fields, objects, ignored,   what the core reads (`rust_core/index/src/search/mapping`)
     nested, analyzers
-    names                       the name of each of `fields`, such as `title.keyword`
+    names                       the name of each of `fields`, such as `title.keyword`; those of
+                                `routing` are in no other part
 
 Requests name a field by its position, so fields are only appended and never change. The same
 holds for the paths in `nested`.
@@ -14,7 +15,7 @@ holds for the paths in `nested`.
 import copy
 import ipaddress
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
 from functools import cached_property
@@ -24,7 +25,7 @@ from phantomdb.server.search import geo, values
 from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
-from phantomdb.server.search.indexes import dynamic, field_types
+from phantomdb.server.search.indexes import dynamic, field_types, routing
 from phantomdb.server.search.indexes.field_types import (
     PARAMETERS,
     UNINDEXED,
@@ -45,6 +46,8 @@ _OF_ROOT = (
     *("_meta", "_source", "_routing"),
 )
 _METADATA = ("_id", "_index", "_source", "_version", "_seq_no", "_routing", "_score", "_doc")
+_OF_ROUTING = (routing.FIELD, routing.ID_FIELD)
+_KEYWORD: Json = {"type": "keyword"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +185,12 @@ class Definition:
                 copies.setdefault(target, []).append(path)
         #: By name, in the order of their positions. An alias gives a field a further name.
         self.fields: dict[str, Field] = {}
+        #: The fields of `routing`, once a document has had one. Patterns do not select them.
+        self.routing_fields: dict[str, Field] = {}
         for at, (name, it) in enumerate(zip(stored["names"], stored["fields"], strict=True)):
+            if name in _OF_ROUTING:
+                self.routing_fields[name] = Field(name, at, it["type"], mapping=_KEYWORD)
+                continue
             path, own = self.properties[name]
             format_ = date_format(own.get("format", DEFAULT_FORMAT.source))
             normalizer = (
@@ -208,6 +216,20 @@ class Definition:
     def text(self) -> str:
         """The option's value."""
         return values.dumps(self._stored).decode()
+
+    @property
+    def text_for_checks(self) -> str:
+        """The same, but a client's document cannot reach the fields of `routing`."""
+        if not self.routing_fields:
+            return self.text
+        fields = list(self._stored["fields"])
+        for it in self.routing_fields.values():
+            fields[it.position] = fields[it.position] | {"path": " "}
+        return values.dumps(self._stored | {"fields": fields}).decode()
+
+    def with_routing(self) -> "Definition":
+        """Return it with the fields of `routing`."""
+        return self._with(self.mappings, _OF_ROUTING)
 
     def with_settings(self, settings: Json) -> "Definition":
         """Return it with some settings replaced, or removed if they are `None`."""
@@ -246,7 +268,7 @@ class Definition:
             raise bad_mapping(error.reason) if is_malformed else error from None
         return self._with(mappings)
 
-    def _with(self, mappings: Json) -> "Definition":
+    def _with(self, mappings: Json, keywords: Sequence[str] = ()) -> "Definition":
         found = list(_walk(mappings))
         most = min(int(self.settings.get("mapping.total_fields.limit", FIELDS_MAX)), FIELDS_MAX)
         if len(found) > most:
@@ -255,6 +277,11 @@ class Definition:
         for name, path, it in found:
             if it.get("type") in PARAMETERS:
                 fields[name] = field_types.for_core(path, it, self.analysis)
+        fields |= {it: field_types.for_core(it, _KEYWORD, self.analysis) for it in keywords}
+        if len(fields) > FIELDS_MAX:
+            raise illegal(
+                f"Limit of total fields [{FIELDS_MAX}] has been exceeded; [routing] takes two"
+            )
         objects = [(name, it.get("enabled", True)) for name, _, it in found if is_object(it)]
         objects += [(name, False) for name, _, it in found if it.get("type") == "binary"]
         nested = [*self.levels]
@@ -281,6 +308,8 @@ class Definition:
 
     def is_wanted(self, path: str) -> bool:
         """Whether an unmapped path gets a field. Raises a 400 if the mapping forbids the path."""
+        if self.routing_fields and path.partition(".")[0] == routing.FIELD:
+            raise bad_mapping(f"Field [{routing.FIELD}] is a metadata field and cannot be added")
         node, mode, parent = self.mappings, self.mappings.get("dynamic", "true"), "_doc"
         for part in path.split("."):
             if not is_object(node):
@@ -344,9 +373,12 @@ def _merge_root(into: Json, given: Json) -> None:
     source = values.members(given.get("_source", {}), "_source", ("enabled",))
     if not values.boolean(source.get("enabled", True), "enabled"):
         raise unsupported("disabling [_source]", "the index is derived from it")
-    routing = values.members(given.get("_routing", {}), "_routing", ("required",))
-    if values.boolean(routing.get("required", False), "required"):
-        into["_routing"] = {"required": True}
+    if "_routing" in given:
+        own = values.members(given["_routing"], "_routing", ("required",))
+        is_required = values.flag(own, "required")
+        if "_routing" in into and not is_required:
+            raise illegal("Mapper for [_routing] conflicts: cannot update parameter [required]")
+        into |= {"_routing": {"required": True}} if is_required else {}
 
 
 def _merge_object(into: Json, given: Json, path: tuple[str, ...]) -> None:

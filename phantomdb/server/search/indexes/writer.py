@@ -19,6 +19,7 @@ from phantomdb.core.search import Finding
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, no_routing, translated
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.documents import Rows, Update, Write, batches
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
@@ -66,6 +67,7 @@ class Writer:
                 if name not in known and any(it.action != "delete" for it in own):
                     await self.lifecycle.get_or_create(self.role, name)
                 _check_allowed(self.catalog.get(name), own)
+                await self._admit_routing(name, own)
                 rest = await self._run_extending_updates(name, own, pacer)
                 await self._plan(name, rest, waves, pacer)
             except (SearchError, PhantomError) as error:
@@ -76,14 +78,26 @@ class Writer:
         """Replace the name of an alias by that of its write index, or fail the write."""
         try:
             name, options = self.catalog.write_target(write.index)
+            write.routing = routing.of_document(write.index, options, write.routing)
         except SearchError as error:
             write.error = error
             return False
         if write.requires_alias and name == write.index:
             reason = f"[require_alias] is set, but [{name}] is not an alias"
             write.error = SearchError(404, "index_not_found_exception", reason, index=name)
-        write.index, write.is_routed = name, write.is_routed or "index_routing" in options
+        write.index = name
         return write.error is None
+
+    async def _admit_routing(self, name: str, writes: list[Write]) -> None:
+        """Give an index the fields of `routing` before its first routed document."""
+        index = self.catalog.get(name)
+        routed = [it for it in writes if it.routing and it.action != "delete"]
+        if routed and not index.definition.routing_fields:
+            try:
+                await self.authorize(index)
+                await self.lifecycle.add_routing(name)
+            except (SearchError, PhantomError) as error:
+                _fail(routed, translated(error))
 
     async def _run_extending_updates(
         self, name: str, writes: list[Write], pacer: Pacer
@@ -113,18 +127,19 @@ class Writer:
     async def _jobs(
         self, index: Index, writes: list[Write], pacer: Pacer
     ) -> AsyncIterator[tuple[int, Job]]:
-        rows = Rows(self.sessions, self.role, index, self.seq_no)
+        rows = Rows(self.catalog, self.sessions, self.role, index, self.seq_no)
         earlier: Counter[str] = Counter()
         alike: defaultdict[tuple[int, int, str], list[Write]] = defaultdict(list)
         for at, write in enumerate(writes):
             if write.error is None:
-                wave = earlier.get(write.id, 0)
-                earlier[write.id] = wave + 1
+                write.key = write.key or index.key_of(write.id, write.routing)
+                wave = earlier.get(write.key, 0)
+                earlier[write.key] = wave + 1
                 if write.update or write.if_seq_no is not None:
                     yield wave, partial(rows.write_one, write, self._admit_one)
                 else:
-                    alike[wave, index.shard_of(write.id), write.action].append(write)
-            if at % 256 == 0:
+                    alike[wave, index.shard_of(write.key), write.action].append(write)
+            if at % 256 == 0 or write.routing:
                 await pacer.pause()
         # Shards take turns, so that all of their leaders are busy.
         cut = [(n, key[0], it) for key, own in alike.items() for n, it in enumerate(batches(own))]
@@ -201,7 +216,7 @@ def _check_allowed(index: Index, writes: Sequence[Write]) -> None:
         reason = f"index [{index.name}] blocked by: [FORBIDDEN/8/index write (api)];"
         raise SearchError(403, "cluster_block_exception", reason)
     for write in writes if index.definition.requires_routing else ():
-        if not write.is_routed:
+        if not (write.routing or write.key):
             write.error = no_routing(index.name, write.id)
 
 

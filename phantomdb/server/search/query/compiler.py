@@ -59,16 +59,16 @@ class InnerHits(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Ranked:
-    """A query for given documents: for each index, their ids and scores."""
+    """A query for given documents: for each index, their keys and scores."""
 
     hits: dict[str, list[tuple[str, float]]]
 
     @classmethod
     def of(cls, scores: Mapping[tuple[str, str], float]) -> Self:
-        """Take the score for each index and id."""
+        """Take the score for each index and key."""
         hits: dict[str, list[tuple[str, float]]] = {}
-        for (index, document_id), score in scores.items():
-            hits.setdefault(index, []).append((document_id, score))
+        for (index, key), score in scores.items():
+            hits.setdefault(index, []).append((key, score))
         return cls(hits)
 
 

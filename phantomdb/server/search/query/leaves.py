@@ -15,6 +15,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analyzer
 from phantomdb.server.search.dates import date_format, zone_of
 from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
 from phantomdb.server.search.query import patterns
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
@@ -70,6 +71,8 @@ class Leaves:
 
     def searched(self, name: str) -> Field | None:
         """Return the field that a query names; raises a 400 if its mapping allows no queries."""
+        if name == routing.FIELD:
+            return self.definition.routing_fields.get(name)
         field = self.fields.get(name)
         if field and not field.is_searchable:
             reason = f"Cannot search on field [{name}] since it is not indexed"
@@ -79,7 +82,8 @@ class Leaves:
     def matching(self, pattern: str) -> list[Field]:
         """Return the fields that a name or a pattern selects, each once."""
         if "*" not in pattern:
-            return [self.fields[pattern]] if pattern in self.fields else []
+            field = self.searched(pattern) if pattern == routing.FIELD else self.fields.get(pattern)
+            return [field] if field else []
         self.count(len(self.fields) // 64)  # Matching is work, even if it finds nothing.
         found = (it for name, it in self.fields.items() if values.is_match(pattern, name))
         return list({it.position: it for it in found}.values())
@@ -171,7 +175,7 @@ class Leaves:
             texts = [it if type(it) is str else values.text(it, name) for it in given]
             if name == "_id":
                 # No id has a NUL, and the core cannot make a key of one.
-                return {"type": "ids", "ids": [it for it in texts if "\0" not in it]}
+                return self._any_id([it for it in texts if "\0" not in it])
             if field is None:
                 return ALL if name == "_index" and self.index in texts else NONE
             if field.normalizer:
@@ -191,6 +195,13 @@ class Leaves:
             "field": field.position,
             "values": [*map(field.rounded, numbers)] if field.is_real else numbers,
         }
+
+    def _any_id(self, ids: list[str]) -> Json:
+        """Match documents by their keys, and those whose keys have a suffix by a field."""
+        by_key = {"type": "ids", "ids": [it for it in ids if routing.id_of(it) == it]}
+        if (field := self.definition.routing_fields.get(routing.ID_FIELD)) is None:
+            return by_key
+        return constant(either([by_key, {"type": "terms", "field": field.position, "values": ids}]))
 
     def _any_address(self, field: Field, given: Sequence[object]) -> Json:
         self.count(len(given) // 64)  # Parsing an address costs as much as many other values.

@@ -63,6 +63,8 @@ class Page:
             own: Json = {"_index": name, "_id": hit.id, "_score": hit.score if has_scores else None}
             if not self.shows_id:
                 del own["_id"]
+            elif hit.routing is not None:
+                own["_routing"] = hit.routing
             if self.shows_version:
                 own["_version"] = hit.version
             if self.shows_seq_no:

@@ -14,6 +14,7 @@ from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import geo, values
 from phantomdb.server.search.dates import DateFormat, date_format
 from phantomdb.server.search.errors import illegal, misfit
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.field_types import PARAMETERS, core_type
 from phantomdb.server.search.indexes.mapping import Field
 from phantomdb.server.search.query.compiler import Compiler
@@ -28,7 +29,8 @@ class Hit(NamedTuple):
     """A hit, with one value in `keys` for each key of the order; `None` if the field is missing."""
 
     index_name: str
-    id: str
+    #: The primary key of its row.
+    key: str
     score: float | None
     keys: list[Any]
     version: int
@@ -36,6 +38,12 @@ class Hit(NamedTuple):
     source: str | None
     #: For each of the request's `inner`, the offsets and the score of each matching object.
     inner: Sequence[Any] = ()
+    routing: str | None = None
+
+    @property
+    def id(self) -> str:
+        """Its `_id`."""
+        return routing.id_of(self.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +84,7 @@ class SortKey:
         if self.distance:
             return "Infinity" if value is None else value
         if field is None:
-            return value
+            return routing.id_of(value) if self.name == "_id" else value
         if value is None:
             return self.shown_missing(field)
         if field.type == "float":
@@ -91,8 +99,11 @@ class SortKey:
             return value.value
         if self.distance:
             return None if value == "Infinity" else values.number(value, "search_after")
-        if not self.is_field:
-            return values.number(value, "search_after") if self.name == "_score" else _id_of(value)
+        if self.name == "_score":
+            return values.number(value, "search_after")
+        if self.name == "_id":
+            has_suffixes = compiler.definition.routing_fields and not self.is_descending
+            return routing.key_behind(_id_of(value)) if has_suffixes else _id_of(value)
         field = compiler.fields.get(self.name) or self.unmapped
         if value is None or field is None or value == self.shown_missing(field):
             return None
@@ -181,14 +192,14 @@ class Order:
 
     def position(self, hit: Hit) -> list[Any]:
         """Return the `search_after` that resumes behind a hit."""
-        return [*map(_Exact, hit.keys), f"{hit.index_name}/{hit.id}"]
+        return [*map(_Exact, hit.keys), f"{hit.index_name}/{hit.key}"]
 
     def show(self, hit: Hit, fields: dict[str, Field]) -> list[object]:
         """Return a hit's `sort`."""
         pairs = zip(self.keys, hit.keys, strict=True)
         shown = [key.show(it, fields.get(key.name) or key.unmapped) for key, it in pairs]
         is_longer = self.has_tiebreak and self.shows_tiebreak
-        return [*shown, f"{hit.index_name}/{hit.id}"] if is_longer else shown
+        return [*shown, f"{hit.index_name}/{hit.key}"] if is_longer else shown
 
     def compile(
         self, compiler: Compiler, after: Sequence[object] | None
@@ -202,7 +213,7 @@ class Order:
         count = len(self.keys)
         if len(after) not in ({count, count + 1} - {0} if self.has_tiebreak else {count}):
             raise illegal(f"search_after has {len(after)} value(s) but sort has {count}.")
-        read = [key.read(it, compiler) for key, it in zip(self.keys, after, strict=False)]
+        read = self._read(after, compiler)
         differing = next((at for at, it in absent.items() if it != read[at]), None)
         is_behind = differing is not None and self.keys[differing].is_behind(
             absent[differing], read[differing]
@@ -225,9 +236,19 @@ class Order:
                 sort, read = [*sort, by_id], [*read, last if compiler.index == index else ""]
         return ({"sort": sort, "after": read} if sort else {"size": 0, "skip": 0}), absent
 
+    def _read(self, after: Sequence[object], compiler: Compiler) -> list[Any]:
+        """Read the keys' values. The tiebreak has the exact key of an id that routing has moved."""
+        last = _id_of(after[-1]).partition("/")[2] if len(after) > len(self.keys) else None
+        return [
+            last
+            if last and (key.name, it) == ("_id", routing.id_of(last))
+            else key.read(it, compiler)
+            for key, it in zip(self.keys, after, strict=False)
+        ]
+
     async def sort(self, hits: list[Hit], pacer: Pacer) -> None:
         """Sort hits in place, by stable passes from the last key to the first."""
-        hits.sort()  # By index and id, which are unique together.
+        hits.sort()  # By index and key, which are unique together.
         with suppress(TypeError):
             for at, key in reversed(list(enumerate(self.keys))):
                 await pacer.pause()

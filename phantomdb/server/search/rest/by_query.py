@@ -19,10 +19,12 @@ from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Result
 from phantomdb.server.search.cursors import PointInTime
 from phantomdb.server.search.errors import SearchError, illegal, invalid, translated, unsupported
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.documents import Write
 from phantomdb.server.search.query import request
 from phantomdb.server.search.query.pages import WINDOW_MAX
 from phantomdb.server.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
+from phantomdb.server.search.query.sorting import Hit
 from phantomdb.server.search.rest import searches
 from phantomdb.server.search.rest.calls import OF_PATTERNS, OF_WAITING, PATTERNS_MAX, Call, Router
 from phantomdb.server.search.rest.documents import run_writes
@@ -35,9 +37,10 @@ _OF_ALL = (
 )
 _OF_QUERIES = (
     *(*_OF_ALL, *OF_PATTERNS, *request.OF_TEXT, *searches.HINTS),
-    *("conflicts", "scroll_size", "search_timeout", "sort"),
+    *("conflicts", "routing", "scroll_size", "search_timeout", "sort"),
 )
 _KEYS = ("conflicts", "max_docs", "script")
+_OF_DEST = ("index", "op_type", "version_type", "routing")
 
 
 def add_routes(router: Router) -> None:
@@ -57,8 +60,10 @@ async def _by_query(action: str, call: Call) -> Json:
     wanted["timeout"] = call.parameters.get("search_timeout", "-1")
     parameters = {k: it for k, it in call.parameters.items() if k in (*request.OF_TEXT, "sort")}
 
-    def write_of(hit: Json) -> Write:
-        return Write(action, hit["_index"], hit["_id"], _text_of(hit), if_seq_no=hit["_seq_no"])
+    def write_of(hit: Hit, source: bytes) -> Write:
+        write = Write(action, hit.index_name, hit.id, source, if_seq_no=hit.seq_no)
+        write.routing, write.key = hit.routing, hit.key
+        return write
 
     reply = await _Job.read(call, body, write_of).run(Search.read(wanted, parameters))
     return {
@@ -75,9 +80,7 @@ async def _reindex(call: Call) -> Json:
     call.index = ",".join(values.text(it, "index") for it in named)
     if not call.index:
         raise invalid("use _all if you really want to copy from all existing indexes")
-    dest = values.members(
-        values.required(body, "dest", "reindex"), "dest", ("index", "op_type", "version_type")
-    )
+    dest = values.members(values.required(body, "dest", "reindex"), "dest", _OF_DEST)
     name = values.text(values.required(dest, "index", "dest"), "index")
     action = values.choice(dest.get("op_type", "index"), "op_type", ("index", "create"))
     values.choice(dest.get("version_type", "internal"), "version_type", ["internal"])
@@ -86,9 +89,15 @@ async def _reindex(call: Call) -> Json:
     search = Search.read({"size": _PAGE_SIZE} | wanted, {})
     if not search.source.is_wanted:
         raise invalid("_source:false is not supported in this context")
-    return await _Job.read(call, body, lambda it: Write(action, name, it["_id"], _text_of(it))).run(
-        search
-    )
+    mode = values.text(dest.get("routing", "keep"), "routing")
+    if mode not in ("keep", "discard") and not mode.startswith("="):
+        raise invalid("routing must be unset, [keep], [discard] or [=<some new value>]")
+    fixed = routing.read(mode[1:]) if mode.startswith("=") else None
+
+    def write_of(hit: Hit, source: bytes) -> Write:
+        return Write(action, name, hit.id, source, routing=hit.routing if mode == "keep" else fixed)
+
+    return await _Job.read(call, body, write_of).run(search)
 
 
 def _text_of(hit: Json) -> bytes:
@@ -100,7 +109,8 @@ class _Job:
     """One such request, and its counts so far."""
 
     call: Call
-    write_of: Callable[[Json], Write]
+    #: Takes a hit and its filtered source.
+    write_of: Callable[[Hit, bytes], Write]
     documents_max: int
     skips_conflicts: bool
     #: Documents in a second; infinite if there is no limit.
@@ -109,7 +119,7 @@ class _Job:
     failures: list[Json] = field(default_factory=list)
 
     @staticmethod
-    def read(call: Call, body: Json, write_of: Callable[[Json], Write]) -> "_Job":
+    def read(call: Call, body: Json, write_of: Callable[[Hit, bytes], Write]) -> "_Job":
         if "script" in body:
             raise unsupported("[script]")
         if not call.flag("wait_for_completion", default=True):
@@ -138,9 +148,7 @@ class _Job:
         # A page's pause must end before its point in time does.
         size = min(size, max(1, int(min(self.rate * TIMEOUT_MAX_S / 2, size))))
         order = search.order if search.order.is_shown else Search.read({"sort": "_doc"}, {}).order
-        search = searches.for_scroll(
-            call, replace(search, size=size, order=order, shows_seq_no=True)
-        )
+        search = searches.for_scroll(call, replace(search, size=size, order=order))
         call.allow(math.inf)
         pin = services.cursors.new_pin(call.parameters.get("scroll", "5m"))
         with Spending(Budget(trio.current_time, search.timeout_s + MERGE_S)):
@@ -162,15 +170,16 @@ class _Job:
 
     async def _pages(self, search: Search, point: PointInTime, page: Result) -> None:
         while page.last and self._left > 0:
-            began, hits = trio.current_time(), page.body["hits"]["hits"]
+            began = trio.current_time()
+            hits = list(zip(page.hits, page.body["hits"]["hits"], strict=True))
             while hits and self._left > 0 and not self.failures:
                 some, hits = hits[: self._left], hits[self._left :]
                 with Spending(Budget(trio.current_time)):
-                    await self._write([self.write_of(it) for it in some])
+                    await self._write([self.write_of(hit, _text_of(it)) for hit, it in some])
             self.counts["batches"] += 1
             if self.failures or self._left <= 0:
                 return
-            due = began + len(page.body["hits"]["hits"]) / self.rate
+            due = began + len(page.hits) / self.rate
             search = replace(search, after=search.order.position(page.last))
             with Spending(Budget(trio.current_time, search.timeout_s + MERGE_S)):
                 page = await searches.search_in(self.call.services, self.call.role, search, point)

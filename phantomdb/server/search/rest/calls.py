@@ -16,6 +16,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.cursors import Cursors
 from phantomdb.server.search.errors import SearchError, illegal, no_index, unsupported
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
@@ -107,7 +108,10 @@ class Call:
         given = self.parameters.get("expand_wildcards", default_states).split(",")
         states = {values.choice(it, "expand_wildcards", _STATES) for it in given}
         found = await self.services.catalog.resolve(
-            patterns, skips_missing=skips_missing, states=_STATES if "all" in states else states
+            patterns,
+            skips_missing=skips_missing,
+            states=_STATES if "all" in states else states,
+            routings=routing.read_list(self.parameters.get("routing", "")),
         )
         if not found and not self.flag("allow_no_indices", default=True):
             raise no_index(named)

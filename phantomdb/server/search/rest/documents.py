@@ -4,6 +4,7 @@ import base64
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 import trio
 
@@ -12,6 +13,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, invalid, no_routing, translated
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.documents import BATCH_ROWS, Document, Rows, Update, Write
 from phantomdb.server.search.indexes.writer import Writer
@@ -57,6 +59,8 @@ def _checked_id(given: object) -> str:
     text = values.text(given, "_id")
     if not text or "\0" in text or len(text.encode()) > ID_BYTES_MAX:
         raise invalid(f"an id has 1 to {ID_BYTES_MAX} bytes, and no NUL character")
+    if routing.id_of(text) != text:
+        raise invalid(f"the end of the id [{values.shown(text)}] is reserved for [routing]")
     return text
 
 
@@ -70,7 +74,7 @@ def _complete(write: Write, options: Mapping[str, object], new_id: Callable[[], 
         raise invalid("id is missing")
     if not write.index:
         raise invalid("index is missing")
-    write.is_routed = bool(options.get("routing"))
+    write.routing = routing.read(options.get("routing"))
     if "require_alias" in options and write.action != "delete":
         write.requires_alias = values.boolean(options["require_alias"], "require_alias")
     if "if_seq_no" in options or "if_primary_term" in options:
@@ -224,15 +228,19 @@ async def _found(index: str, name: str, document: Document | None, wanted: Sourc
     if document is None:
         return shown | {"found": False}
     shown |= {"_version": document.version, "_seq_no": document.seq_no, "_primary_term": 1}
+    if document.routing is not None and wanted.is_wanted:
+        shown["_routing"] = document.routing
     shown["found"] = True
     return shown | {"_source": await wanted.apply(document.source)} if wanted.is_wanted else shown
 
 
-def _index_of(call: Call, name: str, document_id: str, routing: object) -> Index:
+def _row_of(call: Call, name: str, document_id: str, given: object) -> tuple[Index, str]:
+    """Return the index and the key of a document with the `given` routing."""
     index, options = call.services.catalog.only_member(name)
-    if index.definition.requires_routing and not (routing or "index_routing" in options):
+    own = routing.of_document(name, options, routing.read(given))
+    if index.definition.requires_routing and own is None:
         raise no_routing(index.name, document_id)
-    return index
+    return index, index.key_of(document_id, own)
 
 
 async def _get(call: Call) -> Json:
@@ -240,12 +248,14 @@ async def _get(call: Call) -> Json:
     catalog = call.services.catalog
 
     async def read() -> Json:
-        index = _index_of(call, call.index, name, call.parameters.get("routing"))
-        document = (await Rows(call.services.sessions, call.role, index).get([name])).get(name)
+        index, key = _row_of(call, call.index, name, call.parameters.get("routing"))
+        rows = Rows(catalog, call.services.sessions, call.role, index)
+        document = (await rows.get([key])).get(key)
         call.status = 200 if document else 404
         return await _found(index.name, name, document, wanted)
 
-    if call.index in catalog.indexes:
+    # A routed key depends on the count of shards, and the index may have been created again.
+    if call.index in catalog.indexes and not call.parameters.get("routing"):
         try:
             return await read()
         except PhantomError as error:
@@ -263,8 +273,16 @@ async def _get_source(call: Call) -> object:
     return found["_source"]
 
 
-def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter | SearchError]]:
-    """Return the index and the id of each document, and what to show of it or why nothing."""
+class _Wanted(NamedTuple):
+    """A document of `_mget`, and what to show of it or why nothing."""
+
+    index_name: str
+    id: str
+    key: str
+    source: SourceFilter | SearchError
+
+
+async def _read_mget(call: Call, pacer: Pacer) -> list[_Wanted]:
     body = call.json(("docs", "ids"))
     docs = [
         *values.array(body.get("docs", []), "docs", MGET_DOCUMENTS_MAX),
@@ -273,7 +291,7 @@ def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter | SearchError]]:
     if not docs:
         raise invalid("no documents to get")
     default = SourceFilter.read({}, call.parameters)
-    wanted: list[tuple[str, str, SourceFilter | SearchError]] = []
+    wanted = []
     for given in docs:
         doc = values.members(given, "docs", ("_index", "_id", "_source", "routing"))
         if not (index := values.text(doc.get("_index", call.index), "_index")):
@@ -281,28 +299,31 @@ def _read_mget(call: Call) -> list[tuple[str, str, SourceFilter | SearchError]]:
         own = SourceFilter.read(doc["_source"], {}) if "_source" in doc else default
         name = _checked_id(values.required(doc, "_id", "docs"))
         try:
-            routing = doc.get("routing", call.parameters.get("routing"))
-            wanted.append((_index_of(call, index, name, routing).name, name, own))
+            value = doc.get("routing", call.parameters.get("routing"))
+            found, key = _row_of(call, index, name, value)
+            wanted.append(_Wanted(found.name, name, key, own))
         except SearchError as error:
-            wanted.append((index, name, error))
+            wanted.append(_Wanted(index, name, "", error))
+        await pacer.pause()
     return wanted
 
 
 async def _mget(call: Call) -> Json:
     catalog = call.services.catalog
     await catalog.refresh()
-    wanted, pacer = _read_mget(call), Pacer()
+    pacer = Pacer()
+    wanted = await _read_mget(call, pacer)
     by_shard: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
-    for name, document_id, own in wanted:
+    for name, _, key, own in wanted:
         if isinstance(own, SourceFilter):
-            by_shard[name, catalog.get(name).shard_of(document_id)].add(document_id)
+            by_shard[name, catalog.get(name).shard_of(key)].add(key)
     found: dict[tuple[str, str], Document | SearchError] = {}
     size_bytes = 0
     for (name, _), ids in by_shard.items():
         listed = sorted(ids)
         for some in (listed[at : at + BATCH_ROWS] for at in range(0, len(ids), BATCH_ROWS)):
             try:
-                rows = Rows(call.services.sessions, call.role, catalog.get(name))
+                rows = Rows(catalog, call.services.sessions, call.role, catalog.get(name))
                 documents = await rows.get(some)
                 found |= {(name, key): it for key, it in documents.items()}
                 size_bytes += sum(len(it.source) for it in documents.values())
@@ -310,8 +331,8 @@ async def _mget(call: Call) -> Json:
                 found |= dict.fromkeys(((name, key) for key in some), translated(error))
             _check_size(size_bytes)
     docs, size_bytes = [], 0
-    for name, document_id, own in wanted:
-        it = own if isinstance(own, SearchError) else found.get((name, document_id))
+    for name, document_id, key, own in wanted:
+        it = own if isinstance(own, SearchError) else found.get((name, key))
         charge(_ITEM_BYTES + 5 * len(name) + (len(it.source) if isinstance(it, Document) else 0))
         if isinstance(it, SearchError):
             docs.append({"_index": name, "_id": document_id, "error": it.body()["error"]})

@@ -15,6 +15,7 @@ _Capability = tuple[str, bool, bool]
 _METADATA: dict[str, _Capability] = {
     "_id": ("_id", True, False),
     "_index": ("_index", True, False),
+    "_routing": ("_routing", True, False),
     "_source": ("_source", False, False),
 }
 _ENTRY_BYTES = 300

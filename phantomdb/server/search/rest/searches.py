@@ -46,13 +46,13 @@ _ERRORS_BYTES = 4 << 20
 _ATTEMPTS = 8
 _PAUSE_S = 0.005
 #: Parameters that choose among equal ways to the same result.
-HINTS = ("routing", "preference", "request_cache", "search_type", "max_concurrent_shard_requests")
-_OF_MSEARCH = (*OF_PATTERNS, *HINTS, "allow_partial_search_results")
+HINTS = ("preference", "request_cache", "search_type", "max_concurrent_shard_requests")
+_OF_MSEARCH = (*OF_PATTERNS, *HINTS, "routing", "allow_partial_search_results")
 
 
 def add_routes(router: Router) -> None:
     """Add this module's routes."""
-    searching = (*OF_PATTERNS, *HINTS, *request.PARAMETERS, "scroll")
+    searching = (*OF_PATTERNS, *HINTS, *request.PARAMETERS, "routing", "scroll")
     router.add("GET POST", "/_search /{index}/_search", _search, *searching)
     counting = (
         *OF_PATTERNS,
@@ -165,8 +165,9 @@ async def _answer(call: Call, body: object) -> Json:
     if "scroll" in call.parameters:
         return await _first_page(call, search)
     if search.pit is not None:
-        if call.index:
-            raise invalid("[indices] cannot be used with point in time")
+        if call.index or call.parameters.get("routing"):
+            what = "indices" if call.index else "routing"
+            raise invalid(f"[{what}] cannot be used with point in time")
         given = values.required(search.pit, "id", "pit")
         point = PointInTime.decode(given).kept_for(search.pit.get("keep_alive"))
         order = replace(

@@ -8,6 +8,7 @@ import io
 import logging
 import math
 import zlib
+from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from http import HTTPStatus
@@ -75,7 +76,13 @@ class SearchService:
     """The search API of one node."""
 
     def __init__(
-        self, node: Node, topology: Topology, peers: Peers, metrics: SearchMetrics, random: Random
+        self,
+        node: Node,
+        topology: Topology,
+        peers: Peers,
+        metrics: SearchMetrics,
+        random: Random,
+        has_feature: Callable[[int], bool],
     ) -> None:
         def now_ms() -> int:
             return node.stats()["wall_clock_ms"]
@@ -88,7 +95,7 @@ class SearchService:
             node=node,
             catalog=catalog,
             sessions=sessions,
-            lifecycle=Lifecycle(catalog, sessions, random),
+            lifecycle=Lifecycle(catalog, sessions, random, has_feature),
             access=Access(node, sessions),
             topology=topology,
             executor=executor,
