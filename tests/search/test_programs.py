@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from kit.search import corpus, load, send
+from kit.search import corpus, load, ok, send
 
 pytestmark = [
     pytest.mark.slow,
@@ -75,3 +75,21 @@ def test_elasticdump_exports_an_index_and_imports_it_elsewhere(
     assert new == old
     hits = send(search_node.search, "GET", "/dumped/_search?size=1000")[1]["hits"]["hits"]
     assert {it["_id"]: it["_source"] for it in hits} == documents
+
+
+def test_elasticdump_keeps_routing(folder, search_node):
+    for name, shards in (("tenants", 3), ("tenants-copy", 2)):
+        ok(search_node, "PUT", f"/{name}", {"settings": {"number_of_shards": shards}})
+    docs = [{"_id": str(n), "routing": f"t{n % 4}"} for n in range(12)]
+    ok(
+        search_node,
+        "POST",
+        "/tenants/_bulk",
+        "".join(f'{json.dumps({"index": it})}\n{{"n": 1}}\n' for it in docs),
+    )
+    url = f"http://{search_node.search}/tenants"
+    run(
+        folder, "node_modules/.bin/elasticdump", "--quiet", f"--input={url}", f"--output={url}-copy"
+    )
+    found = ok(search_node, "POST", "/tenants-copy/_mget", {"docs": docs})["docs"]
+    assert [{"_id": it["_id"], "routing": it.get("_routing")} for it in found] == docs

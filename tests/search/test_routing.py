@@ -3,9 +3,10 @@
 import base64
 
 import pytest
-from kit.cluster import session
+from kit.backups import back_up, restored
+from kit.cluster import running_cluster, session
 from kit.resp import login_role
-from kit.search import new_name, ok, refusal, search_metric, send
+from kit.search import client_of, new_name, ok, refusal, search_metric, send
 from opensearchpy import helpers
 
 from phantomdb.core.search.routing import shard_of_text
@@ -115,6 +116,19 @@ def test_hits_show_their_documents_as_they_were_written(node, tenants):
 )
 def test_routing_and_ids_can_be_searched(node, tenants, query, expected):
     assert search(node, tenants, query=query)[0] == expected
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"sort": {"_routing": {"unmapped_type": "keyword"}}},
+        {"docvalue_fields": ["_routing"]},
+        {"aggs": {"it": {"terms": {"field": "_routing"}}}},
+    ],
+)
+def test_routing_has_no_doc_values(node, tenants, body):
+    status, reason = refusal(node, "POST", f"/{tenants}/_search", body)
+    assert (status, "[_routing]" in reason) == (400, True)
 
 
 @pytest.mark.parametrize("order", ["asc", "desc"])
@@ -271,6 +285,20 @@ def test_sql_reads_and_changes_routed_rows(search_node, client, own):
     for key, tenant in ROUTINGS.items():
         found = client.get(index=own, id=key, routing=tenant)
         assert found["_source"] == source_of(key) | {"zzzzzzzzzzzz": 1}
+
+
+@pytest.mark.slow
+def test_a_restored_index_keeps_its_routing(tmp_path):
+    with running_cluster(tmp_path / "source", nodes=1, serves_search=True) as cluster:
+        [node] = cluster.nodes
+        with client_of(node) as client:
+            name = fill(client, create(node))
+        ok(node, "PUT", f"/{name}/_alias/bobs", {"routing": BOB})
+        back_up(node, tmp_path / "backups")
+    with restored(tmp_path / "backups", tmp_path / "new", serves_search=True) as cluster:
+        [node] = cluster.nodes
+        assert search(node, "bobs") == (of(BOB), 1)
+        assert routings(ok(node, "POST", "/bobs/_mget", {"ids": list(of(BOB))})["docs"]) == of(BOB)
 
 
 def test_only_a_role_that_may_write_makes_an_index_routed(search_node):

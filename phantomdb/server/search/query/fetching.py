@@ -13,7 +13,8 @@ from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.search import geo, values
 from phantomdb.server.search.dates import DateFormat, date_format
-from phantomdb.server.search.errors import SearchError, misfit
+from phantomdb.server.search.errors import SearchError, misfit, unsupported
+from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Field
 from phantomdb.server.search.query.sorting import check_has_column
 from phantomdb.server.search.values import Json
@@ -57,6 +58,8 @@ class Fetch:
                 values.members(own, key, ("field", "format"))
                 format_ = values.text(own["format"], "format") if "format" in own else None
                 wanted.append(Wanted(key, values.text(own.get("field"), key), format_))
+        if Wanted("docvalue_fields", routing.FIELD) in wanted:
+            raise unsupported(f"[{routing.FIELD}] in [docvalue_fields]", "each hit shows it anyway")
         return cls(tuple(wanted))
 
     def columns(self, fields: Mapping[str, Field]) -> dict[str, Column]:

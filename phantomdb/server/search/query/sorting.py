@@ -292,6 +292,8 @@ def _read_key(given: object) -> SortKey:
     name, options = (given, {}) if isinstance(given, str) else values.only_member(given, "sort")
     if name == "_geo_distance":
         return _read_distance(values.members(options, name))
+    if name == routing.FIELD:
+        raise illegal(f"sorting by [{name}] is not supported")
     options = {"order": options} if isinstance(options, str) else options
     options = values.members(options, "sort", _OPTIONS)
     default = "desc" if name == "_score" else "asc"
