@@ -88,7 +88,7 @@ impl Enumeration {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        self.access.write(out)?;
+        out.encode(&self.access)?;
         if is_enum {
             return Ok(());
         }
@@ -124,7 +124,7 @@ impl Enumeration {
         } else {
             comment = Some(input.str()?.to_owned());
         }
-        let access = Access::read(input)?;
+        let access = input.decode()?;
         if TypeId(oid).enumeration() != Some(TypeId(oid)) {
             return Err(DecodeError::message(format!("{oid} is no number of a user's type")));
         }

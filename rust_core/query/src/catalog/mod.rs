@@ -1,6 +1,7 @@
 //! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
 
 mod check;
+mod codec;
 #[cfg(test)]
 mod codec_tests;
 mod collation;
@@ -23,6 +24,7 @@ mod trigger;
 mod view;
 
 pub use check::REGCLASS_CAST;
+pub use codec::never_omitted;
 pub use collation::Collation;
 pub use descriptor::{Column, ColumnDefault, Hint, Hnsw, Identity, KeyPrefixes, Table, layout_of};
 pub use descriptor::{Inverted, InvertedKind, Method, NamedClass, class_refuses};

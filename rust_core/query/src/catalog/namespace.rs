@@ -42,11 +42,7 @@ impl Namespace {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        out.bool(self.is_dropped)?;
-        match &self.access {
-            Some(access) => access.write(out),
-            None => out.null().map(|_| ()),
-        }
+        out.bool(self.is_dropped)?.encode(&self.access).map(drop)
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -66,12 +62,7 @@ impl Namespace {
             _ => Some(input.str()?.to_owned()),
         };
         let is_dropped = input.bool()?;
-        let mut access = None;
-        if input.datatype()? == minicbor::data::Type::Null {
-            input.null()?;
-        } else {
-            access = Some(Access::read(input)?);
-        }
+        let access = input.decode()?;
         skip(input, fields, 8 + Self::OWN_FIELDS)?;
         Ok(Self { oid, version, name, comment, is_dropped, access })
     }

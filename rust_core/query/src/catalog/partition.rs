@@ -2,18 +2,15 @@
 //!
 //! Columns, constraints and triggers of a partition correspond to its parent's by name, and indexes by definition.
 
-use std::convert::Infallible;
-
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::encode::{Error as EncodeError, Write};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::sync::Arc;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::descriptor::{counted, skip};
 use super::{CatalogSnapshot, Index, KeyExpression, Table};
-
-type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
 /// How rows are assigned to partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +24,8 @@ pub enum Strategy {
 }
 
 impl Strategy {
+    pub(super) const ALL: [Self; 3] = [Self::Range, Self::List, Self::Hash];
+
     /// Its keyword, in lower case.
     pub fn name(self) -> &'static str {
         match self {
@@ -38,13 +37,16 @@ impl Strategy {
 }
 
 /// The key and the partitions of a partitioned table.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Partitioning {
     /// The strategy.
+    #[n(0)]
     pub strategy: Strategy,
     /// The parts of the key. The formula of a plain column is only its reference.
+    #[n(1)]
     pub keys: Vec<KeyExpression>,
     /// The OIDs of its direct partitions.
+    #[n(2)]
     pub partitions: Vec<u32>,
 }
 
@@ -90,26 +92,31 @@ impl BoundValue {
         format::read_binary(ty, NO_TYPMOD, bytes, 1)
             .expect("the type of a partition key never changes")
     }
+}
 
-    fn write_all(values: &[Self], out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(values.len() as u64)?;
-        for value in values {
-            match value {
-                Self::Min | Self::Max => out.bool(*value == Self::Max)?,
-                Self::Null => out.null()?,
-                Self::Binary(bytes) => out.bytes(bytes)?,
-            };
+// The CBOR type tells the variants apart, which a derived codec cannot do.
+impl<C> Encode<C> for BoundValue {
+    fn encode<W: Write>(
+        &self,
+        out: &mut Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), EncodeError<W::Error>> {
+        match self {
+            Self::Min | Self::Max => out.bool(*self == Self::Max),
+            Self::Null => out.null(),
+            Self::Binary(bytes) => out.bytes(bytes),
         }
-        Ok(())
+        .map(drop)
     }
+}
 
-    fn read_all(input: &mut Decoder<'_>) -> Result<Vec<Self>, DecodeError> {
-        let values = (0..counted(input)?).map(|_| match input.datatype()? {
+impl<C> Decode<'_, C> for BoundValue {
+    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
+        match input.datatype()? {
             Type::Bool => Ok(if input.bool()? { Self::Max } else { Self::Min }),
             Type::Null => input.null().map(|()| Self::Null),
             _ => Ok(Self::Binary(input.bytes()?.to_vec())),
-        });
-        values.collect()
+        }
     }
 }
 
@@ -120,62 +127,32 @@ impl KeyExpression {
     }
 }
 
-impl Partitioning {
-    /// Writes [strategy, [key..], [partition..]].
-    ///
-    /// # Errors
-    /// None: a `Vec` takes every write.
-    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(3)?.str(self.strategy.name())?.array(self.keys.len() as u64)?;
-        self.keys.iter().try_for_each(|key| key.write(out))?;
-        out.encode(&self.partitions).map(drop)
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (fields, name) = (counted(input)?, input.str()?);
-        let strategy = [Strategy::Range, Strategy::List, Strategy::Hash]
-            .into_iter()
-            .find(|it| it.name() == name);
-        let strategy =
-            strategy.ok_or_else(|| DecodeError::message("unknown partition strategy"))?;
-        let keys =
-            (0..counted(input)?).map(|_| KeyExpression::read(input)).collect::<Result<_, _>>()?;
-        let partitions = input.decode()?;
-        skip(input, fields, 3).map(|()| Self { strategy, keys, partitions })
+// [parent, kind, the fields of the bound..]. A derived codec would nest the bound, and number its kinds.
+impl<C> Encode<C> for Partition {
+    fn encode<W: Write>(
+        &self,
+        out: &mut Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), EncodeError<W::Error>> {
+        let parent = self.parent;
+        match &self.bound {
+            PartitionBound::Default => out.encode((parent, "default")),
+            PartitionBound::Hash(modulus, rest) => out.encode((parent, "hash", modulus, rest)),
+            PartitionBound::List(values) => out.encode((parent, "list", values)),
+            PartitionBound::Range(from, to) => out.encode((parent, "range", from, to)),
+        }
+        .map(drop)
     }
 }
 
-impl Partition {
-    /// Writes [parent, kind, the fields of the bound..].
-    ///
-    /// # Errors
-    /// None: a `Vec` takes every write.
-    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        match &self.bound {
-            PartitionBound::Default => out.encode((self.parent, "default")).map(drop),
-            PartitionBound::Hash(modulus, remainder) => {
-                out.encode((self.parent, "hash", modulus, remainder)).map(drop)
-            }
-            PartitionBound::List(values) => {
-                BoundValue::write_all(values, out.array(3)?.u32(self.parent)?.str("list")?)
-            }
-            PartitionBound::Range(from, to) => {
-                BoundValue::write_all(from, out.array(4)?.u32(self.parent)?.str("range")?)?;
-                BoundValue::write_all(to, out)
-            }
-        }
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+impl<C> Decode<'_, C> for Partition {
+    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
         let (fields, parent) = (counted(input)?, input.u32()?);
         let (bound, known) = match input.str()? {
             "default" => (PartitionBound::Default, 2),
             "hash" => (PartitionBound::Hash(input.u32()?, input.u32()?), 4),
-            "list" => (PartitionBound::List(BoundValue::read_all(input)?), 3),
-            "range" => (
-                PartitionBound::Range(BoundValue::read_all(input)?, BoundValue::read_all(input)?),
-                4,
-            ),
+            "list" => (PartitionBound::List(input.decode()?), 3),
+            "range" => (PartitionBound::Range(input.decode()?, input.decode()?), 4),
             _ => return Err(DecodeError::message("unknown kind of partition bound")),
         };
         skip(input, fields, known).map(|()| Self { parent, bound })

@@ -1,51 +1,58 @@
 //! Row security: the policies in a table's descriptor, and the roles that they restrict.
 
-use std::convert::Infallible;
+use minicbor::{Decode, Encode};
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
-
-use super::descriptor::{counted, optional, skip};
+use super::codec::never_omitted;
 use super::{Access, Attribute, CatalogSnapshot, Formula, PUBLIC_ROLE, Table, View};
 
-type Written = Result<(), minicbor::encode::Error<Infallible>>;
-
 /// The row security of a table.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RowSecurity {
     /// ENABLE ROW LEVEL SECURITY.
+    #[n(0)]
     pub is_enabled: bool,
     /// FORCE ROW LEVEL SECURITY: the policies also restrict the owner.
+    #[n(1)]
     pub is_forced: bool,
     /// The policies, sorted by name.
+    #[n(2)]
     pub policies: Vec<Policy>,
 }
 
 /// A policy.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Policy {
     /// Its OID; never reused.
+    #[n(0)]
     pub oid: u32,
     /// Its name, which no other policy of the table has.
+    #[n(1)]
     pub name: String,
     /// The command that it applies to, as in `pg_policy.polcmd`; `*` is all.
+    #[n(2)]
     pub command: String,
     /// Whether it admits rows. Otherwise it is restrictive, and only excludes rows.
+    #[n(3)]
     pub is_permissive: bool,
     /// The roles that it applies to; 0 is PUBLIC.
+    #[n(4)]
     pub roles: Vec<u32>,
     /// USING: the condition on existing rows.
+    #[n(5)]
     pub using: Option<PolicyCondition>,
     /// WITH CHECK: the condition on new rows.
+    #[cbor(n(6), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub check: Option<PolicyCondition>,
 }
 
 /// A condition of a policy. It may read other tables, so it is stored like a view.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyCondition {
     /// `SELECT FROM table WHERE condition`.
+    #[n(0)]
     pub query: View,
     /// The condition as PostgreSQL prints it, unless it has a subquery.
+    #[cbor(n(1), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub shown: Option<Formula>,
 }
 
@@ -58,12 +65,6 @@ impl PolicyCondition {
             access: Access::of(role),
             ..Table::default()
         }
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let condition = Self { query: View::read(input)?, shown: input.decode()? };
-        skip(input, fields, 2).map(|()| condition)
     }
 }
 
@@ -95,59 +96,12 @@ impl Policy {
     pub fn queries(&self) -> impl Iterator<Item = &View> {
         self.using.iter().chain(&self.check).map(|it| &it.query)
     }
-
-    /// Writes [oid, name, command, permissive, roles, using, check]. A condition is null or [query, formula].
-    ///
-    /// # Errors
-    /// None: a `Vec` takes every write.
-    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(7)?.u32(self.oid)?.str(&self.name)?.str(&self.command)?;
-        out.bool(self.is_permissive)?.encode(&self.roles)?;
-        for condition in [&self.using, &self.check] {
-            if let Some(PolicyCondition { query, shown }) = condition {
-                query.write(out.array(2)?)?;
-                out.encode(shown)?;
-            } else {
-                out.null()?;
-            }
-        }
-        Ok(())
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let policy = Self {
-            oid: input.u32()?,
-            name: input.decode()?,
-            command: input.decode()?,
-            is_permissive: input.bool()?,
-            roles: input.decode()?,
-            using: optional(input, PolicyCondition::read)?,
-            check: optional(input, PolicyCondition::read)?,
-        };
-        skip(input, fields, 7).map(|()| policy)
-    }
 }
 
 impl RowSecurity {
     /// Whether it differs from that of a new table.
     pub fn is_used(&self) -> bool {
         *self != Self::default()
-    }
-
-    pub(super) fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(3)?
-            .bool(self.is_enabled)?
-            .bool(self.is_forced)?
-            .array(self.policies.len() as u64)?;
-        self.policies.iter().try_for_each(|policy| policy.write(out))
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let (fields, is_enabled, is_forced) = (counted(input)?, input.bool()?, input.bool()?);
-        let policies =
-            (0..counted(input)?).map(|_| Policy::read(input)).collect::<Result<_, _>>()?;
-        skip(input, fields, 3).map(|()| Self { is_enabled, is_forced, policies })
     }
 }
 

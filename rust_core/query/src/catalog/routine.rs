@@ -6,12 +6,13 @@
 use std::convert::Infallible;
 
 use minicbor::decode::Error as DecodeError;
-use minicbor::encode::Error as EncodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::encode::{Error as EncodeError, Write};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 use phantom_types::catalog::Volatility;
 use phantom_types::{Addition, Right, TypeId, quoted};
 
+use super::codec::never_omitted;
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
 use super::{Access, CatalogSnapshot, Grant, PUBLIC_ROLE};
@@ -68,15 +69,19 @@ pub struct Routine {
 }
 
 /// The attributes of a routine that are stored and shown, but change nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RoutineHints {
     /// LEAKPROOF.
+    #[n(0)]
     pub is_leakproof: bool,
     /// PARALLEL `safe` or `restricted`; `None` is unsafe.
+    #[n(1)]
     pub parallel: Option<String>,
     /// COST, as a number's text.
+    #[n(2)]
     pub cost: Option<String>,
     /// ROWS, as a number's text.
+    #[cbor(n(3), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub rows: Option<String>,
 }
 
@@ -90,15 +95,19 @@ pub enum Language {
 }
 
 /// A parameter of a routine.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Parameter {
     /// Its name.
+    #[n(0)]
     pub name: Option<String>,
     /// Its direction.
+    #[n(1)]
     pub mode: Mode,
     /// Its type. That of a variadic parameter is the array.
+    #[n(2)]
     pub declared: Declared,
     /// Its default, as a stored expression. A caller binds it and coerces it by assignment.
+    #[cbor(n(3), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub default: Option<String>,
 }
 
@@ -137,6 +146,8 @@ pub enum Declared {
 }
 
 impl Language {
+    pub(super) const ALL: [Self; 2] = [Self::Sql, Self::PlPgSql];
+
     /// Its name in SQL.
     pub fn name(self) -> &'static str {
         match self {
@@ -147,11 +158,14 @@ impl Language {
 
     /// The language of this name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Sql, Self::PlPgSql].into_iter().find(|it| it.name() == name)
+        Self::ALL.into_iter().find(|it| it.name() == name)
     }
 }
 
 impl Mode {
+    pub(super) const ALL: [Self; 5] =
+        [Self::In, Self::Out, Self::InOut, Self::Variadic, Self::Table];
+
     /// Whether a call supplies a value.
     pub fn is_input(self) -> bool {
         matches!(self, Self::In | Self::InOut | Self::Variadic)
@@ -213,13 +227,21 @@ impl Declared {
         let base = catalog.enumeration_by_oid(oid).and_then(|domain| domain.base());
         base.map_or(self, |it| Self::Scalar(it.ty))
     }
+}
 
-    /// Writes [OID, is a row type].
-    fn write(self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
+// [OID, is a row type]. The OID decides the other variants.
+impl<C> Encode<C> for Declared {
+    fn encode<W: Write>(
+        &self,
+        out: &mut Encoder<W>,
+        _: &mut C,
+    ) -> Result<(), EncodeError<W::Error>> {
         out.encode((self.oid(), matches!(self, Self::Row(_)))).map(drop)
     }
+}
 
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+impl<C> Decode<'_, C> for Declared {
+    fn decode(input: &mut Decoder<'_>, _: &mut C) -> Result<Self, DecodeError> {
         Ok(match input.decode::<(u32, bool)>()? {
             (oid, true) => Self::Row(oid),
             (RECORD, _) => Self::Record,
@@ -237,26 +259,6 @@ impl Declared {
 
 fn qualified(schema: &str, name: &str) -> String {
     if schema == "public" { quoted(name) } else { format!("{}.{}", quoted(schema), quoted(name)) }
-}
-
-impl Parameter {
-    /// Writes [name, mode, type, default].
-    fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(4)?.encode(&self.name)?.str(self.mode.letter())?;
-        self.declared.write(out)?;
-        out.encode(&self.default).map(drop)
-    }
-
-    fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (name, letter) = (input.decode()?, input.str()?);
-        let modes = [Mode::In, Mode::Out, Mode::InOut, Mode::Variadic, Mode::Table];
-        let mode = modes.into_iter().find(|mode| mode.letter() == letter);
-        let mode = mode.ok_or_else(|| DecodeError::message("unknown parameter mode"))?;
-        let (declared, default) = (Declared::read(input)?, input.decode()?);
-        skip(input, fields, 4)?;
-        Ok(Self { name, mode, declared, default })
-    }
 }
 
 impl Routine {
@@ -341,16 +343,12 @@ impl Routine {
     pub(super) fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
         out.array(Self::FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(super::object::ROUTINE)?.str(&self.schema)?.str(&self.name)?;
-        out.bool(self.is_procedure)?.str(self.language.name())?;
-        out.array(self.parameters.len() as u64)?;
-        self.parameters.iter().try_for_each(|parameter| parameter.write(out))?;
-        self.result.write(out)?;
+        out.bool(self.is_procedure)?.encode(self.language)?;
+        out.encode(&self.parameters)?.encode(self.result)?;
         out.bool(self.returns_set)?.str(self.volatility_letter())?.bool(self.is_strict)?;
         out.bool(self.is_security_definer)?.encode(&self.settings)?;
         out.str(&self.source)?.encode(&self.program)?;
-        self.access.write(out)?;
-        let RoutineHints { is_leakproof, parallel, cost, rows } = &self.hints;
-        out.encode(&self.comment)?.encode((is_leakproof, parallel, cost, rows))?;
+        out.encode(&self.access)?.encode(&self.comment)?.encode(&self.hints)?;
         out.encode(&self.standard_body).map(drop)
     }
 
@@ -368,12 +366,9 @@ impl Routine {
             schema: input.decode()?,
             name: input.decode()?,
             is_procedure: input.bool()?,
-            language: Language::named(input.str()?)
-                .ok_or_else(|| DecodeError::message("unknown language"))?,
-            parameters: (0..counted(input)?)
-                .map(|_| Parameter::read(input))
-                .collect::<Result<_, _>>()?,
-            result: Declared::read(input)?,
+            language: input.decode()?,
+            parameters: input.decode()?,
+            result: input.decode()?,
             returns_set: input.bool()?,
             volatility: match input.str()? {
                 "i" => Volatility::Immutable,
@@ -386,12 +381,9 @@ impl Routine {
             settings: input.decode()?,
             source: input.decode()?,
             program: input.decode()?,
-            access: Access::read(input)?,
+            access: input.decode()?,
             comment: input.decode()?,
-            hints: {
-                let (is_leakproof, parallel, cost, rows) = input.decode()?;
-                RoutineHints { is_leakproof, parallel, cost, rows }
-            },
+            hints: input.decode()?,
             standard_body: input.decode()?,
         };
         skip(input, fields, Self::FIELDS)?;

@@ -8,6 +8,7 @@ use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_types::{Datum, TypeId};
 
+use super::codec::type_oid;
 use super::descriptor::{Method, Table, counted, skip};
 use super::{Collation, Distribution};
 
@@ -61,17 +62,22 @@ pub struct Formula {
 }
 
 /// An index key that is an expression.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct KeyExpression {
     /// Its column name in the system catalogs.
+    #[n(0)]
     pub name: String,
     /// The type of its values.
+    #[cbor(n(1), with = "type_oid")]
     pub ty: TypeId,
     /// Their collation.
+    #[n(2)]
     pub collation: Collation,
     /// The expression.
+    #[n(3)]
     pub formula: Formula,
     /// Whether it is a call, which needs no brackets in an index.
+    #[n(4)]
     pub is_call: bool,
 }
 
@@ -302,11 +308,9 @@ impl Index {
         }
         let (is_unique, is_constraint) = (input.bool()?, input.bool()?);
         let nulls_are_equal = input.bool()?;
-        let (mut expressions, mut condition) = (Vec::new(), None);
+        let (mut expressions, mut condition) = (Vec::<KeyExpression>::new(), None);
         if fields > 7 {
-            for _ in 0..counted(input)? {
-                expressions.push(KeyExpression::read(input)?);
-            }
+            expressions = input.decode()?;
             condition = input.decode()?;
         }
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
@@ -346,29 +350,7 @@ pub fn write_formulas<W: Write>(
     condition: Option<&Formula>,
     out: &mut Encoder<W>,
 ) -> Written<W> {
-    out.array(expressions.len() as u64)?;
-    expressions.iter().try_for_each(|expression| expression.write(out))?;
-    out.encode(condition).map(drop)
-}
-
-impl KeyExpression {
-    /// [name, type, collation, formula, call]
-    pub(super) fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(5)?.str(&self.name)?.u32(self.ty.0)?.str(self.collation.name())?;
-        out.encode(&self.formula)?.bool(self.is_call)?;
-        Ok(())
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let name = input.str()?.to_owned();
-        let (ty, collation) = (TypeId::from_oid(input.u32()?), Collation::known(input.str()?));
-        let unknown = || DecodeError::message("an index over values that this release has not");
-        let (ty, collation) = ty.zip(collation).ok_or_else(unknown)?;
-        let (formula, is_call) = (input.decode()?, input.bool()?);
-        skip(input, fields, 5)?;
-        Ok(Self { name, ty, collation, formula, is_call })
-    }
+    out.encode(expressions)?.encode(condition).map(drop)
 }
 
 impl Check {

@@ -4,10 +4,10 @@ use std::convert::Infallible;
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::Error as EncodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::Set;
 
-use super::descriptor::{counted, skip};
+use super::codec::never_omitted;
 use super::routine::routines_in;
 use super::{ColumnDefault, Formula, Index, Table};
 
@@ -55,6 +55,32 @@ pub struct Trigger {
     pub firing: Firing,
 }
 
+/// The stored form of a trigger.
+#[derive(Encode, Decode)]
+struct Stored {
+    #[n(0)]
+    oid: u32,
+    #[n(1)]
+    name: String,
+    #[n(2)]
+    function: u32,
+    #[n(3)]
+    type_bits: u8,
+    /// The columns of UPDATE OF, counted from 1.
+    #[n(4)]
+    numbers: Vec<u16>,
+    #[n(5)]
+    arguments: Vec<String>,
+    #[n(6)]
+    old_table: Option<String>,
+    #[n(7)]
+    new_table: Option<String>,
+    #[n(8)]
+    firing: Firing,
+    #[cbor(n(9), encode_with = "Encode::encode", is_nil = "never_omitted")]
+    when: Option<Formula>,
+}
+
 /// When a trigger fires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Timing {
@@ -80,6 +106,8 @@ pub enum Firing {
 }
 
 impl Firing {
+    pub(super) const ALL: [Self; 4] = [Self::Origin, Self::Replica, Self::Always, Self::Disabled];
+
     /// Its letter in `pg_trigger.tgenabled`.
     pub fn letter(self) -> &'static str {
         match self {
@@ -124,37 +152,48 @@ impl Trigger {
         }
     }
 
-    /// Writes [oid, name, function, type bits, [column number..], [argument..], old table, new table, firing,
-    /// condition].
+    /// Writes its stored form.
     ///
     /// # Errors
     /// None: a `Vec` takes every write.
     pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Result<(), EncodeError<Infallible>> {
-        let numbers: Vec<usize> = self.columns.iter().map(|at| at + 1).collect();
-        out.array(10)?.u32(self.oid)?.str(&self.name)?.u32(self.function)?.u8(self.type_bits())?;
-        out.encode(numbers)?.encode(&self.arguments)?;
-        out.encode(&self.old_table)?.encode(&self.new_table)?.str(self.firing.letter())?;
-        out.encode(&self.when).map(drop)
+        let Self { oid, name, function, arguments, when, old_table, new_table, firing, .. } =
+            self.clone();
+        let number = |at: &usize| u16::try_from(at + 1).expect("columns have 16-bit numbers");
+        let (type_bits, numbers) = (self.type_bits(), self.columns.iter().map(number).collect());
+        let stored = Stored {
+            oid,
+            name,
+            function,
+            type_bits,
+            numbers,
+            arguments,
+            old_table,
+            new_table,
+            firing,
+            when,
+        };
+        out.encode(stored).map(drop)
     }
 
     pub(super) fn read(input: &mut Decoder<'_>, table: &Table) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let (oid, name, function, bits) =
-            (input.u32()?, input.decode()?, input.u32()?, input.u8()?);
-        let (numbers, arguments): (Vec<u16>, _) = (input.decode()?, input.decode()?);
-        let (old_table, new_table, letter) = (input.decode()?, input.decode()?, input.str()?);
-        let all = [Firing::Origin, Firing::Replica, Firing::Always, Firing::Disabled];
-        let firing = all.into_iter().find(|firing| firing.letter() == letter);
-        let firing = firing.ok_or_else(|| DecodeError::message("unknown state of a trigger"))?;
-        let when: Option<Formula> = input.decode()?;
-        skip(input, fields, 10)?;
-        let mut used = numbers.iter().copied().chain(when.iter().flat_map(Formula::columns));
+        let it: Stored = input.decode()?;
+        let mut used = it.numbers.iter().copied().chain(it.when.iter().flat_map(Formula::columns));
         if used.any(|number| table.column(number).is_none()) {
             return Err(DecodeError::message("a trigger names a column that is not there"));
         }
-        let columns = numbers.into_iter().map(|number| usize::from(number) - 1).collect();
-        let trigger = Self { oid, name, function, columns, arguments, ..Self::of_type_bits(bits) };
-        Ok(Self { when, old_table, new_table, firing, ..trigger })
+        Ok(Self {
+            oid: it.oid,
+            name: it.name,
+            function: it.function,
+            columns: it.numbers.into_iter().map(|number| usize::from(number) - 1).collect(),
+            arguments: it.arguments,
+            when: it.when,
+            old_table: it.old_table,
+            new_table: it.new_table,
+            firing: it.firing,
+            ..Self::of_type_bits(it.type_bits)
+        })
     }
 }
 

@@ -3,19 +3,19 @@
 //! Names in the text keep their original meaning when tables, columns, types or labels are renamed.
 //! The view does not see columns and labels added later.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decode, Decoder, Encode, Encoder};
-
-use super::descriptor::{counted, skip};
+use minicbor::{Decode, Encode};
 
 /// The definition of a view.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct View {
     /// Its query.
+    #[n(0)]
     pub text: String,
     /// The tables and views that the query names.
+    #[n(1)]
     pub tables: Vec<ViewTable>,
     /// The enum types that the query uses.
+    #[cbor(n(2), skip_if = "Vec::is_empty")]
     pub types: Vec<ViewType>,
 }
 
@@ -76,29 +76,5 @@ impl View {
     /// The OID of the relation that a `regclass` literal named at the view's creation.
     pub fn relation_of_literal(&self, text: &str) -> Option<u32> {
         self.tables.iter().find(|it| it.schema == LITERAL && it.name == text).map(|it| it.oid)
-    }
-
-    /// Writes it: [text, [[schema, name, OID, [[column, name]..], [column..]]..]], and behind that the types, if
-    /// there are any: [[schema, name, OID, [[position, label]..]]..]
-    pub(super) fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(2 + u64::from(!self.types.is_empty()))?;
-        out.str(&self.text)?.encode(&self.tables)?;
-        if self.types.is_empty() { Ok(()) } else { out.encode(&self.types).map(drop) }
-    }
-
-    pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let text = input.str()?.to_owned();
-        let tables = (0..counted(input)?).map(|_| input.decode());
-        let tables = tables.collect::<Result<_, _>>()?;
-        let mut types = Vec::new();
-        if fields > 2 {
-            types = (0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?;
-        }
-        skip(input, fields, 3)?;
-        Ok(Self { text, tables, types })
     }
 }

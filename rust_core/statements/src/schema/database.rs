@@ -127,8 +127,10 @@ impl DatabaseChange {
                 out.encode((kind, schemas, grantees, rights, grant.is_option, grant.revokes))?;
                 out.array(owners.len() as u64)?;
                 for owner in owners.iter().map(|it| role(it)) {
-                    Access { owner, grants: Some(DefaultAccess::built_in(kind, owner)) }
-                        .write(out)?;
+                    out.encode(Access {
+                        owner,
+                        grants: Some(DefaultAccess::built_in(kind, owner)),
+                    })?;
                 }
             }
             DatabaseAction::Comment(text) => {

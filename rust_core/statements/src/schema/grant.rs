@@ -120,7 +120,7 @@ impl GrantChange {
             out.u32(role)?;
         }
         out.array(self.names.len() as u64)?;
-        self.names.iter().try_for_each(|name| self.access(catalog, name).write(out))
+        self.names.iter().try_for_each(|name| out.encode(self.access(catalog, name)).map(drop))
     }
 
     fn access(&self, catalog: &CatalogSnapshot, (schema, name): &TableName) -> Access {

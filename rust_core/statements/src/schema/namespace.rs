@@ -114,7 +114,7 @@ impl NamespaceChange {
             Self::SetOwner(name, owner) => {
                 let owner = catalog.role(owner).map_or(0, |role| role.oid);
                 out.array(4)?.str("own_schema")?.str(name)?.u32(owner)?;
-                catalog.access_of_schema(name).write(out)?;
+                out.encode(catalog.access_of_schema(name))?;
             }
             Self::Comment(name, text) => {
                 out.array(3)?.str("comment_schema")?.str(name)?;

@@ -192,7 +192,7 @@ impl CreateTable {
         self.prefixes.write(out)?;
         out.encode(&self.search_mapping)?.encode(&self.comments)?;
         out.encode(&self.hints)?;
-        self.partitioning.iter().try_for_each(|it| it.write(out))
+        self.partitioning.iter().try_for_each(|it| out.encode(it).map(drop))
     }
 }
 
@@ -377,18 +377,12 @@ impl Action {
             }
             Self::EnableSecurity(is_on) => drop(out.encode(("enable_security", is_on))?),
             Self::ForceSecurity(is_on) => drop(out.encode(("force_security", is_on))?),
-            Self::Policy(PolicyAction::Create(it)) => {
-                it.write(out.array(2)?.str("create_policy")?)?;
-            }
-            Self::Policy(PolicyAction::Alter(it)) => {
-                it.write(out.array(2)?.str("alter_policy")?)?;
-            }
+            Self::Policy(PolicyAction::Create(it)) => drop(out.encode(("create_policy", it))?),
+            Self::Policy(PolicyAction::Alter(it)) => drop(out.encode(("alter_policy", it))?),
             Self::Policy(PolicyAction::Drop(name, if_exists)) => {
                 out.encode(("drop_policy", name, if_exists))?;
             }
-            Self::SetPartition(oid, Some(it)) => {
-                it.write(out.array(3)?.str("attach")?.u32(*oid)?)?;
-            }
+            Self::SetPartition(oid, Some(it)) => drop(out.encode(("attach", oid, it))?),
             Self::SetPartition(oid, None) => drop(out.encode(("detach", oid))?),
             Self::Refresh { is_populated, keeps_rows } => {
                 out.encode(("refresh", is_populated, keeps_rows))?;

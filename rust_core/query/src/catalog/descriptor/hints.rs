@@ -1,13 +1,12 @@
 //! Hints: storage parameters and statistics targets. They change no result, and are kept for the catalogs and
 //! for dumps.
 
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encode};
+use minicbor::{Decode, Encode};
 
-use super::{Table, counted};
+use super::Table;
 
 /// A hint on a table, a column or an index.
-#[derive(Clone, Debug, PartialEq, Eq, Encode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Hint {
     /// `Hint::TABLE`, `Hint::PRIMARY_KEY`, or the OID of an index.
     #[n(0)]
@@ -38,16 +37,6 @@ impl Hint {
     pub const COMPRESSION: &str = "COMPRESSION";
     /// CLUSTER ON an index.
     pub const CLUSTER: &str = "CLUSTER";
-
-    /// Reads [[of, column, name, value]..]. Unlike a derived decoder, it refuses extra fields.
-    pub(super) fn read_all(input: &mut Decoder<'_>) -> Result<Vec<Self>, DecodeError> {
-        let count = counted(input)?;
-        let read = |_| {
-            let (of, column, name, value) = input.decode()?;
-            Ok(Self { of, column, name, value })
-        };
-        (0..count).map(read).collect()
-    }
 }
 
 impl Table {

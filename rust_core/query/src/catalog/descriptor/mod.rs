@@ -212,29 +212,35 @@ impl Table {
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
         let (has_rules, (later, last)) =
             (self.has_rules(), self.later_format().unwrap_or_default());
-        let says_triggers = last > 0 || self.has_inverted() || !self.routines().is_empty();
-        let says_hints = says_triggers || !self.hints.is_empty();
-        let says_mapping = self.search_mapping.is_some() || self.has_generated() || says_hints;
-        let says_prefixes = says_mapping || !self.prefixes.is_empty();
-        let says_distribution = says_prefixes || self.distribution != Distribution::Local;
-        let says_access = says_distribution || self.access != Access::default();
-        let says_view = says_access || self.view.is_some();
-        let says_comments = says_view || !self.comments.is_empty();
-        let says_all = has_rules || says_comments;
-        let more =
-            [says_comments, says_view, says_access, says_distribution, says_prefixes, says_mapping];
+        let writes_triggers = last > 0 || self.has_inverted() || !self.routines().is_empty();
+        let writes_hints = writes_triggers || !self.hints.is_empty();
+        let writes_mapping = self.search_mapping.is_some() || self.has_generated() || writes_hints;
+        let writes_prefixes = writes_mapping || !self.prefixes.is_empty();
+        let writes_distribution = writes_prefixes || self.distribution != Distribution::Local;
+        let writes_access = writes_distribution || self.access != Access::default();
+        let writes_view = writes_access || self.view.is_some();
+        let writes_comments = writes_view || !self.comments.is_empty();
+        let writes_all = has_rules || writes_comments;
+        let more = [
+            writes_comments,
+            writes_view,
+            writes_access,
+            writes_distribution,
+            writes_prefixes,
+            writes_mapping,
+        ];
         let appended: u64 =
-            more.into_iter().chain([says_hints, says_triggers]).map(u64::from).sum();
+            more.into_iter().chain([writes_hints, writes_triggers]).map(u64::from).sum();
         let fields =
-            if says_all { 16 + appended + last } else { 11 + u64::from(self.sequence.is_some()) };
+            if writes_all { 16 + appended + last } else { 11 + u64::from(self.sequence.is_some()) };
         let format = match () {
             () if last > 0 => later,
             () if self.has_inverted() => FORMAT_WITH_INVERTED,
-            () if says_triggers => FORMAT_WITH_ROUTINES,
-            () if self.has_generated() || says_hints => FORMAT_WITH_GENERATED,
-            () if says_mapping => FORMAT_WITH_MAPPING,
-            () if says_prefixes => FORMAT_WITH_PREFIXES,
-            () if says_distribution => FORMAT_DISTRIBUTED,
+            () if writes_triggers => FORMAT_WITH_ROUTINES,
+            () if self.has_generated() || writes_hints => FORMAT_WITH_GENERATED,
+            () if writes_mapping => FORMAT_WITH_MAPPING,
+            () if writes_prefixes => FORMAT_WITH_PREFIXES,
+            () if writes_distribution => FORMAT_DISTRIBUTED,
             () if self.has_formulas() => FORMAT_WITH_FORMULAS,
             () if has_rules => FORMAT_WITH_RULES,
             () => FORMAT,
@@ -249,31 +255,29 @@ impl Table {
         out.encode(&self.primary_key)?.str(&self.primary_key_name)?;
         match &self.sequence {
             Some(sequence) => sequence.write(out)?,
-            None if says_all => drop(out.null()?),
+            None if writes_all => drop(out.null()?),
             None => {}
         }
-        if says_all {
+        if writes_all {
             self.write_rules(out)?;
         }
-        if says_comments {
+        if writes_comments {
             out.encode(&self.comments)?;
         }
-        match &self.view {
-            Some(view) => view.write(out)?,
-            None if says_view => drop(out.null()?),
-            None => {}
+        if writes_view {
+            out.encode(&self.view)?;
         }
         if self.access != Access::default() {
-            self.access.write(out)?;
-        } else if says_access {
+            out.encode(&self.access)?;
+        } else if writes_access {
             out.null()?;
         }
         if self.distribution != Distribution::Local {
             self.distribution.write(out)?;
-        } else if says_distribution {
+        } else if writes_distribution {
             out.null()?;
         }
-        if says_prefixes { self.write_options(format, out) } else { Ok(()) }
+        if writes_prefixes { self.write_options(format, out) } else { Ok(()) }
     }
 
     fn write_options(
@@ -293,17 +297,10 @@ impl Table {
             self.triggers.iter().try_for_each(|trigger| trigger.write(out))?;
         }
         if format >= FORMAT_WITH_POLICIES {
-            self.security.write(out)?;
+            out.encode(&self.security)?;
         }
         if format >= FORMAT_WITH_PARTITIONS {
-            match &self.partitioning {
-                Some(it) => it.write(out)?,
-                None => drop(out.null()?),
-            }
-            match &self.partition {
-                Some(it) => it.write(out)?,
-                None => drop(out.null()?),
-            }
+            out.encode(&self.partitioning)?.encode(&self.partition)?;
         }
         self.is_populated.map_or(Ok(()), |it| out.bool(it).map(drop))
     }
@@ -373,14 +370,14 @@ impl Table {
                 (0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?;
         }
         if is_view {
-            self.view = Some(View::read(input)?);
+            self.view = Some(input.decode()?);
         } else if fields > 17 {
             input.skip()?;
         }
         if fields > 18 {
             match input.datatype()? {
                 Type::Null => input.null()?,
-                _ => self.access = Access::read(input)?,
+                _ => self.access = input.decode()?,
             }
         }
         Ok(())
@@ -435,8 +432,8 @@ impl Table {
         if !primary_key.iter().all(|at| (1..=columns.len()).contains(&usize::from(*at))) {
             return Err(DecodeError::message("primary key names a column that is not there"));
         }
-        let says_all = fields >= 16;
-        if says_all && !is_sequence {
+        let writes_all = fields >= 16;
+        if writes_all && !is_sequence {
             input.null()?;
         }
         let mut table = Self {
@@ -452,11 +449,11 @@ impl Table {
             sequence,
             ..Self::default()
         };
-        if says_all {
+        if writes_all {
             table.read_rules(input)?;
         }
         table.read_more(input, fields, is_view)?;
-        let known = if says_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
+        let known = if writes_all { fields.min(19) } else { 11 + u64::from(is_sequence) };
         let known = known + table.read_placement(input, format)?;
         table.read_last(input, format, fields.saturating_sub(known))?;
         Ok(Ok(table))
@@ -471,7 +468,7 @@ impl Table {
     ) -> Result<(), DecodeError> {
         let mut known = 0;
         if format >= FORMAT_WITH_GENERATED && fields > 0 {
-            self.hints = Hint::read_all(input)?;
+            self.hints = input.decode()?;
             known += 1;
         }
         if format >= FORMAT_WITH_ROUTINES {
@@ -481,12 +478,12 @@ impl Table {
             known += 1;
         }
         if format >= FORMAT_WITH_POLICIES {
-            self.security = RowSecurity::read(input)?;
+            self.security = input.decode()?;
             known += 1;
         }
         if format >= FORMAT_WITH_PARTITIONS {
-            self.partitioning = optional(input, Partitioning::read)?;
-            self.partition = optional(input, Partition::read)?;
+            self.partitioning = input.decode()?;
+            self.partition = input.decode()?;
             known += 2;
         }
         if format >= FORMAT_MATERIALIZED {
@@ -521,18 +518,6 @@ impl Table {
 /// Reads an array's length. Arrays of indefinite length are never written, and are rejected.
 pub(super) fn counted(input: &mut Decoder<'_>) -> Result<u64, DecodeError> {
     input.array()?.ok_or_else(|| DecodeError::message("array of unknown length"))
-}
-
-/// Reads a value, or null.
-pub(super) fn optional<T>(
-    input: &mut Decoder<'_>,
-    read: fn(&mut Decoder<'_>) -> Result<T, DecodeError>,
-) -> Result<Option<T>, DecodeError> {
-    if input.datatype()? == Type::Null {
-        input.null().map(|()| None)
-    } else {
-        read(input).map(Some)
-    }
 }
 
 /// Skips the fields that a newer release has appended.

@@ -3,13 +3,11 @@
 //! Owners and superusers may do everything, and a role has the privileges of the roles that it
 //! inherits from. Grants are stored and shown as in PostgreSQL.
 
-use minicbor::data::Type;
-use minicbor::decode::Error as DecodeError;
-use minicbor::{Decode, Decoder, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use phantom_types::Right;
 
 use super::{Attribute, POSTGRES};
-use crate::catalog::descriptor::{counted, skip};
+use crate::catalog::codec::never_omitted;
 use crate::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 
 /// The OID that stands for PUBLIC.
@@ -38,11 +36,13 @@ pub struct Grant {
 }
 
 /// The owner of an object, and the privileges granted on it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Access {
     /// The OID of the owner.
+    #[n(0)]
     pub owner: u32,
     /// The grants, including the owner's; `None` until the first GRANT or REVOKE.
+    #[cbor(n(1), encode_with = "Encode::encode", is_nil = "never_omitted")]
     pub grants: Option<Vec<Grant>>,
 }
 
@@ -84,27 +84,6 @@ impl Access {
             format!("{}={letters}/{}", name(it.grantee), name(it.grantor))
         };
         Some(self.grants.as_ref()?.iter().map(shown).collect())
-    }
-
-    /// [owner, null | [[grantee, grantor, rights, options]..]]
-    pub fn write(
-        &self,
-        out: &mut Encoder<&mut Vec<u8>>,
-    ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.encode((self.owner, &self.grants)).map(drop)
-    }
-
-    pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let fields = counted(input)?;
-        let owner = input.u32()?;
-        let mut grants = None;
-        if input.datatype()? == Type::Null {
-            input.null()?;
-        } else {
-            grants = Some((0..counted(input)?).map(|_| input.decode()).collect::<Result<_, _>>()?);
-        }
-        skip(input, fields, 2)?;
-        Ok(Self { owner, grants })
     }
 }
 

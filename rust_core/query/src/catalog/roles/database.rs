@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
-use minicbor::{Decoder, Encoder};
+use minicbor::{Decode, Decoder, Encode, Encoder};
 use phantom_base::sync::Arc;
 use phantom_types::{Right, is_temporary};
 
@@ -43,15 +43,19 @@ pub struct Database {
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DefaultAccess {
     /// Its OID; never reused.
+    #[n(0)]
     pub oid: u32,
     /// The schema's OID. With 0 the grants replace the built-in ones, and otherwise they are added.
+    #[n(1)]
     pub schema: u32,
     /// The kind of object, as in `pg_default_acl.defaclobjtype`.
+    #[n(2)]
     pub kind: String,
     /// The creating role, and the grants.
+    #[n(3)]
     pub access: Access,
 }
 
@@ -164,12 +168,9 @@ impl Database {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        self.access.write(out)?;
+        out.encode(&self.access)?;
         if self.has_defaults() {
-            out.encode(&self.settings)?.array(self.default_access.len() as u64)?;
-        }
-        for it in &self.default_access {
-            it.access.write(out.array(4)?.u32(it.oid)?.u32(it.schema)?.str(&it.kind)?)?;
+            out.encode(&self.settings)?.encode(&self.default_access)?;
         }
         Ok(())
     }
@@ -189,20 +190,11 @@ impl Database {
         } else {
             comment = Some(input.str()?.to_owned());
         }
-        let access = Access::read(input)?;
+        let access = input.decode()?;
         let (mut settings, mut default_access) = (Vec::new(), Vec::new());
         if fields > 8 + Self::OWN_FIELDS {
             settings = input.decode()?;
-            for _ in 0..counted(input)? {
-                let (fields, oid, schema) = (counted(input)?, input.u32()?, input.u32()?);
-                default_access.push(DefaultAccess {
-                    oid,
-                    schema,
-                    kind: input.decode()?,
-                    access: Access::read(input)?,
-                });
-                skip(input, fields, 4)?;
-            }
+            default_access = input.decode()?;
         }
         skip(input, fields, 10 + Self::OWN_FIELDS)?;
         Ok(Self { oid, version, name, comment, access, settings, default_access })

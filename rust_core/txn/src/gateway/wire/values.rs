@@ -167,16 +167,23 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     })
 }
 
-/// Writes [thresholds, configuration].
+/// The form of `TextSettings` between nodes.
+#[derive(minicbor::Encode, minicbor::Decode)]
+struct SentTextSettings {
+    #[n(0)]
+    thresholds: [f64; 3],
+    #[n(1)]
+    config: u32,
+}
+
 fn write_text_settings(settings: &TextSettings, out: &mut Out<'_>) -> Written {
-    out.encode((settings.thresholds, settings.config)).map(drop)
+    let TextSettings { thresholds, config } = *settings;
+    out.encode(SentTextSettings { thresholds, config }).map(drop)
 }
 
 fn read_text_settings(input: &mut Decoder<'_>) -> Read<TextSettings> {
-    let fields = counted(input)?;
-    let settings = TextSettings { thresholds: input.decode()?, config: input.u32()? };
-    (2..fields).try_for_each(|_| input.skip())?;
-    Ok(settings)
+    let SentTextSettings { thresholds, config } = input.decode()?;
+    Ok(TextSettings { thresholds, config })
 }
 
 fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
@@ -245,4 +252,19 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
 fn read_place(input: &mut Decoder<'_>) -> Read<Place> {
     let file = input.str()?.to_owned().into();
     Ok(Place { file, line: input.u32()?, routine: input.str()?.to_owned().into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_settings_keep_their_bytes() {
+        let settings = TextSettings { thresholds: [0.5; 3], config: 7 };
+        let mut bytes = Vec::new();
+        write_text_settings(&settings, &mut Out::new(&mut bytes)).unwrap();
+        let halves = b"\xfb\x3f\xe0\0\0\0\0\0\0".repeat(3);
+        assert_eq!(bytes, [&b"\x82\x83"[..], &halves, b"\x07"].concat());
+        assert_eq!(read_text_settings(&mut Decoder::new(&bytes)).unwrap(), settings);
+    }
 }
