@@ -175,7 +175,7 @@ class Reactor:
 
     @staticmethod
     def start(
-        doors: list[list[int]],
+        listeners: list[list[int]],
         slots: tuple[int, int, int],
         startup_s: float,
         handshake_s: float,
@@ -184,7 +184,7 @@ class Reactor:
     ) -> Reactor:
         """Start the thread, which takes ownership of the listening sockets.
 
-        `doors` holds the listeners' file descriptors for peers, clients, readers, operators, Redis
+        `listeners` holds their file descriptors for peers, clients, readers, operators, Redis
         clients and search clients. `slots` holds the connection limits for peers, for all clients
         together, and for operators. Clients are served only after `open_clients`.
         """

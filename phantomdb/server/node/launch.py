@@ -147,7 +147,7 @@ class Launcher:
         listener_events = ListenerEvents(listeners, greetings, self._stopping, admin)
         reactor.on_event = listener_events.take
         nursery.start_soon(reactor.run)
-        nursery.start_soon(self._keep_telling)
+        nursery.start_soon(self._keep_publishing_state)
 
         node = await joining.join(own)
         self._node = node
@@ -260,7 +260,7 @@ class Launcher:
         logger.warning("this node was removed from the cluster, and stops")
         self.stop()
 
-    async def _keep_telling(self) -> None:
+    async def _keep_publishing_state(self) -> None:
         while True:
             self._publish_state()
             await trio.sleep(REPORT_S)

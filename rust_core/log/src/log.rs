@@ -18,7 +18,7 @@ use phantom_vfs::{Vfs, VfsFile, write_all_at};
 use crate::frame::{Found, Framing, PAGE};
 use crate::index::{Index, Segment};
 use crate::queue::pace::Paced;
-use crate::queue::told::Told;
+use crate::queue::published::Published;
 use crate::queue::{Next, Queue};
 use crate::reclaim::{self, Failed, Oldest};
 use crate::recover;
@@ -43,7 +43,7 @@ pub struct Log {
     recovered: Recovered,
     pub(crate) state: Mutex<State>,
     /// The status that can be read without the lock.
-    pub(crate) told: Arc<Told>,
+    pub(crate) published: Arc<Published>,
     /// Signalled when an I/O step ends, a segment is created or the log is poisoned.
     pub(crate) stepped: Condvar,
     /// Signalled when there is work for a worker.
@@ -109,14 +109,14 @@ impl Log {
         let outcome = recover::recover(&*fs, dir, &options, &mut index, sink)?;
         let segment_bytes = u64::from(options.segment_bytes);
         let queue = Queue::new(options.database, segment_bytes, outcome.next, outcome.end);
-        let told = Arc::clone(&queue.told);
+        let published = Arc::clone(&queue.published);
         Ok(Self {
             fs,
             dir: dir.to_owned(),
             options,
             recovered: outcome.recovered,
             state: Mutex::new(State { index, queue, scratch: Vec::new(), closed: false }),
-            told,
+            published,
             stepped: Condvar::new(),
             wake: Condvar::new(),
             reclaiming: Mutex::new(()),
@@ -180,17 +180,17 @@ impl Log {
 
     /// The address up to which the log survives a crash.
     pub fn durable(&self) -> Lsn {
-        self.told.durable()
+        self.published.durable()
     }
 
     /// The end address of the last record pushed.
     pub fn end(&self) -> Lsn {
-        self.told.end()
+        self.published.end()
     }
 
     /// The cause of the failed write or sync that poisoned the log, if any.
     pub fn poisoned(&self) -> Option<String> {
-        if self.told.is_poisoned() { self.state.lock().queue.poisoned.clone() } else { None }
+        if self.published.is_poisoned() { self.state.lock().queue.poisoned.clone() } else { None }
     }
 
     /// The total size of all segments in bytes.
@@ -248,7 +248,7 @@ impl Log {
                 state.index.segment_of(making.header.base).file = Some(file.clone());
                 state.queue.active = Some(file);
                 state.queue.ahead.is_making = false;
-                self.told.turned();
+                self.published.turned();
             }
             (Ok(()), Kind::Write { end, bytes, .. }) => {
                 state.queue.wrote(end, bytes);
@@ -337,7 +337,7 @@ impl Log {
     /// How long a worker should wait before its next step, so that the next sync covers more
     /// records.
     pub fn pause(&self) -> Duration {
-        match self.told.rests_until() {
+        match self.published.rests_until() {
             0 => Duration::ZERO,
             until => Duration::from_nanos(until.saturating_sub(self.options.clock.monotonic_ns())),
         }

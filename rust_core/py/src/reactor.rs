@@ -51,7 +51,7 @@ pub(crate) fn own(fd: RawFd) -> OwnedFd {
 impl Reactor {
     #[staticmethod]
     fn start(
-        doors: [Vec<RawFd>; 6],
+        listeners: [Vec<RawFd>; 6],
         slots: (usize, usize, usize),
         startup_s: f64,
         handshake_s: f64,
@@ -63,7 +63,7 @@ impl Reactor {
         };
         let kinds =
             [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp, Kind::Search];
-        let listening = doors.into_iter().zip(kinds).flat_map(listening).collect();
+        let listening = listeners.into_iter().zip(kinds).flat_map(listening).collect();
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
             peers_max,

@@ -117,7 +117,7 @@ impl Response {
 
 /// The result of parsing the buffered input.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum Parsed {
     /// More bytes are needed.
     Nothing,
     /// The client waits for `CONTINUE` before sending the body.
@@ -162,34 +162,34 @@ impl HttpSession {
         *self = Self { is_last: true, ..Self::default() };
     }
 
-    /// Buffers input. The buffer stays bounded if the caller feeds only after `Heard::Nothing`.
+    /// Buffers input. The buffer stays bounded if the caller feeds only after `Parsed::Nothing`.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
     }
 
     /// Parses the next request. `has_ended` means that the input has reached EOF.
-    pub fn hear(&mut self, has_ended: bool) -> Heard {
-        let heard = match self.read() {
-            Ok(Heard::Nothing) if has_ended && !self.is_idle() => {
+    pub fn parse(&mut self, has_ended: bool) -> Parsed {
+        let parsed = match self.read() {
+            Ok(Parsed::Nothing) if has_ended && !self.is_idle() => {
                 Err(Response::refusal(400, "the request is not whole"))
             }
-            heard => heard,
+            parsed => parsed,
         };
-        heard.unwrap_or_else(|refusal| {
+        parsed.unwrap_or_else(|refusal| {
             self.abandon();
-            Heard::Wrong(refusal)
+            Parsed::Wrong(refusal)
         })
     }
 
-    fn read(&mut self) -> Result<Heard, Response> {
+    fn read(&mut self) -> Result<Parsed, Response> {
         if self.begun.is_none() {
-            let Some(request) = self.read_head()? else { return Ok(Heard::Nothing) };
+            let Some(request) = self.read_head()? else { return Ok(Parsed::Nothing) };
             let length = request.body_bytes(self.is_large)?;
             let waits =
                 self.input.len() < length.unwrap_or(1) && request.says("expect", "100-continue");
             self.begun = Some((request, length));
             if waits {
-                return Ok(Heard::Expectation);
+                return Ok(Parsed::Expectation);
             }
         }
         let is_whole = match &mut self.begun {
@@ -205,7 +205,7 @@ impl HttpSession {
             }
             _ => false,
         };
-        Ok(self.begun.take_if(|_| is_whole).map_or(Heard::Nothing, |it| Heard::Request(it.0)))
+        Ok(self.begun.take_if(|_| is_whole).map_or(Parsed::Nothing, |it| Parsed::Request(it.0)))
     }
 
     fn read_head(&mut self) -> Result<Option<Request>, Response> {
@@ -303,16 +303,16 @@ mod tests {
         let bytes =
             b"PUT /a?b=c HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}HEAD / HTTP/1.0\r\n\r\n";
         for piece in 1..=bytes.len() {
-            let (mut session, mut heard) = (HttpSession::default(), Vec::new());
+            let (mut session, mut parsed) = (HttpSession::default(), Vec::new());
             for part in bytes.chunks(piece) {
                 session.feed(part);
-                while let Heard::Request(request) = session.hear(false) {
+                while let Parsed::Request(request) = session.parse(false) {
                     let (said, is_last) = session.respond(&Response::json(200, "1".into()));
-                    heard.push((request.query, request.body, said.ends_with(b"1\n"), is_last));
+                    parsed.push((request.query, request.body, said.ends_with(b"1\n"), is_last));
                 }
             }
             let first = ("b=c".to_owned(), b"{}".to_vec(), true, false);
-            assert_eq!(heard, [first, (String::new(), Vec::new(), false, true)], "{piece}");
+            assert_eq!(parsed, [first, (String::new(), Vec::new(), false, true)], "{piece}");
         }
     }
 
@@ -323,10 +323,10 @@ mod tests {
             b"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n",
         );
         assert_eq!(
-            [session.hear(false), session.hear(false)],
-            [Heard::Expectation, Heard::Nothing]
+            [session.parse(false), session.parse(false)],
+            [Parsed::Expectation, Parsed::Nothing]
         );
-        assert!(matches!(session.hear(true), Heard::Wrong(Response { status: 400, .. })));
+        assert!(matches!(session.parse(true), Parsed::Wrong(Response { status: 400, .. })));
     }
 
     #[test]
@@ -341,11 +341,11 @@ mod tests {
             for part in input.chunks(piece) {
                 session.feed(part);
                 loop {
-                    match session.hear(false) {
-                        Heard::Nothing => break,
-                        Heard::Expectation => {}
-                        Heard::Wrong(_) => return all,
-                        Heard::Request(request) => {
+                    match session.parse(false) {
+                        Parsed::Nothing => break,
+                        Parsed::Expectation => {}
+                        Parsed::Wrong(_) => return all,
+                        Parsed::Request(request) => {
                             request.parameters().for_each(drop);
                             all.push(request);
                             if session.respond(&Response::json(200, "1".into())).1 {

@@ -57,7 +57,7 @@ REPORT = NodeReport(
 OWN = Self(b"", "n1", Address("127.0.0.1", 4), Address("127.0.0.1", 1), Address("127.0.0.1", 3))
 
 
-class Told:
+class HealthRig:
     """A node's health, with its inputs."""
 
     def __init__(self, core: StubbornNode | None = None) -> None:
@@ -90,12 +90,12 @@ class Told:
 
 
 async def test_a_follower_shows_the_report_of_the_current_leader() -> None:
-    told = Told()
-    told.reports.heard(2, GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
+    rig = HealthRig()
+    rig.reports.heard(2, GroupReport([[2, 5, 10, [[1, 8], [2, 10]]]]))
     both = (ReplicaHealth("n1", 8, 2), ReplicaHealth("n2", 10, 0))
-    assert told.replicas() == both
-    told.reports.heard(2, GroupReport([[2, 4, 99, [[1, 99]]]]))
-    assert told.replicas() == both, "a report of an older term is none"
+    assert rig.replicas() == both
+    rig.reports.heard(2, GroupReport([[2, 4, 99, [[1, 99]]]]))
+    assert rig.replicas() == both, "a report of an older term is none"
 
 
 #: Invalid log indexes. The first has too many digits for Python to print.
@@ -106,49 +106,47 @@ OUT_OF_RANGE = [[[2, 5, 10**5_000, [[1, 8]]]], [[2, 5, 10, [[1, -1]]]]]
     "report", [[[2, 5, "x", []]], [[2, 5, 1, [[1, None]]]], [5], [[2, 5]], *OUT_OF_RANGE]
 )
 async def test_a_malformed_report_is_refused_and_not_shown(report: list[Any]) -> None:
-    told = Told()
+    rig = HealthRig()
     with pytest.raises((TypeError, ValueError)):
-        told.reports.heard(2, GroupReport(report))
-    assert told.replicas() == (ReplicaHealth("n1", 8, 1),)
+        rig.reports.heard(2, GroupReport(report))
+    assert rig.replicas() == (ReplicaHealth("n1", 8, 1),)
 
 
 async def test_a_lag_is_unknown_until_a_node_has_caught_up_and_grows_while_it_does_not(
     mock_clock: trio.testing.MockClock,
 ) -> None:
-    told = Told()
+    rig = HealthRig()
 
     def lag_after(
         term: int, commit: int, position: int | None = None
     ) -> tuple[int | None, int | None]:
-        told.roster.on_group_reports(
-            [Reported(2, LedGroup(2, term, commit, {}), position=position)]
-        )
+        rig.roster.on_group_reports([Reported(2, LedGroup(2, term, commit, {}), position=position)])
         mock_clock.jump(1)
-        told.roster.send_report("serving")
-        return told.members()[0].lag, told.members()[0].lag_ms
+        rig.roster.send_report("serving")
+        return rig.members()[0].lag, rig.members()[0].lag_ms
 
-    told.roster.heard(2, replace(REPORT, position=700))
+    rig.roster.heard(2, replace(REPORT, position=700))
     assert lag_after(4, 8) == (None, None), "a deposed leader knows nothing"
     assert lag_after(5, 8) == (0, 1_000)
     assert lag_after(5, 9) == (700, 2_000)
     assert lag_after(5, 9, position=40) == (40, 3_000), "only the groups of this node count"
     mock_clock.jump(SILENT_S)
-    assert told.members()[1].state == "silent"
+    assert rig.members()[1].state == "silent"
 
 
 async def test_a_full_disk_degrades_its_node_and_is_shown_for_peers_too(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    told = Told()
-    members = told.members()
+    rig = HealthRig()
+    members = rig.members()
     assert [m.state for m in members] == ["running", "running"]
     assert [m.disk for m in members] == [DiskSizes(9, 20, 5), None]
-    told.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5))
-    member = told.members()[1]
+    rig.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5))
+    member = rig.members()[1]
     assert (member.state, member.disk) == ("degraded", DiskSizes(3, 20, 5))
     with caplog.at_level("INFO"):
-        told.changed(DiskChanged("short", 4, 20, 5))
-        told.changed(DiskChanged("enough", 9, 20, 5))
+        rig.changed(DiskChanged("short", 4, 20, 5))
+        rig.changed(DiskChanged("enough", 9, 20, 5))
     begins, ends = (record.getMessage() for record in caplog.records)
     assert "4 of 20 bytes are free" in begins
     assert "writes are accepted" in ends
@@ -158,31 +156,31 @@ async def test_a_stalled_disk_makes_its_node_unfit_and_is_shown_for_peers_too(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     node = StubbornNode()
-    told = Told(node)
+    rig = HealthRig(node)
     for pending_ms, state in [(999, "serving"), (1_500, "stalled"), (61_000, "stalled"), (0, "")]:
         node.pending_ms = pending_ms
-        told.disk_log.look()
-        assert told.disks.is_fit() == (state != "stalled")
+        rig.disk_log.look()
+        assert rig.disks.is_fit() == (state != "stalled")
     assert [record.getMessage() for record in caplog.records] == [
         "the disk has not responded for 1.5 s: this node is not ready, and others lead",
         "the disk is responding again",
     ]
-    told.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5, pending_ms=1_001))
-    assert [m.state for m in told.members()] == ["running", "stalled"]
+    rig.disks.heard(2, DiskReport(is_short=True, free=3, total=20, reserve=5, pending_ms=1_001))
+    assert [m.state for m in rig.members()] == ["running", "stalled"]
 
 
 async def test_statement_memory_is_shown_for_each_node_that_has_reported_it() -> None:
-    told = Told()
-    own, other = told.members()
+    rig = HealthRig()
+    own, other = rig.members()
     assert (own.sql_memory, other.sql_memory) == (SqlMemory(3, 512), None)
     report = DiskReport(is_short=False, free=3, total=20, reserve=5, sql_held=7, sql_limit=16 << 20)
-    told.disks.heard(2, report)
-    assert told.members()[1].sql_memory == SqlMemory(7, 16 << 20)
+    rig.disks.heard(2, report)
+    assert rig.members()[1].sql_memory == SqlMemory(7, 16 << 20)
 
 
 async def test_a_node_that_starts_shows_itself_alone() -> None:
-    told = Starting("n1", OWN.pg, OWN.admin, Network.LAN, missing=dict)
-    shown = json.loads(patroni.cluster(told).body)
+    rig = Starting("n1", OWN.pg, OWN.admin, Network.LAN, missing=dict)
+    shown = json.loads(patroni.cluster(rig).body)
     [own] = shown["members"]
     assert (own["name"], own["state"], own["lag"]) == ("n1", "starting", "unknown")
     assert list(shown) == ["members", "groups", "scope", "answered_by", "network", "cluster"]
@@ -190,7 +188,7 @@ async def test_a_node_that_starts_shows_itself_alone() -> None:
 
 async def test_a_new_group_does_not_make_a_node_lag() -> None:
     core = StubbornNode()
-    roster = Told(core).roster
+    roster = HealthRig(core).roster
     roster.on_group_reports([Reported(2, LedGroup(2, 5, 8, {}))])
     roster.send_report("serving")
     assert roster.own.lag is not None

@@ -13,7 +13,7 @@ impl Log {
     /// Whether a segment should be preallocated. If so, the caller runs `prepare_segment` on a
     /// thread that may block on the disk. Returns true once per segment.
     pub fn asks_for_segment(&self) -> bool {
-        if !self.told.take_turned() {
+        if !self.published.take_turned() {
             return false;
         }
         let queue = &mut self.state.lock().queue;

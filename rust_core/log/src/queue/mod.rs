@@ -8,7 +8,7 @@
 //! file is preallocated (`segment.rs`) or created on demand.
 
 pub(crate) mod pace;
-pub(crate) mod told;
+pub(crate) mod published;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::header::FILE_HEADER;
 use crate::record::{Level, Ticket};
 use crate::{Error, Result, codec};
 use pace::Pace;
-use told::Told;
+use published::Published;
 
 /// The size limit of one write, unless a single record is larger. Syncing more takes noticeably
 /// longer.
@@ -112,7 +112,7 @@ pub(crate) struct Queue {
     pub poisoned: Option<String>,
     pub pace: Pace,
     /// The copy of the status that can be read without the lock.
-    pub told: Arc<Told>,
+    pub published: Arc<Published>,
     /// The start address and queueing time of each unsynced write.
     unsynced: VecDeque<(Lsn, Nanos)>,
     tickets: [Map<(Lsn, u64), Ticket>; 2],
@@ -150,7 +150,7 @@ impl Queue {
             last_is_idle: false,
             poisoned: None,
             pace: Pace::default(),
-            told: Arc::new(Told::new(end)),
+            published: Arc::new(Published::new(end)),
             unsynced: VecDeque::new(),
             tickets: [Map::new(), Map::new()],
             tickets_seen: 0,
@@ -189,7 +189,7 @@ impl Queue {
         let start = tail.framing.encode(bytes, tail.at, self.durable, kind, payload);
         tail.at = end_of;
         self.end = Lsn(tail.framing.base.0 + end_of);
-        self.told.set_end(self.end);
+        self.published.set_end(self.end);
         self.last_is_idle = kind == codec::IDLE;
         Placed { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
     }
@@ -267,7 +267,7 @@ impl Queue {
             Some(_) if sync_due && unsynced_bytes >= GROUP_BYTES as u64 => self.sync(),
             Some(_) => match self.steps.pop_front() {
                 Some(Step::Begin { number, base }) => {
-                    self.told.turned();
+                    self.published.turned();
                     if let Some((ready, file)) = self.ahead.ready.take() {
                         assert_eq!(ready, number, "segments are made in order");
                         self.active = Some(Arc::clone(&file));
@@ -314,16 +314,16 @@ impl Queue {
         }
         if mutant!("answer_before_sync") {
             self.durable = end;
-            self.told.set_durable(end);
+            self.published.set_durable(end);
         }
         self.answer();
     }
 
     pub fn synced(&mut self, upto: Lsn, now: Nanos) {
         self.pace.synced(now);
-        self.told.set_rests_until(self.pace.rests_until());
+        self.published.set_rests_until(self.pace.rests_until());
         self.durable = self.durable.max(upto);
-        self.told.set_durable(self.durable);
+        self.published.set_durable(self.durable);
         assert!(self.durable <= self.written, "{} is durable, unwritten", self.durable);
         while self.unsynced.front().is_some_and(|(start, _)| *start < self.durable) {
             self.unsynced.pop_front();
@@ -340,7 +340,7 @@ impl Queue {
             self.completed.extend(waiting.map(|ticket| (ticket, Err(unknown.clone()))));
         }
         self.poisoned.get_or_insert(cause);
-        self.told.poison();
+        self.published.poison();
         self.steps.clear();
         self.ahead.ready = None;
     }

@@ -182,7 +182,7 @@ impl Group {
             }
             Waiter::Follower { replica, request } => {
                 self.send(replica, self.term, Body::Answer { request, index, stamp }, cx);
-                self.tell_now(cx.now);
+                self.send_commit_now(cx.now);
             }
         }
     }

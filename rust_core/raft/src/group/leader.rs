@@ -211,7 +211,7 @@ impl Group {
     }
 
     /// Makes the commit index due at once, because a follower's read waits for it.
-    pub fn tell_now(&mut self, now: Nanos) {
+    pub fn send_commit_now(&mut self, now: Nanos) {
         if let Role::Leader(leader) = &mut self.role {
             leader.notice_at = Some(now);
         }

@@ -48,12 +48,12 @@ impl Machine {
 
     /// Sends each peer a heartbeat for the groups that this node leads.
     pub(super) fn beat(&mut self, now: Nanos) {
-        let mut told: Map<NodeId, (u64, Vec<Line>)> = Map::new();
+        let mut beats: Map<NodeId, (u64, Vec<Line>)> = Map::new();
         let pairs = std::mem::take(&mut self.pairs);
         let (cx, groups) = self.split(now);
         for (gid, group) in groups.iter() {
             for (peer, line, is_needed) in group.lines(&cx) {
-                let (led, lines) = told.entry(peer).or_default();
+                let (led, lines) = beats.entry(peer).or_default();
                 *led = led.wrapping_add(share(*gid, group.term()));
                 let is_quiet = pairs.get(&peer).is_some_and(|it| it.reads_sums && !it.differs);
                 if is_needed || !is_quiet {
@@ -62,7 +62,7 @@ impl Machine {
             }
         }
         self.pairs = pairs;
-        for (peer, (led, lines)) in told {
+        for (peer, (led, lines)) in beats {
             let pair = self.pairs.entry(peer).or_default();
             pair.led = led;
             let led = pair.reads_sums.then_some(led);

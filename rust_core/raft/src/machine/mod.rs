@@ -437,9 +437,9 @@ impl Machine {
     }
 
     /// Sends a group's commit index with the next `Ready`, if some follower lacks it.
-    pub fn tell_now(&mut self, now: Nanos, gid: GroupId) {
+    pub fn send_commit_now(&mut self, now: Nanos, gid: GroupId) {
         if let Some(group) = self.groups.get_mut(&gid).filter(|it| it.notice_at().is_some()) {
-            group.tell_now(now);
+            group.send_commit_now(now);
             self.touched.insert(gid);
         }
     }

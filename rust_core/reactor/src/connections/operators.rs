@@ -14,7 +14,7 @@ use std::sync::Arc;
 use phantom_base::Nanos;
 use phantom_node::core::NodeCore;
 use phantom_node::health::{Health, Profile};
-use phantom_wire::http::{CONTINUE, Heard, HttpSession, Request, Response};
+use phantom_wire::http::{CONTINUE, HttpSession, Parsed, Request, Response};
 
 use super::ending::Ending;
 use super::socket::Socket;
@@ -163,22 +163,22 @@ impl Operator {
                     socket.deadline = Some(context.now + context.limits.linger_ns);
                     self.phase = Phase::Lingering;
                 }
-                Phase::Reading => match self.session.hear(self.has_ended) {
-                    Heard::Nothing if self.has_ended => {
+                Phase::Reading => match self.session.parse(self.has_ended) {
+                    Parsed::Nothing if self.has_ended => {
                         return Ok(Disposition::Closes(Ending::Answered));
                     }
-                    Heard::Nothing
+                    Parsed::Nothing
                         if self.is_search && context.is_draining && self.session.is_idle() =>
                     {
                         return Ok(Disposition::Closes(Ending::Drained));
                     }
-                    Heard::Nothing => return Ok(Disposition::Stays),
-                    Heard::Expectation => socket.push(CONTINUE.to_vec()),
-                    Heard::Wrong(refusal) => self.respond(socket, &refusal),
-                    Heard::Request(request) if self.is_search => {
+                    Parsed::Nothing => return Ok(Disposition::Stays),
+                    Parsed::Expectation => socket.push(CONTINUE.to_vec()),
+                    Parsed::Wrong(refusal) => self.respond(socket, &refusal),
+                    Parsed::Request(request) if self.is_search => {
                         self.take_search(request, socket, context);
                     }
-                    Heard::Request(request) => self.take(request, socket, context),
+                    Parsed::Request(request) => self.take(request, socket, context),
                 },
                 Phase::Lingering if self.has_ended => {
                     return Ok(Disposition::Closes(Ending::Answered));

@@ -27,7 +27,7 @@ fn started() -> Cluster {
 }
 
 /// The report of a slow statement, with all values as text and waits under `waited_ms.what`.
-type Told = BTreeMap<String, String>;
+type Report = BTreeMap<String, String>;
 
 fn value(input: &mut Decoder<'_>) -> String {
     match input.datatype().unwrap() {
@@ -37,7 +37,7 @@ fn value(input: &mut Decoder<'_>) -> String {
 }
 
 /// The slow statements reported since the last call, and the counts of omitted reports.
-fn take_reports(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
+fn take_reports(cluster: &mut Cluster) -> (Vec<Report>, Vec<u64>) {
     let (mut statements, mut left_out) = (Vec::new(), Vec::new());
     for event in cluster.take_events(0) {
         let Event::Core(event) = event else { continue };
@@ -45,19 +45,19 @@ fn take_reports(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
         input.array().unwrap();
         match input.str().unwrap() {
             "slow_statement" => {
-                let mut told = Told::new();
+                let mut report = Report::new();
                 for _ in 0..input.map().unwrap().unwrap() {
                     let key = input.str().unwrap().to_owned();
                     if input.datatype().unwrap() != Type::Map {
-                        told.insert(key, value(&mut input));
+                        report.insert(key, value(&mut input));
                         continue;
                     }
                     for _ in 0..input.map().unwrap().unwrap() {
                         let what = input.str().unwrap().to_owned();
-                        told.insert(format!("{key}.{what}"), value(&mut input));
+                        report.insert(format!("{key}.{what}"), value(&mut input));
                     }
                 }
-                statements.push(told);
+                statements.push(report);
             }
             "slow_statements_left_out" => left_out.push(input.u64().unwrap()),
             _ => {}
@@ -66,7 +66,7 @@ fn take_reports(cluster: &mut Cluster) -> (Vec<Told>, Vec<u64>) {
     (statements, left_out)
 }
 
-fn take_one_report(cluster: &mut Cluster) -> Told {
+fn take_one_report(cluster: &mut Cluster) -> Report {
     let (mut statements, left_out) = take_reports(cluster);
     assert_eq!((statements.len(), left_out.len()), (1, 0), "{statements:?}");
     statements.remove(0)
@@ -96,18 +96,18 @@ fn a_slow_statement_is_logged_in_full_except_for_its_values() {
     nothing_is_worked(&mut cluster, SLOW_MS);
     assert_eq!(answer(&mut cluster, &mut client), None);
 
-    let told = take_one_report(&mut cluster);
-    let find = |name: &str| told.get(name).map(String::as_str);
+    let report = take_one_report(&mut cluster);
+    let find = |name: &str| report.get(name).map(String::as_str);
     assert_eq!(find("statement"), Some(INSERT));
     assert_eq!((find("user"), find("database")), (Some("postgres"), Some("postgres")));
     assert_eq!((find("application_name"), find("rows")), (Some("shop"), Some("1")));
     assert_eq!(find("sqlstate"), Some(""));
     assert_eq!(find("session"), Some(client.pid().to_string().as_str()));
-    assert!(find("client").is_some_and(|from| !from.is_empty()), "{told:?}");
+    assert!(find("client").is_some_and(|from| !from.is_empty()), "{report:?}");
     let number = |name| find(name).unwrap_or("0").parse::<u64>().unwrap();
-    assert!((SLOW_MS..SLOW_MS + 100).contains(&number("ms")), "{told:?}");
-    assert!(number("waited_ms.leader") >= SLOW_MS, "{told:?}");
-    assert!(!told.values().any(|value| value.contains("secret")), "{told:?}");
+    assert!((SLOW_MS..SLOW_MS + 100).contains(&number("ms")), "{report:?}");
+    assert!(number("waited_ms.leader") >= SLOW_MS, "{report:?}");
+    assert!(!report.values().any(|value| value.contains("secret")), "{report:?}");
     assert_eq!(cluster.counter(0, "slow_statements"), 1);
 }
 
@@ -136,8 +136,8 @@ fn a_failed_statement_is_logged_with_its_sqlstate() {
     cluster.until("it is bound", |cluster| cluster.counter(0, "flows") == 1);
     nothing_is_worked(&mut cluster, 700);
     assert_eq!(answer(&mut cluster, &mut client).expect("it has had its time").0, "57014");
-    let told = take_one_report(&mut cluster);
-    assert_eq!((told["sqlstate"].as_str(), told["rows"].as_str()), ("57014", "0"));
+    let report = take_one_report(&mut cluster);
+    assert_eq!((report["sqlstate"].as_str(), report["rows"].as_str()), ("57014", "0"));
 }
 
 #[test]
@@ -170,10 +170,10 @@ fn the_wait_for_a_decision_is_logged_separately() {
     let (session, number, plan) = cluster.take_events(0).iter().find_map(wanted).expect("a plan");
     cluster.post(0, Command::Resume(session, number, plan));
     assert_eq!(answer(&mut cluster, &mut client), None);
-    let told = take_one_report(&mut cluster);
-    let decision: u64 = told["waited_ms.decision"].parse().unwrap();
-    assert!(decision >= SLOW_MS, "{told:?}");
-    assert!(!told.contains_key("waited_ms.client"), "{told:?}");
+    let report = take_one_report(&mut cluster);
+    let decision: u64 = report["waited_ms.decision"].parse().unwrap();
+    assert!(decision >= SLOW_MS, "{report:?}");
+    assert!(!report.contains_key("waited_ms.client"), "{report:?}");
 }
 
 #[test]
@@ -188,10 +188,10 @@ fn the_wait_for_a_slow_client_is_logged_separately() {
     cluster.steps(SLOW_MS + 100);
     assert_eq!(take_reports(&mut cluster), (Vec::new(), Vec::new()), "it is not over");
     assert_eq!(answer(&mut cluster, &mut client), None);
-    let told = take_one_report(&mut cluster);
-    assert_eq!(told["rows"], "2");
-    let client: u64 = told["waited_ms.client"].parse().unwrap();
-    assert!(client >= SLOW_MS, "{told:?}");
+    let report = take_one_report(&mut cluster);
+    assert_eq!(report["rows"], "2");
+    let client: u64 = report["waited_ms.client"].parse().unwrap();
+    assert!(client >= SLOW_MS, "{report:?}");
 }
 
 #[test]
@@ -208,9 +208,9 @@ fn reports_are_rate_limited_and_omitted_ones_are_counted() {
     }
     let (statements, left_out) = take_reports(&mut cluster);
     assert_eq!((statements.len(), left_out.as_slice()), (10, &[][..]));
-    for told in statements {
+    for report in statements {
         // A character is not cut in two.
-        assert!((999..=1_000).contains(&told["statement"].len()), "{told:?}");
+        assert!((999..=1_000).contains(&report["statement"].len()), "{report:?}");
     }
     cluster.steps(1_100);
     assert_eq!(take_reports(&mut cluster), (Vec::new(), vec![3]));

@@ -101,7 +101,7 @@ impl Replication {
     /// followers the commit index. Call it when something waits for one of the group's replicas.
     pub fn hurry(&mut self, gid: GroupId) {
         let now = self.clock.monotonic_ns();
-        self.machine.tell_now(now, gid);
+        self.machine.send_commit_now(now, gid);
         let until = self.lazy.due_at(now);
         let group = self.lazy.groups.entry(gid).or_default();
         group.hurried_until = until;

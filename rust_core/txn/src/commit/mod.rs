@@ -290,12 +290,12 @@ impl Commits {
             Ok((input.str()?.to_owned(), list(input, |input| input.u64().map(GroupId))?))
         })?;
         for number in numbers {
-            self.carry_out(*number, &commands, gateway, context);
+            self.perform(*number, &commands, gateway, context);
         }
         Ok(())
     }
 
-    fn carry_out(
+    fn perform(
         &mut self,
         number: u64,
         commands: &[(String, Vec<GroupId>)],

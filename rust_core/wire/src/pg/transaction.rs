@@ -53,7 +53,7 @@ pub(super) struct Transaction {
     /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
     /// The settings last reported to the client, if they may have changed since.
-    told: Option<Vec<(&'static str, String)>>,
+    reported: Option<Vec<(&'static str, String)>>,
 }
 
 /// Whether the session's node is a standby rather than the primary.
@@ -118,7 +118,7 @@ impl PgSession {
     fn follow_node(&mut self) {
         if self.standby.is_shown != self.standby.is_so {
             self.standby.is_shown = self.standby.is_so;
-            self.transaction.told.get_or_insert_with(|| self.settings.reported());
+            self.transaction.reported.get_or_insert_with(|| self.settings.reported());
             self.settings.stand_by(self.standby.is_so);
         }
     }
@@ -498,9 +498,9 @@ impl PgSession {
         self.drop_portals();
         self.end_clearing();
         self.commit_notifications();
-        let Transaction { chains, is_undone, told, settings_before, .. } =
+        let Transaction { chains, is_undone, reported, settings_before, .. } =
             std::mem::take(&mut self.transaction);
-        self.transaction.told = told;
+        self.transaction.reported = reported;
         if settings_before.is_some() {
             let path = Arc::clone(self.settings.names_rest_on());
             self.settings.end_transaction();
@@ -524,7 +524,7 @@ impl PgSession {
             self.end_transaction();
             self.write_notifications();
         }
-        self.tell_of_settings();
+        self.report_changed_settings();
         let status = self.transaction.status();
         codec::write_message(&mut self.out, b'Z', |out| out.push(status));
         self.sendable = self.out.len();
@@ -566,8 +566,8 @@ impl PgSession {
         {
             savepoint.settings = Some(Box::new(self.settings.clone()));
         }
-        if self.transaction.told.is_none() {
-            self.transaction.told = Some(self.settings.reported());
+        if self.transaction.reported.is_none() {
+            self.transaction.reported = Some(self.settings.reported());
         }
         let path = Arc::clone(self.settings.names_rest_on());
         change(&mut self.settings)?;
@@ -582,9 +582,9 @@ impl PgSession {
     }
 
     /// Sends a `ParameterStatus` for each reported setting that has changed.
-    pub(super) fn tell_of_settings(&mut self) {
-        let Some(told) = self.transaction.told.take() else { return };
-        for (old, new) in told.into_iter().zip(self.settings.reported()) {
+    pub(super) fn report_changed_settings(&mut self) {
+        let Some(reported) = self.transaction.reported.take() else { return };
+        for (old, new) in reported.into_iter().zip(self.settings.reported()) {
             if old != new {
                 self.parameter_status(new.0, &new.1);
             }

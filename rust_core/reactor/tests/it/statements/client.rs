@@ -30,14 +30,14 @@ pub enum Progress {
 pub struct Client {
     pub node: usize,
     wire: Wire,
-    told: Told,
+    received: Received,
 }
 
 impl Client {
     /// Connects to a node; the first answer is that of the startup.
     pub fn connect(cluster: &mut Cluster, node: usize) -> Self {
         let wire = Wire::connect(cluster, node);
-        Self { node, wire, told: Told::default() }
+        Self { node, wire, received: Received::default() }
     }
 
     /// Sends a statement as a simple query.
@@ -80,28 +80,28 @@ impl Client {
 
     /// Whether a portal has given as many rows as were asked for.
     pub fn is_suspended(&self) -> bool {
-        self.told.is_suspended
+        self.received.is_suspended
     }
 
     /// Whether a transaction block is still open.
     pub fn is_in_block(&self) -> bool {
-        self.told.is_in_block
+        self.received.is_in_block
     }
 
     /// Sends Sync, ending a statement that was fetched in pieces.
     pub fn sync(&mut self) {
-        self.told.is_suspended = false;
+        self.received.is_suspended = false;
         self.wire.say(&message(b'S', &[]));
     }
 
     /// The pid of the client's session.
     pub fn pid(&self) -> u32 {
-        self.told.key.0
+        self.received.key.0
     }
 
     /// Cancels the running statement, as a cancel request does.
     pub fn cancel(&self, cluster: &mut Cluster) {
-        cluster.core(self.node).cancel_by_key(self.told.key.0, self.told.key.1);
+        cluster.core(self.node).cancel_by_key(self.received.key.0, self.received.key.1);
         // Make the node run a turn.
         let token = cluster.token();
         cluster.post(self.node, Command::Look(token));
@@ -109,7 +109,7 @@ impl Client {
 
     /// Sends a cancel request to a node's listener. The statement may be running on another node.
     pub fn cancel_through(&self, cluster: &Cluster, node: usize) -> Wire {
-        Self::cancel_of(cluster, node, self.told.key)
+        Self::cancel_of(cluster, node, self.received.key)
     }
 
     /// Sends a cancel request for a pid, with its secret.
@@ -129,7 +129,7 @@ impl Client {
     pub fn pump(&mut self, cluster: &mut Cluster) -> Progress {
         cluster.net.pass(cluster.now());
         self.wire.pump();
-        if let Some(answer) = self.told.read(&mut self.wire.heard) {
+        if let Some(answer) = self.received.read(&mut self.wire.heard) {
             cluster.note(format!("{answer:?}").as_bytes());
             return Progress::Answered(answer);
         }
@@ -139,7 +139,7 @@ impl Client {
 
 /// The state built from the messages that a connection has received.
 #[derive(Default)]
-pub struct Told {
+pub struct Received {
     answer: Answer,
     /// The session's pid and secret.
     key: (u32, u32),
@@ -147,7 +147,7 @@ pub struct Told {
     pub is_in_block: bool,
 }
 
-impl Told {
+impl Received {
     /// Reads complete messages, and returns the answer once `ReadyForQuery` has arrived.
     pub fn read(&mut self, heard: &mut Vec<u8>) -> Option<Answer> {
         while let Some(head) = heard.get(1..5) {

@@ -41,7 +41,7 @@ pub enum Call {
 
 /// The answer that the client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Response {
     Value(Value),
     /// Whether the call took effect.
     Done(bool),
@@ -53,14 +53,14 @@ pub struct Event {
     pub call: Call,
     pub began: u64,
     /// `None` if the outcome is unknown.
-    pub ended: Option<(u64, Told)>,
+    pub ended: Option<(u64, Response)>,
 }
 
 /// Applies a call to a register, and returns the answer and the new value.
-fn ask(value: Value, call: Call) -> (Told, Value) {
-    let change = |does: bool, to: Value| (Told::Done(does), if does { to } else { value });
+fn ask(value: Value, call: Call) -> (Response, Value) {
+    let change = |does: bool, to: Value| (Response::Done(does), if does { to } else { value });
     match call {
-        Call::Read => (Told::Value(value), value),
+        Call::Read => (Response::Value(value), value),
         Call::Make(new) => change(value.is_none(), Some(new)),
         Call::Write(new) => change(value.is_some(), Some(new)),
         Call::Swap(old, new) => change(value == Some(old), Some(new)),
@@ -84,10 +84,10 @@ fn next(events: &[Event], placed: &Placed, value: Value) -> Vec<(usize, Value)> 
     let first_end = open().map(|(_, event)| end(event)).min().unwrap_or(u64::MAX);
     let mut found = Vec::new();
     for (at, event) in open().filter(|(_, event)| event.began < first_end) {
-        let (told, then) = ask(value, event.call);
+        let (response, then) = ask(value, event.call);
         match event.ended {
-            Some((_, was_told)) if was_told != told => {}
-            Some((_, Told::Value(_) | Told::Done(false))) => return vec![(at, then)],
+            Some((_, recorded)) if recorded != response => {}
+            Some((_, Response::Value(_) | Response::Done(false))) => return vec![(at, then)],
             // An unanswered call need not take effect, so skip it where it changes nothing.
             None if then == value => {}
             _ => found.push((at, then)),
@@ -142,14 +142,14 @@ mod tests {
 
     use super::*;
 
-    const DONE: Told = Told::Done(true);
+    const DONE: Response = Response::Done(true);
 
-    fn completed(call: Call, began: u64, ended: u64, told: Told) -> Event {
-        Event { call, began, ended: Some((ended, told)) }
+    fn completed(call: Call, began: u64, ended: u64, response: Response) -> Event {
+        Event { call, began, ended: Some((ended, response)) }
     }
 
     fn read(began: u64, ended: u64, value: u64) -> Event {
-        completed(Call::Read, began, ended, Told::Value(Some(value)))
+        completed(Call::Read, began, ended, Response::Value(Some(value)))
     }
 
     fn unknown(call: Call, began: u64) -> Event {
@@ -162,7 +162,7 @@ mod tests {
         let written = completed(Call::Write(2), 3, 4, DONE);
         let histories: [(&str, Vec<Event>); 9] = [
             ("a stale read", vec![made, written, read(5, 6, 1)]),
-            ("a read of nothing", vec![made, completed(Call::Read, 3, 4, Told::Value(None))]),
+            ("a read of nothing", vec![made, completed(Call::Read, 3, 4, Response::Value(None))]),
             (
                 "a lost update",
                 vec![
@@ -173,7 +173,7 @@ mod tests {
             ),
             (
                 "a lost write",
-                vec![made, written, completed(Call::Swap(2, 3), 5, 6, Told::Done(false))],
+                vec![made, written, completed(Call::Swap(2, 3), 5, 6, Response::Done(false))],
             ),
             ("a value from nowhere", vec![made, read(3, 4, 9)]),
             (
@@ -240,9 +240,9 @@ mod tests {
         for (_, event) in &mut moments {
             // An unanswered call may not have taken effect.
             if event.ended.is_some() || random.one_in(2) {
-                let (told, then) = ask(value, event.call);
+                let (response, then) = ask(value, event.call);
                 value = then;
-                event.ended = event.ended.map(|(end, _)| (end, told));
+                event.ended = event.ended.map(|(end, _)| (end, response));
             }
         }
         moments.into_iter().map(|(_, event)| event).collect()
@@ -268,8 +268,8 @@ mod tests {
             let comes_late = open
                 .iter()
                 .any(|other| events[*other].ended.is_some_and(|(end, _)| end <= event.began));
-            let (told, then) = ask(value, event.call);
-            if comes_late || event.ended.is_some_and(|(_, was_told)| was_told != told) {
+            let (response, then) = ask(value, event.call);
+            if comes_late || event.ended.is_some_and(|(_, recorded)| recorded != response) {
                 return false;
             }
             placed.push(*at);
@@ -287,10 +287,10 @@ mod tests {
             let mut events = true_history(&mut random, 6, 3);
             // Alter one answer.
             let at = random.below(6) as usize;
-            if let Some((_, told)) = &mut events[at].ended {
-                *told = match *told {
-                    Told::Done(it) => Told::Done(!it),
-                    Told::Value(_) => Told::Value(Some(1 + random.below(3))),
+            if let Some((_, response)) = &mut events[at].ended {
+                *response = match *response {
+                    Response::Done(it) => Response::Done(!it),
+                    Response::Value(_) => Response::Value(Some(1 + random.below(3))),
                 };
             }
             let expected = is_explained(&events, &mut Vec::new(), None);

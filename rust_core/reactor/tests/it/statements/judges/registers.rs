@@ -8,7 +8,7 @@
 use phantom_base::{Map, Random, SeededRandom};
 
 use super::checker::{Failure, failure};
-use super::linearizable::{Call, Event, Told, Value, first_wrong};
+use super::linearizable::{Call, Event, Response, Value, first_wrong};
 use crate::statements::client::Answer;
 
 /// Registers in use at the same time.
@@ -85,9 +85,9 @@ impl Registers {
     /// Records a statement's answer. Returns the kind of failure, if it failed.
     pub fn end(&mut self, asked: Asked, answer: &Answer) -> Option<Failure> {
         let (call, end) = (asked.call, self.next_moment());
-        let told = match &answer.error {
+        let response = match &answer.error {
             Some((code, _)) if code == "23505" && matches!(call, Call::Make(_)) => {
-                Told::Done(false)
+                Response::Done(false)
             }
             Some(error) => {
                 let failure = failure(&asked, error);
@@ -99,23 +99,23 @@ impl Registers {
             None if call == Call::Read => {
                 let [value] = values(answer, 0)[..] else {
                     assert_eq!(answer.rows.len(), 0, "{asked:?}");
-                    self.remember(asked, Some((end, Told::Value(None))));
+                    self.remember(asked, Some((end, Response::Value(None))));
                     return None;
                 };
                 self.known.insert(asked.register, value);
-                Told::Value(Some(value))
+                Response::Value(Some(value))
             }
             None => {
                 let (_, count) = answer.tag.rsplit_once(' ').expect("a tag with a count");
                 assert!(["0", "1"].contains(&count), "{asked:?}: {}", answer.tag);
-                Told::Done(count == "1")
+                Response::Done(count == "1")
             }
         };
-        self.remember(asked, Some((end, told)));
+        self.remember(asked, Some((end, response)));
         None
     }
 
-    fn remember(&mut self, Asked { register, call, began }: Asked, ended: Option<(u64, Told)>) {
+    fn remember(&mut self, Asked { register, call, began }: Asked, ended: Option<(u64, Response)>) {
         if ended.is_some() {
             self.done[usize::from(call != Call::Read)] += 1;
         }
@@ -131,7 +131,7 @@ impl Registers {
             let (began, end) = (self.next_moment(), self.next_moment());
             for (register, history) in &mut self.histories {
                 let value: Value = found.get(register).copied();
-                let ended = Some((end, Told::Value(value)));
+                let ended = Some((end, Response::Value(value)));
                 history.push(Event { call: Call::Read, began, ended });
             }
             let stranger = found.keys().find(|register| !self.histories.contains_key(register));

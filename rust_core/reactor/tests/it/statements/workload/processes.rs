@@ -19,7 +19,7 @@ use phantom_base::SeededRandom;
 
 use super::{CLIENTS_A_NODE, Rest};
 use crate::client::{query, startup};
-use crate::statements::client::{Answer, Told, parse, run};
+use crate::statements::client::{Answer, Received, parse, run};
 use crate::statements::judges::batches::{Batches, LARGE_IN_PROCESSES};
 use crate::statements::judges::checker::{Failure, failure};
 use crate::statements::judges::{Judges, bank};
@@ -125,7 +125,7 @@ fn work(port: u16, shared: &Mutex<Shared>, changed: &Condvar) -> io::Result<()> 
                 return Err(error);
             }
         }
-        if connection.told.is_in_block {
+        if connection.received.is_in_block {
             connection.ask(&query("ROLLBACK"))?;
         }
     }
@@ -144,13 +144,13 @@ fn ask(port: u16, text: &str) -> Answer {
 struct Connection {
     socket: TcpStream,
     heard: Vec<u8>,
-    told: Told,
+    received: Received,
 }
 
 impl Connection {
     fn open(port: u16) -> io::Result<Self> {
         let socket = TcpStream::connect(("127.0.0.1", port))?;
-        let mut connection = Self { socket, heard: Vec::new(), told: Told::default() };
+        let mut connection = Self { socket, heard: Vec::new(), received: Received::default() };
         connection.ask(&startup())?;
         Ok(connection)
     }
@@ -172,7 +172,7 @@ impl Connection {
         self.socket.write_all(messages)?;
         let mut buffer = [0; 4096];
         loop {
-            if let Some(answer) = self.told.read(&mut self.heard) {
+            if let Some(answer) = self.received.read(&mut self.heard) {
                 return Ok(answer);
             }
             match self.socket.read(&mut buffer)? {

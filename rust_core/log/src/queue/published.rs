@@ -11,7 +11,7 @@ use phantom_base::{Lsn, Nanos};
 
 /// The published status. Each field is valid by itself, but they are not updated together.
 #[derive(Debug)]
-pub(crate) struct Told {
+pub(crate) struct Published {
     end: AtomicU64,
     durable: AtomicU64,
     /// The monotonic time before which no I/O step should start.
@@ -21,7 +21,7 @@ pub(crate) struct Told {
     has_turned: AtomicBool,
 }
 
-impl Told {
+impl Published {
     pub fn new(end: Lsn) -> Self {
         Self {
             end: AtomicU64::new(end.0),
