@@ -11,6 +11,7 @@ pub(crate) struct Counters {
     pub replayed_bytes: AtomicU64,
     pub stalls: AtomicU64,
     pub keys_read: AtomicU64,
+    pub rule_comparisons: AtomicU64,
 }
 
 /// The engine's counters and sizes at one moment.
@@ -49,6 +50,8 @@ pub struct Stats {
     /// Look-ups of versions, and the entries that finished scans of versions have visited,
     /// tombstones included.
     pub keys_read: u64,
+    /// Comparisons of a key with a collection rule, by flushes and compactions.
+    pub rule_comparisons: u64,
     /// Whether writes are refused because the disk is nearly full.
     pub read_only: bool,
     /// Whether a failed write or sync ended all writing.

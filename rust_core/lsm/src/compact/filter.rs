@@ -26,6 +26,8 @@ use crate::key;
 pub(crate) struct Garbage {
     /// Sorted by their spans.
     pub rules: Arc<Vec<GcRule>>,
+    /// Whether the spans of any two rules overlap. Those of shards do not.
+    pub has_overlaps: bool,
     /// Counts the changes of `rules`, and the purges.
     pub epoch: u64,
     pub unwanted: Unwanted,
@@ -40,7 +42,11 @@ impl Garbage {
         let rules = Arc::make_mut(&mut self.rules);
         match rules.binary_search_by_key(&(&rule.start, &rule.end), |it| (&it.start, &it.end)) {
             Ok(at) => rules[at] = rule,
-            Err(at) => rules.insert(at, rule),
+            Err(at) => {
+                rules.insert(at, rule);
+                let mut neighbours = rules.windows(2).skip(at.saturating_sub(1)).take(2);
+                self.has_overlaps |= neighbours.any(|pair| !pair[0].ends_before(&pair[1]));
+            }
         }
     }
 
@@ -66,6 +72,10 @@ impl GcRule {
         self.start.as_deref().is_none_or(|start| logical >= start)
             && self.end.as_deref().is_none_or(|end| logical < end)
     }
+
+    fn ends_before(&self, next: &Self) -> bool {
+        self.end.as_ref().zip(next.start.as_ref()).is_some_and(|(end, start)| end <= start)
+    }
 }
 
 /// The rules that cover the current key. Keys ascend, so each rule is opened and closed once.
@@ -74,19 +84,32 @@ struct OpenRules {
     /// The number of rules that have begun.
     begun: usize,
     open: Vec<GcRule>,
+    /// The comparisons of a key with a rule so far.
+    comparisons: u64,
 }
 
 impl OpenRules {
     /// Moves to a key; returns whether other rules cover it than the last one.
-    fn advance(&mut self, rules: &[GcRule], logical: &[u8]) -> bool {
+    fn advance(&mut self, garbage: &Garbage, logical: &[u8]) -> bool {
         let count = self.open.len();
+        self.comparisons += count as u64;
         self.open.retain(|rule| rule.covers(logical));
-        let rest = rules.get(self.begun..).unwrap_or_default();
-        let has_begun = |rule: &GcRule| rule.start.as_deref().is_none_or(|start| start <= logical);
-        let begun = rest.iter().take_while(|rule| has_begun(rule));
         let has_closed = self.open.len() < count;
-        self.begun += begun.clone().count();
-        self.open.extend(begun.filter(|rule| rule.covers(logical)).cloned());
+        let rest = garbage.rules.get(self.begun..).unwrap_or_default();
+        let mut has_begun = |rule: &GcRule| {
+            self.comparisons += 1;
+            rule.start.as_deref().is_none_or(|start| start <= logical)
+        };
+        if !rest.first().is_some_and(&mut has_begun) {
+            return has_closed;
+        }
+        let (begun, _) = rest.split_at(rest.partition_point(has_begun));
+        self.begun += begun.len();
+        // Of disjoint rules only the last can cover the key, so those of idle shards are not visited.
+        let (_, candidates) =
+            begun.split_at(if garbage.has_overlaps { 0 } else { begun.len() - 1 });
+        self.comparisons += candidates.len() as u64;
+        self.open.extend(candidates.iter().filter(|rule| rule.covers(logical)).cloned());
         has_closed || self.open.len() != count
     }
 }
@@ -139,6 +162,11 @@ impl Filter {
         }
     }
 
+    /// The comparisons of a key with a collection rule so far.
+    pub fn rule_comparisons(&self) -> u64 {
+        self.rules.comparisons
+    }
+
     /// Decides whether to keep the next entry. `is_bottom` reports that no deeper level has a
     /// logical key.
     pub fn judge(&mut self, key: &[u8], tag: u64, is_bottom: impl Fn(&[u8]) -> bool) -> Verdict {
@@ -154,7 +182,7 @@ impl Filter {
             self.logical.extend_from_slice(logical);
             self.hides_older = false;
             self.gone_below = self.garbage.gone_below(logical);
-            if self.rules.advance(&self.garbage.rules, logical) {
+            if self.rules.advance(&self.garbage, logical) {
                 let rules = self.rules.open.iter();
                 self.below = rules.clone().map(|rule| rule.below).max();
                 let void = rules.map(|rule| &rule.void).find(|void| !void.is_empty());
@@ -237,6 +265,21 @@ mod tests {
                 assert_eq!((filter.below, filter.rules.open.len()), (below, below.iter().len()));
                 assert_eq!(filter.rules.begun, 1_024.min(usize::from(shard) + 1));
             }
+        }
+    }
+
+    #[test]
+    fn a_wide_rule_covers_the_keys_after_a_narrow_one_inside_it() {
+        let spans = [(b"a", b"z", 7), (b"b", b"c", 9), (b"d", b"e", 9)];
+        for order in [[0, 1, 2], [1, 2, 0]] {
+            let mut garbage = Garbage::default();
+            for (start, end, below) in order.map(|at| spans[at]) {
+                let (start, end) = (Some(start.to_vec()), Some(end.to_vec()));
+                garbage.set_rule(GcRule { start, end, below, void: Arc::default() });
+            }
+            let mut filter = Filter::new(vec![9], true, garbage);
+            filter.judge(Target::versioned(b"k", 1).as_bytes(), tag(1, Put), |_| false);
+            assert_eq!(filter.below, Some(7));
         }
     }
 

@@ -259,7 +259,9 @@ impl Inner {
             table_bytes,
         };
         let number = || self.next_file.fetch_add(1, Ordering::Relaxed);
-        Ok((write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)?, epoch))
+        let built = write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)?;
+        self.counters.rule_comparisons.fetch_add(filter.rule_comparisons(), Ordering::Relaxed);
+        Ok((built, epoch))
     }
 
     /// Makes the names of new tables durable, which must precede the edit that refers to them.

@@ -350,6 +350,7 @@ impl Inner {
             cut_bytes: self.log.recovered().cut_bytes,
             stalls: count(&self.counters.stalls),
             keys_read: count(&self.counters.keys_read),
+            rule_comparisons: count(&self.counters.rule_comparisons),
             read_only,
             poisoned,
         }

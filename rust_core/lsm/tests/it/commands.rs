@@ -334,6 +334,32 @@ fn split_keys_divide_a_span_into_parts_of_similar_size() {
 }
 
 #[test]
+fn a_flush_compares_its_keys_with_no_rule_of_an_idle_shard() {
+    const VERSIONS: Keyspace = Keyspace(11);
+    const KEYS: u8 = 50;
+    let comparisons = |shards: u16| {
+        let engine = open(&SimFs::new(1), tiny()).unwrap();
+        for shard in 0..shards {
+            let [start, end] = [shard, shard + 1].map(u16::to_be_bytes);
+            let span = Span { start: Some(&start), end: Some(&end) };
+            engine.set_gc(VERSIONS, span, 1, Arc::default()).unwrap();
+        }
+        let mut batch = Batch::new();
+        for (shard, row) in (0..KEYS / 2).flat_map(|row| [(0, row), (shards - 2, row)]) {
+            batch.put_at(VERSIONS, &[&shard.to_be_bytes()[..], &[row]].concat(), 5, b"v");
+        }
+        engine.write(batch.bytes(), Durability::Disk).unwrap();
+        engine.flush().unwrap();
+        assert_eq!(engine.stats().flushes, 1);
+        engine.stats().rule_comparisons
+    };
+    let (few, many) = (comparisons(4), comparisons(1_024));
+    assert!((1..=3).contains(&(few / u64::from(KEYS))), "{few}");
+    // One binary search finds the rule of each of the two shards that have keys.
+    assert!(many <= few + 2 * 10, "{few} beside 4 shards, {many} beside 1,024");
+}
+
+#[test]
 fn old_tombstones_are_compacted_even_if_no_level_is_full() {
     const VERSIONS: Keyspace = Keyspace(11);
     let engine = open(&SimFs::new(1), tiny()).unwrap();
