@@ -22,6 +22,7 @@ mod cause;
 mod entries;
 mod error;
 mod group;
+mod group_map;
 mod machine;
 mod members;
 mod message;
@@ -37,6 +38,7 @@ pub use cause::{ElectionCause, Elections};
 pub use entries::{Entries, Entry, Position};
 pub use error::{Contradiction, Refused};
 pub use group::{GroupStatus, MemberStatus, RoleName};
+pub use group_map::GroupMap;
 pub use machine::Machine;
 pub use members::{ChangeRefused, MEMBERS_KIND, MalformedMembers, Member, Members, Step};
 pub use message::{

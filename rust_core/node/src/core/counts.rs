@@ -79,6 +79,11 @@ impl NodeCore {
         control::encode_numbers(&[&numbers[..], &self.resource_stats()].concat())
     }
 
+    /// How often the Raft state or the leader state of a group has been looked up or iterated over.
+    pub fn group_visits(&self) -> u64 {
+        self.replication.group_visits() + self.leaders.group_visits()
+    }
+
     /// The counters of the memory, workers and disk that statements share.
     fn resource_stats(&self) -> [(&'static str, u64); 12] {
         let [admitted, queued, waits] = self.span_resources.heavy.counts();

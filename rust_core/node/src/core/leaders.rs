@@ -6,8 +6,9 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Map, Nanos, NodeId, Set};
+use phantom_base::{GroupId, Nanos, NodeId, Set};
 use phantom_mvcc::Horizon;
+use phantom_raft::GroupMap;
 use phantom_replication::entry::NewEntry;
 use phantom_replication::{Refused, Replication};
 use phantom_runtime::Mailbox;
@@ -21,7 +22,7 @@ pub type Posted = (GroupId, RequestId, Worked);
 
 /// All leaders of a node.
 pub struct Leaders {
-    groups: Map<GroupId, GroupLeader>,
+    groups: GroupMap<GroupLeader>,
     /// The groups that have requests.
     busy: Set<GroupId>,
     /// The next deadline of each group that has one.
@@ -52,6 +53,11 @@ impl Leaders {
         Some((self.groups.get(&group)?, &self.shared))
     }
 
+    /// How often the state of a leader has been looked up or iterated over.
+    pub fn group_visits(&self) -> u64 {
+        self.groups.visits()
+    }
+
     /// Up to where versions may be collected.
     pub fn horizon(&self) -> &Arc<Horizon> {
         &self.shared.horizon
@@ -69,7 +75,7 @@ impl Leaders {
 
     /// Whether a gateway has an open transaction in a group that is led here.
     pub fn has_transaction_of(&self, gateway: NodeId) -> bool {
-        self.groups.values().any(|leader| leader.has_transaction_of(gateway))
+        self.groups.all().values().any(|leader| leader.has_transaction_of(gateway))
     }
 
     /// How many deadlocks across groups were broken here.
@@ -88,10 +94,10 @@ impl Leaders {
     /// Gives an input to the leader of a group.
     pub fn step(&mut self, replica: &mut dyn Replica, group: GroupId, input: Input) {
         let of_replica = |fragment: &Fragment| fragment.staleness.is_some();
-        if matches!(&input, Input::Led(_))
-            || matches!(&input, Input::Run(_, fragment) if of_replica(fragment))
-        {
-            self.groups.entry(group).or_insert_with(|| GroupLeader::new(group));
+        let needs_leader = matches!(&input, Input::Led(_))
+            || matches!(&input, Input::Run(_, fragment) if of_replica(fragment));
+        if needs_leader && !self.groups.contains_key(&group) {
+            self.groups.insert(group, GroupLeader::new(group));
         }
         let shared = &mut self.shared;
         let mut context = Context { shared, replica, effects: &mut self.effects };
@@ -146,7 +152,7 @@ impl Leaders {
             Effect::Reply(origin, _) | Effect::ReplyLazily(origin, _) => origin.gateway != gateway,
             _ => true,
         });
-        for group in self.groups.keys().copied().collect::<Vec<_>>() {
+        for group in self.groups.all().keys().copied().collect::<Vec<_>>() {
             self.step(replica, group, Input::GatewayGone(gateway));
         }
     }
@@ -169,7 +175,7 @@ impl Leaders {
     pub fn look_for_stamps(&mut self, replica: &mut dyn Replica) {
         if self.shared.awaits_stamps && replica.tick().is_some() {
             self.shared.awaits_stamps = false;
-            for group in self.groups.keys().copied().collect::<Vec<_>>() {
+            for group in self.groups.all().keys().copied().collect::<Vec<_>>() {
                 self.step(replica, group, Input::Stamps);
             }
         }

@@ -51,7 +51,7 @@ impl Machine {
         let mut beats: Map<NodeId, (u64, Vec<Line>)> = Map::new();
         let pairs = std::mem::take(&mut self.pairs);
         let (cx, groups) = self.split(now);
-        for (gid, group) in groups.iter() {
+        for (gid, group) in groups.all() {
             for (peer, line, is_needed) in group.lines(&cx) {
                 let (led, lines) = beats.entry(peer).or_default();
                 *led = led.wrapping_add(share(*gid, group.term()));
@@ -110,11 +110,11 @@ impl Machine {
     /// `led`.
     fn follow_all(&mut self, now: Nanos, leader: NodeId, led: u64) -> u64 {
         let (mut cx, groups) = self.split(now);
-        let followed = || groups.iter().filter(|(_, group)| group.follows(leader));
+        let followed = || groups.all().iter().filter(|(_, group)| group.follows(leader));
         let shares = followed().map(|(gid, group)| share(*gid, group.term()));
         let sum = shares.fold(0, u64::wrapping_add);
         if sum == led {
-            let all = groups.values_mut().filter(|group| group.follows(leader));
+            let all = groups.all_mut().values_mut().filter(|group| group.follows(leader));
             all.for_each(|group| group.hear_leader(&mut cx));
         } else {
             phantom_base::mark!("what_is_led_is_not_what_is_followed");
@@ -141,7 +141,7 @@ impl Machine {
         if pair.differs {
             return;
         }
-        for (gid, group) in &mut self.groups {
+        for (gid, group) in self.groups.all_mut() {
             if group.hear_follower(now, from, answer.free_space) {
                 self.touched.insert(*gid);
             }

@@ -22,8 +22,8 @@ use crate::out::{Act, Batch, Out};
 use crate::support::Support;
 use crate::types::Noop;
 use crate::{
-    Committed, Contradiction, ElectionCause, Elections, Entries, Event, FreeSpace, Identity,
-    Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
+    Committed, Contradiction, ElectionCause, Elections, Entries, Event, FreeSpace, GroupMap,
+    Identity, Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
 };
 
 /// The low bits of a context, which hold a counter. The others hold the node's incarnation.
@@ -36,7 +36,7 @@ pub struct Machine {
     noop: Noop,
     random: Box<dyn Random>,
     contexts: u64,
-    groups: Map<GroupId, Group>,
+    groups: GroupMap<Group>,
     /// Groups that the next `Ready` must check: a node has thousands, and most are idle.
     touched: Set<GroupId>,
     /// Groups in which a round of reads waits for a stamp.
@@ -85,7 +85,7 @@ impl Machine {
             noop: noop.into(),
             random,
             contexts: u64::from(identity.incarnation) << CONTEXT_BITS,
-            groups: Map::new(),
+            groups: GroupMap::default(),
             touched: Set::new(),
             unstamped: Set::new(),
             notices: Set::new(),
@@ -137,7 +137,7 @@ impl Machine {
         Ok(())
     }
 
-    fn split(&mut self, now: Nanos) -> (Context<'_>, &mut Map<GroupId, Group>) {
+    fn split(&mut self, now: Nanos) -> (Context<'_>, &mut GroupMap<Group>) {
         self.now = now;
         let cx = Context {
             now,
@@ -327,8 +327,8 @@ impl Machine {
 
     /// Reports that the link to `peer` was opened or closed, so messages in flight may be lost.
     pub fn connected(&mut self, peer: NodeId) {
-        self.groups.values_mut().for_each(|group| group.on_connected(peer));
-        self.touched.extend(self.groups.keys());
+        self.groups.all_mut().values_mut().for_each(|group| group.on_connected(peer));
+        self.touched.extend(self.groups.all().keys());
     }
 
     /// Runs timers and sends heartbeats. Cheap when nothing is due.
@@ -348,7 +348,7 @@ impl Machine {
         let (mut cx, groups) = self.split(now);
         let mut due = Vec::new();
         let mut next_tick = Nanos::MAX;
-        for (gid, group) in groups.iter_mut() {
+        for (gid, group) in groups.all_mut() {
             if group.tick(&mut cx) {
                 if group.is_alone() {
                     // A sole voter has no rivals. This is refused if it has just campaigned.
@@ -516,7 +516,7 @@ impl Machine {
     /// Ends all pending requests and refuses new ones. The caller must take one last `Ready`.
     pub fn stop(&mut self, now: Nanos) {
         let (mut cx, groups) = self.split(now);
-        for group in groups.values_mut() {
+        for group in groups.all_mut().values_mut() {
             group.stop(&mut cx);
         }
         self.stopped = true;
@@ -544,14 +544,21 @@ impl Machine {
 
     /// The groups of this node.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<'_> {
-        self.groups.keys().copied()
+        self.groups.all().keys().copied()
+    }
+
+    /// How often the state of a group has been looked up or iterated over.
+    pub fn group_visits(&self) -> u64 {
+        self.groups.visits()
     }
 
     /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
-        let mut broken: Vec<String> = self.groups.values().flat_map(Group::check).collect();
+        let mut broken: Vec<String> =
+            self.groups.uncounted().values().flat_map(Group::check).collect();
         broken.extend(self.support.check());
-        let uncommitted: usize = self.groups.values().map(Group::uncommitted_bytes).sum();
+        let uncommitted: usize =
+            self.groups.uncounted().values().map(Group::uncommitted_bytes).sum();
         if uncommitted != self.out.uncommitted {
             broken.push(format!("uncommitted: {uncommitted} is not {}", self.out.uncommitted));
         }

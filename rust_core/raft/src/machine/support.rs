@@ -84,7 +84,7 @@ impl Machine {
         if !lapsed.is_empty() {
             let (mut cx, groups) = self.split(now);
             let mut lost = Vec::new();
-            for (gid, group) in groups.iter_mut() {
+            for (gid, group) in groups.all_mut() {
                 // A group has one promise, so at most one of these nodes matches.
                 if lapsed.iter().any(|node| group.support_lapsed(*node, &mut cx)) {
                     lost.push(*gid);

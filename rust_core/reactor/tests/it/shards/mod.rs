@@ -1,10 +1,11 @@
 //! Distributed tables: the workloads of `statements` across shards, under the same random faults.
 //!
 //! ```text
-//! bank          two accounts in two shards, for the next four
+//! bank          two accounts in two shards, for budgets, commits, decisions and references
 //! budgets       the messages, syncs and events that a transfer may cost
 //! commits       one commit across shards, stopped at each of its steps
 //! decisions     commits whose locks are released before they are resolved
+//! idle          the visits of idle shards that a turn or a status call may cost
 //! references    pinned statements that read a reference table
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
@@ -13,6 +14,7 @@ mod bank;
 mod budgets;
 mod commits;
 mod decisions;
+mod idle;
 mod references;
 pub mod transactions;
 

@@ -177,6 +177,11 @@ impl Replication {
         self.machine.groups()
     }
 
+    /// See `Machine::group_visits`.
+    pub fn group_visits(&self) -> u64 {
+        self.machine.group_visits()
+    }
+
     /// Whether this node has a replica of the group.
     pub fn has_group(&self, gid: GroupId) -> bool {
         self.members(gid).is_some()
