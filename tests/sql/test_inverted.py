@@ -136,6 +136,24 @@ def test_a_search_reads_about_as_many_keys_as_its_rarest_item_has(db, layout):
     assert "Seq Scan" in plan_of(db, "SELECT id FROM articles WHERE tags @> '{all}'")
 
 
+def test_an_and_soon_stops_reading_the_items_that_rule_nothing_out(db):
+    db.execute("""
+        CREATE TABLE notes (id int PRIMARY KEY, tags int[]);
+        INSERT INTO notes
+        SELECT n, '{1,2,3,4,5,6,7}'::int[] || CASE WHEN n % 40 = 0 THEN 0 END
+            || CASE WHEN n < 400 OR n = 4000 THEN 8 END
+        FROM generate_series(1, 4000) n;
+        CREATE INDEX ON notes USING gin (tags)""")
+    query = "SELECT id FROM notes WHERE tags @> '{0,1,2,3,4,5,6,7}'"
+    assert db.execute(query).rowcount == 100
+    # The rare item and the rows are 200 keys. Checking each row in seven more items took 9,000.
+    assert counted("Keys Read", plan_of(db, query, "ANALYZE")) < 400
+    # An item that accepts only the first rows is consulted again, and the scan rechecks the others.
+    query = "SELECT id FROM notes WHERE tags @> '{0,8}'"
+    assert [it for (it,) in db.execute(query)] == [*range(40, 400, 40), 4000]
+    assert counted("Rows Removed by Filter", plan_of(db, query, "ANALYZE")) <= 15
+
+
 @pytest.mark.parametrize(
     "query",
     [

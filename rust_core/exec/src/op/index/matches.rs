@@ -4,6 +4,9 @@
 //! match, and the root's bound is fed back as the next target until it stays (a leapfrog join). An
 //! AND thus skips through common items at the pace of its rarest one.
 //!
+//! A part of an AND that keeps accepting the rows of the others is consulted ever more rarely, since
+//! seeking in it costs as much as fetching the row, which the scan rechecks anyway.
+//!
 //! The entries of a span of items have no such order. They are read and sorted first, and so are those
 //! of a long OR. A part with too many of them is treated as true, since the scan rechecks each row.
 
@@ -20,6 +23,8 @@ use crate::storage::{RowSource, Storage};
 
 /// The entries that an item steps over in each shard before it seeks instead.
 const STEPS_BEFORE_SEEK: usize = 12;
+/// The rows that a part of an AND lets pass unchecked, after it has accepted one, two, .. in a row.
+const UNCHECKED_ROWS: [u8; 4] = [0, 3, 15, 63];
 /// An OR of more items than this is read first.
 const MERGED_MAX: usize = 16;
 /// The most items of a search that are open at once.
@@ -50,6 +55,9 @@ struct Node {
     /// the target, that is a match.
     bound: Option<Vec<u8>>,
     kind: Kind,
+    /// As a part of an AND: the rows that it has accepted in a row, and the next ones that it will not check.
+    accepted: u8,
+    unchecked: u8,
 }
 
 enum Kind {
@@ -195,7 +203,7 @@ fn set_bound(bound: &mut Option<Vec<u8>>, key: Option<&[u8]>) {
 
 impl Node {
     fn new(kind: Kind) -> Self {
-        Self { bound: Some(Vec::new()), kind }
+        Self { bound: Some(Vec::new()), kind, accepted: 0, unchecked: 0 }
     }
 
     fn is_always_true(&self, lists: &[Option<Vec<Vec<u8>>>]) -> bool {
@@ -210,7 +218,7 @@ impl Node {
 
     /// Raises the bound to at least `target`. Targets must not descend.
     fn advance(&mut self, target: &[u8], reader: &mut Reader<'_>) -> Result<()> {
-        let Self { bound, kind } = self;
+        let Self { bound, kind, .. } = self;
         if bound.as_deref().is_none_or(|bound| bound > target) {
             return Ok(());
         }
@@ -226,15 +234,12 @@ impl Node {
             },
             Kind::AtLeast(0, _) => set_bound(bound, Some(target)),
             Kind::AtLeast(count, parts) if *count == parts.len() => {
-                for at in 0..parts.len() {
-                    parts[at].advance(target, reader)?;
-                    if parts[at].bound.as_deref() != Some(target) {
-                        // A part that has ruled out one row probably rules out the next.
-                        parts[..=at].rotate_right(1);
-                        break;
-                    }
-                }
+                Self::advance_all(parts, target, reader)?;
                 set_bound(bound, parts[0].bound.as_deref());
+            }
+            Kind::AtLeast(1, parts) => {
+                parts.iter_mut().try_for_each(|part| part.advance(target, reader))?;
+                set_bound(bound, parts.iter().filter_map(|part| part.bound.as_deref()).min());
             }
             Kind::AtLeast(count, parts) => {
                 parts.iter_mut().try_for_each(|part| part.advance(target, reader))?;
@@ -242,6 +247,36 @@ impl Node {
                     parts.iter().filter_map(|part| part.bound.as_deref()).collect();
                 let is_possible = bounds.len() >= *count;
                 set_bound(bound, is_possible.then(|| *bounds.select_nth_unstable(*count - 1).1));
+            }
+        }
+        Ok(())
+    }
+
+    /// Advances the parts of an AND until one rules out the target, and moves that one to the front.
+    fn advance_all(parts: &mut [Self], target: &[u8], reader: &mut Reader<'_>) -> Result<()> {
+        // Only an item proves that the target is the key of a row.
+        let may_skip = matches!(parts[0].kind, Kind::Item(..));
+        for at in 0..parts.len() {
+            let part = &mut parts[at];
+            if may_skip && at > 0 && part.unchecked > 0 {
+                part.unchecked -= 1;
+                continue;
+            }
+            part.advance(target, reader)?;
+            if part.bound.as_deref() != Some(target) {
+                (part.accepted, part.unchecked) = (0, 0);
+                // A part that has ruled out one row probably rules out the next.
+                parts[..=at].rotate_right(1);
+                break;
+            }
+            if at > 0 {
+                let last = UNCHECKED_ROWS.len() - 1;
+                part.unchecked = UNCHECKED_ROWS[usize::from(part.accepted).min(last)];
+                part.accepted = part.accepted.saturating_add(1);
+                if let (Kind::Item(_, source), 1..) = (&mut part.kind, part.unchecked) {
+                    // Its next row is too far ahead to step to.
+                    *source = None;
+                }
             }
         }
         Ok(())
