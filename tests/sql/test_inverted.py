@@ -154,6 +154,18 @@ def test_an_and_soon_stops_reading_the_items_that_rule_nothing_out(db):
     assert counted("Rows Removed by Filter", plan_of(db, query, "ANALYZE")) <= 15
 
 
+def test_a_search_of_a_large_table_runs_once_and_not_on_each_worker(db, node):
+    db.execute("""
+        CREATE TABLE large (id int PRIMARY KEY, tags int[], other int[]);
+        INSERT INTO large SELECT n, ARRAY[n / 20], ARRAY[n / 20] FROM generate_series(1, 60000) n;
+        CREATE INDEX ON large USING gin (tags);
+        ANALYZE large""")
+    searched, scanned = (f"SELECT id FROM large WHERE {it} @> '{{7}}'" for it in ("tags", "other"))
+    assert "Task" not in plan_of(db, searched)
+    assert counted("Keys Read", plan_of(db, searched, "ANALYZE")) <= 45
+    assert ("Task" in plan_of(db, scanned)) == (len(os.sched_getaffinity(node.pid)) > 1)
+
+
 @pytest.mark.parametrize(
     "query",
     [

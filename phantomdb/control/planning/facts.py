@@ -38,6 +38,9 @@ class Table:
     indexed: frozenset[int] = frozenset()
     #: The first columns of the indexes whose entries lie in other shards than their rows.
     globally_indexed: frozenset[int] = frozenset()
+    #: The calls that its inverted indexes serve: the function, the position of the indexed
+    #: argument, and that argument's column, which is 0 for an expression.
+    searches: frozenset[tuple[int, int, int]] = frozenset()
 
     @property
     def colocation(self) -> tuple[tuple[int, int] | None, int]:

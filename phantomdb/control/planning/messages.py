@@ -15,8 +15,11 @@ def distribute(encoded: bytes) -> bytes:
     """Return the distributed plan of a statement."""
     query, raw_tables, *functions = cbor2.loads(encoded)
     tables = tuple(
-        Table(name, rows, shards and tuple(shards), key, key_name, type_, *map(frozenset, indexed))
-        for name, rows, shards, key, key_name, type_, *indexed in raw_tables
+        Table(
+            *(name, rows, shards and tuple(shards), key, key_name, type_),
+            *(frozenset(indexed), frozenset(unique), frozenset(map(tuple, searches))),
+        )
+        for name, rows, shards, key, key_name, type_, indexed, unique, searches in raw_tables
     )
     facts = Facts(tables, *map(frozenset, functions))
     try:

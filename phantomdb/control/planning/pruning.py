@@ -35,6 +35,8 @@ Values: TypeAlias = tuple[Value, ...]
 _READS_ROWS = (Tag.COLUMN, Tag.GROUP_KEY, Tag.AGGREGATE, Tag.SUBQUERY)
 #: A range of an index is taken to hold one in so many rows of a distributed table.
 _RANGE_SHARE = 10
+#: The operands of an operator that an index can serve.
+_SIDES = 2
 
 
 @dataclass(slots=True)
@@ -63,7 +65,9 @@ def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans
     united = _united_columns(query, indexed, facts)
     first = _first_columns(query, facts)
     direct = united.union(first) if indexed.issuperset(first) else united
-    few = _with_few_rows(sources, {it[0] for it in direct if it}, facts)
+    scanned = {it.item.relation for it in sources if isinstance(it.item, Scan)}
+    searched = _searched_tables(query.filter, scanned, facts) if query.filter else set()
+    few = _with_few_rows(sources, {it[0] for it in direct if it} | searched, facts)
     scans.undivided.update(it for it, at in united if at in facts.tables[it].globally_indexed)
     for source in sources:
         item = source.item
@@ -168,6 +172,25 @@ def _united_columns(query: Query, indexed: set[Column], facts: Facts) -> set[Col
             arms = [looked_up(arm) for arm in condition.operands]
             tables = set.intersection(*({it[0] for it in arm} for arm in arms))
             found.update(it for arm in arms for it in arm if it[0] in tables)
+    return found
+
+
+def _searched_tables(condition: Expr, scanned: set[int], facts: Facts) -> set[int]:
+    """Return the scanned tables whose rows an inverted index finds for a condition."""
+    operands = condition.operands
+    if condition.tag in (Tag.AND, Tag.OR):
+        parts = [_searched_tables(it, scanned, facts) for it in operands]
+        return set.union(*parts) if condition.tag == Tag.AND else set.intersection(*parts)
+    is_any = condition.tag == Tag.ANY_OF and not condition.head[1]
+    if not (is_any or condition.tag == Tag.CALL) or len(operands) != _SIDES:
+        return set()
+    found: set[int] = set()
+    for side, value in enumerate(operands):
+        column = bare(value).column
+        search = (condition.head[0], side, column[1] if column else 0)
+        read = {it.column[0] for it in value.walk() if it.column}
+        if len(read) == 1 and _is_constant(operands[1 - side], facts):
+            found.update(it for it in read & scanned if search in facts.tables[it].searches)
     return found
 
 

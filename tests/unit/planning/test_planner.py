@@ -87,13 +87,44 @@ def test_a_plans_queries_survive_the_codec():
         assert codec.decode(codec.encode(query)) == query
 
 
+CONTAINS = 4046
+VALUE = Expr(Tag.PARAM, INT8, head=(1,))
+
+
+def contains(left, right):
+    return Expr(Tag.CALL, BOOL, head=(CONTAINS,), operands=(left, right))
+
+
+def either(*arms):
+    return Expr(Tag.OR, BOOL, operands=arms)
+
+
+@pytest.mark.parametrize(
+    ("condition", "is_searched"),
+    [
+        (contains(column(0, 2), VALUE), True),
+        (contains(equals(column(0, 3), VALUE), VALUE), True),
+        (either(contains(column(0, 2), VALUE), contains(column(0, 2), VALUE)), True),
+        (contains(VALUE, column(0, 2)), False),
+        (contains(column(0, 3), VALUE), False),
+        (contains(column(0, 2), column(0, 3)), False),
+        (either(contains(column(0, 2), VALUE), contains(column(0, 3), VALUE)), False),
+        (Expr(Tag.NOT, BOOL, operands=(contains(column(0, 2), VALUE),)), False),
+    ],
+)
+def test_a_local_table_is_not_split_if_an_inverted_index_finds_its_rows(condition, is_searched):
+    searches = frozenset([(CONTAINS, 0, 2), (CONTAINS, 0, 0)])
+    facts = Facts((replace(table(10**6, shards=None), searches=searches),))
+    assert len(plan(count_of(Scan(0), condition), facts).fragments) == (0 if is_searched else 1)
+
+
 def test_a_statement_that_is_nested_too_deeply_spans():
     marker = Expr(Tag.CONST, BOOL, head=(b"marker",))
     encoded = codec.encode(replace(count_of(Scan(0)), filter=marker))
     negation = codec.encode_expr(Expr(Tag.NOT, BOOL, operands=(marker,)))
     leaf = codec.encode_expr(marker)
     deep = encoded.replace(leaf, negation.removesuffix(leaf) * 990 + leaf)
-    facts = [deep, [["t", 10, SHARDS, 1, "k", INT8, [], []]], [], [], [], []]
+    facts = [deep, [["t", 10, SHARDS, 1, "k", INT8, [], [], []]], [], [], [], []]
     gateway, reason, _, fragments = cbor2.loads(messages.distribute(cbor2.dumps(facts)))
     assert (gateway, fragments) == (None, [])
     assert "too deeply" in reason

@@ -4,7 +4,8 @@
 //! facts     [query, [table..], [equality..], [comparison..], [volatile function..],
 //!            [listing aggregate..], [min or max..]]
 //! table     [name, rows, [first set, count] | null, key column, its name, its type,
-//!            [indexed column..], [globally indexed column..]]
+//!            [indexed column..], [globally indexed column..], [search..]]
+//! search    [function, its argument that an inverted index has, that column or 0 for an expression]
 //! plan      [gateway's query | null, reason, [pin..], [fragment..]]
 //! pin       [relation, [[value, is an array of values]..]]
 //! fragment  [query, gathered relation, driving relation, [split relation..], tasks, workers,
@@ -27,6 +28,7 @@ use phantom_query::equality::same_keys;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_sql::statement::Planned;
 use phantom_types::catalog::{self, Volatility};
+use phantom_types::inverted::Class;
 use phantom_types::{Datum, EvalContext, Meter};
 
 use crate::cbor::{Out, Read, WRITES, Written, expect_fields, list, maybe, write_list};
@@ -214,6 +216,7 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
         out.array(7)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
         for (table, rows) in planned.tables.iter().zip(rows) {
             write_table(table, *rows, out)?;
+            out.encode(searches(table, &called, &equalities))?;
         }
         for oids in [equalities, comparisons, volatile, listing, extremes] {
             write_list(&oids, out, |oid, out| out.u32(*oid).map(drop))?;
@@ -224,8 +227,9 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     bytes
 }
 
+/// Writes all fields of a table but its searches.
 fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
-    out.array(8)?.str(&table.name)?.u64(rows)?;
+    out.array(9)?.str(&table.name)?.u64(rows)?;
     match table.sharding() {
         Some(sharding) => out.array(2)?.u32(sharding.first_set)?.u32(sharding.count)?,
         None => out.null()?,
@@ -241,6 +245,22 @@ fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
     let global: Vec<u16> = global.filter_map(leading).collect();
     write_list(&indexed, out, |column, out| out.u16(*column).map(drop))?;
     write_list(&global, out, |column, out| out.u16(*column).map(drop))
+}
+
+/// The uses of the called functions that a table's inverted indexes serve.
+fn searches(table: &Table, called: &Set<u32>, equalities: &[u32]) -> Vec<(u32, u8, u16)> {
+    let mut found = Vec::new();
+    for index in &table.indexes {
+        for (column, class) in index.columns().zip(index.classes(table).unwrap_or_default()) {
+            let is_served = |(function, side): &(u32, u8)| match class {
+                Class::Value => equalities.contains(function),
+                _ => class.test(*function, *side == 0).is_some(),
+            };
+            let uses = called.iter().flat_map(|function| [(*function, 0), (*function, 1)]);
+            found.extend(uses.filter(is_served).map(|(function, side)| (function, side, column)));
+        }
+    }
+    found
 }
 
 fn functions_called(query: &Query, into: &mut Set<u32>) {
