@@ -51,14 +51,23 @@ def folder_bytes(folder: Path) -> int:
     return total
 
 
-def metric(node: NodeProcess, name: str) -> int:
-    """Return one number of a node's `/metrics`."""
+def _metric_lines(node: NodeProcess) -> list[str]:
     connection = http.client.HTTPConnection(node.admin.host, node.admin.port, timeout=LOOK_S)
     try:
         connection.request("GET", "/metrics")
-        text = connection.getresponse().read().decode()
+        return connection.getresponse().read().decode().splitlines()
     finally:
         connection.close()
-    values = [line.split()[1] for line in text.splitlines() if line.startswith(f"{name} ")]
+
+
+def series(node: NodeProcess, name: str) -> dict[str, int]:
+    """Return the numbers of a metric with labels, by the text of those labels."""
+    pairs = (line.rsplit(" ", 1) for line in _metric_lines(node) if line.startswith(f"{name}{{"))
+    return {labels.removeprefix(name): int(float(value)) for labels, value in pairs}
+
+
+def metric(node: NodeProcess, name: str) -> int:
+    """Return one number of a node's `/metrics`."""
+    values = [line.split()[1] for line in _metric_lines(node) if line.startswith(f"{name} ")]
     assert len(values) == 1, f"{node.name} tells {name} {len(values)} times"
     return int(float(values[0]))

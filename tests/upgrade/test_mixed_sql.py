@@ -1,9 +1,11 @@
-"""SQL that an older node would misread is refused while one is a member."""
+"""SQL that an older node would misread is refused, or runs as before, while one is a member."""
 
 import sys
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
+from kit.gauges import metric
+from kit.loading import MANY, copy_in, create, lines, totals, totals_of
 from kit.steady import settled
 from upgrade import newer_sql
 
@@ -13,7 +15,7 @@ import pathlib, sys
 from phantomdb import core
 from phantomdb.cli import main
 if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
-    core.FEATURES &= ~(67108864 | 15 << 54)
+    core.FEATURES &= ~(67108864 | 1 << 38 | 15 << 54)
 main()
 """
 
@@ -33,3 +35,15 @@ def test_newer_functions_hints_and_foreign_keys_wait_for_the_last_node(tmp_path)
         old.start()
         old.wait_ready()
         wait_until(first, "all of it is allowed", lambda: not newer_sql.refusals(db, statements))
+
+
+@pytest.mark.slow
+def test_copy_inserts_batches_while_a_node_lacks_bulk_loads(tmp_path):
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        settled(lambda: create(db, "local"))
+        before = metric(cluster.nodes[0], "phantomdb_leader_requests_total")
+        assert settled(lambda: copy_in(db, lines(range(MANY)))) == MANY
+        assert metric(cluster.nodes[0], "phantomdb_leader_requests_total") >= before + MANY // 500
+        assert totals(db) == totals_of(range(MANY))

@@ -12,7 +12,7 @@ use phantom_types::{
 use crate::build::{Builder, Inputs};
 use crate::explain::Analyzed;
 use crate::memory::{Memory, Reservation};
-use crate::op::LockedRows;
+use crate::op::{Chunk, LockedRows};
 use crate::operator::{Operator, Progress, StepContext, Writer};
 use crate::program::Failures;
 use crate::row_store::value_bytes;
@@ -119,6 +119,19 @@ impl Fragment {
     /// `XX000` for a query that the binder would not produce; `54001` if it joins too many tables;
     /// `2201W`, `2201X` and other errors of LIMIT and OFFSET.
     pub fn new(input: FragmentInput) -> Result<Self> {
+        Self::build(input, None)
+    }
+
+    /// Like `new`, for an INSERT of one row that is repeated for each row of a chunk. The values of
+    /// that row replace the first parameters.
+    ///
+    /// # Errors
+    /// As `new`.
+    pub fn loading(input: FragmentInput, chunk: Arc<dyn Chunk>) -> Result<Self> {
+        Self::build(input, Some(chunk))
+    }
+
+    fn build(input: FragmentInput, chunk: Option<Arc<dyn Chunk>>) -> Result<Self> {
         let FragmentInput { mut query, tables, parameters, mut eval, .. } = input;
         let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
         let is_bound = tables.len() == query.relations.len()
@@ -158,6 +171,7 @@ impl Fragment {
             upcoming: None,
             transient: Arc::default(),
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
+            chunk,
         };
         let mut memory = Memory::new(&inputs.memory);
         memory.resize(&mut Reservation::new("The system's relations"), system.size_bytes())?;

@@ -45,6 +45,7 @@ pub use foreign::Concerns;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
 pub use implied::{Premises, bare};
 pub use keys::key_of;
+pub use op::{Chunk, ChunkRows};
 pub use path::{Place, Span};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use storage::{

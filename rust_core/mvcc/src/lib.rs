@@ -23,8 +23,8 @@ pub mod key;
 mod overlay;
 mod reader;
 
-pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId};
+pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId, SortedKeys};
 pub use horizon::{Horizon, Reading};
 pub use intents::Fate;
 pub use overlay::{COVERED, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter};
-pub use reader::{Entry, Reader, Row, RowIter};
+pub use reader::{Entry, Reader, Row, RowIter, WrittenKeys};

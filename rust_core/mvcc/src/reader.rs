@@ -109,6 +109,20 @@ impl Reader {
         keys.map_err(|error| answer(&error))
     }
 
+    /// Scans the keys in `start..end` that have any version: also deleted, pending and aborted ones.
+    pub fn written_keys(
+        &self,
+        start: &[u8],
+        end: &[u8],
+    ) -> Result<WrittenKeys, phantom_base::Error> {
+        let span = Span { start: Some(start), end: Some(end) };
+        let (snapshot, all) = (&self.pinned.snapshot, Sight::up_to(u64::MAX));
+        let iter =
+            self.engine.scan_at(snapshot, Keyspace(DATA), span, all, Some(0), Direction::Forward);
+        let iter = iter.map_err(|error| answer(&error))?;
+        Ok(WrittenKeys { iter, _pinned: Arc::clone(&self.pinned) })
+    }
+
     /// Scans the rows in `start..end` in key order.
     pub fn scan(&self, start: &[u8], end: &[u8]) -> Result<RowIter, phantom_base::Error> {
         self.scan_towards(Direction::Forward, start, end)
@@ -167,6 +181,20 @@ impl RowIter {
         let value = version.value.expect("a scan without `since` shows no tombstones");
         let row = row_of(value).ok_or_else(unknown_flags)?;
         Ok(Some(Entry { key: version.key, row, version: Timestamp(version.timestamp) }))
+    }
+}
+
+/// A forward scan of the keys that have versions.
+pub struct WrittenKeys {
+    iter: VersionIter,
+    _pinned: Arc<Pinned>,
+}
+
+impl WrittenKeys {
+    /// The next whole key.
+    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    pub fn next(&mut self) -> Result<Option<&[u8]>, phantom_base::Error> {
+        Ok(self.iter.next().map_err(|error| answer(&error))?.map(|version| version.key))
     }
 }
 

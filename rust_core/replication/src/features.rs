@@ -34,6 +34,7 @@
 /// 134217728 frontiers, shards that are founded again, and statement statistics
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// 137438953472 statements that are pinned to a shard, and fences of many groups
+/// 274877906944 sorted rows of a bulk load, which a leader admits under one latch
 /// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
 /// 35184372088832 commits across groups are announced to their participants, which release their locks at once
 /// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
@@ -68,6 +69,7 @@ pub const FEATURES: u64 = 1
     | TABLE_QUEUES
     | SEARCH_TYPES
     | PINNED
+    | LOADS
     | KEY_LISTS
     | SUMS
     | KEY_CASTS
@@ -125,6 +127,8 @@ pub const DECISIONS: u64 = 1 << 45;
 pub const TABLE_QUEUES: u64 = 1 << 46;
 /// Feature bit: statements that are pinned to a shard, and fences of many groups in one message.
 pub const PINNED: u64 = 1 << 37;
+/// Feature bit: sorted rows of a bulk load, which a leader admits under one latch.
+pub const LOADS: u64 = 1 << 38;
 /// Feature bit: statements by lists of composite keys, and reads of many spans of a shard.
 pub const KEY_LISTS: u64 = 268_435_456;
 /// Feature bit: foreign keys whose values must be converted, `regprocedure`, hints, and functions such as `corr`.

@@ -79,6 +79,8 @@ pub(crate) struct Inputs {
     pub transient: TransientIndexes,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,
+    /// The rows of parameters for which an INSERT of one row is repeated, in a bulk load.
+    pub chunk: Option<Arc<dyn crate::op::Chunk>>,
 }
 
 impl Inputs {

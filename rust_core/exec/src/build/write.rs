@@ -10,8 +10,9 @@ use super::{Builder, Built, Inputs};
 use crate::entries::{EarlierWrites, Indexes};
 use crate::foreign::{Concerns, ParentKey};
 use crate::op::{
-    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, Modify, ModifyParts, NewRows,
-    Project, QueuedRows, References, Returning, RowQueue, Taken, ValueRows,
+    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches, LoadedRows,
+    Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue, Taken,
+    ValueRows,
 };
 use crate::operator::{Operator, Writer};
 use crate::plan::plan;
@@ -90,6 +91,10 @@ impl Builder<'_> {
         for row in &insert.rows {
             check_row(table, row)?;
         }
+        if let (Some(chunk), [row]) = (&self.inputs.chunk, insert.rows.as_slice()) {
+            let parameters = self.inputs.parameters.clone();
+            return Ok(NewRows::Loaded(LoadedRows::new(&**chunk, row.clone(), parameters)));
+        }
         Ok(match insert.rows.as_slice() {
             [row] if !query.from.is_empty() => {
                 let plan = plan(query, None, &self.estimator())?;
@@ -110,10 +115,11 @@ impl Builder<'_> {
         let (Command::Insert(insert), table) = (&query.command, self.target()?) else {
             return Ok(None);
         };
+        let types = table.columns.iter().map(|it| it.ty).collect();
         Ok(Some(match self.new_rows(table, insert, query)? {
+            NewRows::Loaded(rows) => Box::new(LoadedBatches(rows, types)),
             NewRows::Found { input, row } => Box::new(Project::new(input, row)),
             NewRows::Written { parameters, .. } => {
-                let types = table.columns.iter().map(|it| it.ty).collect();
                 Box::new(ValueRows::new(insert.rows.clone(), parameters, types))
             }
         }))

@@ -29,6 +29,8 @@ pub(crate) use change::{
     ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
     References, Returning, RowByRow, RowQueue, RowsOf, SeveralWrites, SkipLocked, Taken,
 };
+pub use change::{Chunk, ChunkRows};
+pub(crate) use change::{LoadedBatches, LoadedRows};
 pub(crate) use cursor::{Cursor, Returned};
 pub(crate) use derived::GatheredRows;
 pub(crate) use derived::{

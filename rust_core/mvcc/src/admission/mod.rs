@@ -23,13 +23,18 @@
 //! UPDATE                  x        x        x            x
 //! ```
 
+mod bulk;
 mod undo;
 
 use std::collections::VecDeque;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 
-use phantom_base::{Map, Set, Timestamp};
+use phantom_base::sync::Arc;
+use phantom_base::{Map, Set, Timestamp, mutant};
+
+use self::bulk::BulkLatches;
+pub use self::bulk::SortedKeys;
 
 /// The id of a request, chosen by the caller.
 pub type RequestId = u64;
@@ -101,6 +106,7 @@ pub struct Admissions {
     /// Proposed owners that also commit keys they have not locked. All reads at or above their
     /// timestamps wait.
     wide: Set<Owner>,
+    bulk: BulkLatches,
 }
 
 /// The holders and waiters of a key. Most keys have one holder, which is stored inline.
@@ -206,6 +212,7 @@ impl Admissions {
         assert!(!self.waits.contains_key(&request), "request {request} waits already");
         wanted.sort_unstable_by(|(a, of_a), (b, of_b)| a.cmp(b).then(of_b.cmp(of_a)));
         wanted.dedup_by(|(next, _), (key, _)| next == key);
+        self.convert_latched(owner, &wanted);
         let holding = self.owners.entry(owner).or_default();
         assert!(holding.waiting.is_none(), "{owner} asks for one thing at a time");
         let companions = holding.companions.clone();
@@ -254,6 +261,54 @@ impl Admissions {
         Asked::Waits
     }
 
+    /// Takes a bulk latch (`bulk`) for a registered owner, in place of any earlier one. Returns false, and
+    /// does not wait, if one of the keys is latched or locked, unless by the owner's own UPDATE lock.
+    pub fn latch_bulk(
+        &mut self,
+        request: RequestId,
+        owner: Owner,
+        keys: Arc<dyn SortedKeys>,
+    ) -> bool {
+        assert!(self.owners.contains_key(&owner), "{owner} locks its tables first");
+        let is_locked = keys.bounds().is_some_and(|(first, last)| {
+            let mut locked =
+                self.queues.range::<[u8], _>((Bound::Included(first), Bound::Included(last)));
+            locked.any(|(key, queue)| {
+                queue.mode_of(owner) != Some(Mode::Update) && keys.contains(key)
+            })
+        });
+        let is_free = (!is_locked || mutant!("bulk_latch_over_a_lock"))
+            && (!self.bulk.has_any(owner, &*keys) || mutant!("bulk_latch_over_another"));
+        if is_free {
+            self.bulk.insert(request, owner, keys);
+        }
+        is_free
+    }
+
+    /// Releases an owner's bulk latch if this request has taken it. Converted locks stay.
+    pub fn unlatch_bulk(&mut self, request: RequestId, owner: Owner) {
+        if self.bulk.request_of(owner) == Some(request) {
+            self.bulk.remove(owner);
+        }
+    }
+
+    /// Gives the holders of bulk latches ordinary locks on those of their keys that `asker` wants.
+    fn convert_latched(&mut self, asker: Owner, wanted: &[(Vec<u8>, Mode)]) {
+        if self.bulk.is_empty() || mutant!("bulk_latch_ignored") {
+            return;
+        }
+        for (key, _) in wanted {
+            if let Some(owner) = self.bulk.holder(asker, key)
+                && let Entry::Vacant(free) = self.queues.entry(key.clone())
+            {
+                let holding = self.owners.get_mut(&owner).expect("a latch ends with its owner");
+                holding.taken.push((key.clone(), None));
+                let (holder, beside, behind) = ((owner, Mode::Update), Vec::new(), VecDeque::new());
+                free.insert(Queue { holder, beside, behind, yielding: None });
+            }
+        }
+    }
+
     /// Lets later requests pass one that waits for `key`, if they conflict with no holder.
     pub fn let_pass(&mut self, request: RequestId, key: &[u8]) {
         self.queues.get_mut(key).expect("the request waits there").yielding = Some(request);
@@ -263,6 +318,7 @@ impl Admissions {
     pub fn is_taken(&self, owner: Owner, key: &[u8], mode: Mode) -> bool {
         let companions = self.companions(owner);
         self.queues.get(key).is_some_and(|queue| queue.keeps_waiting(owner, companions, mode))
+            || self.bulk.holder(owner, key).is_some()
     }
 
     /// Whether an owner holds a lock in this mode or a stronger one.
@@ -450,6 +506,7 @@ impl Admissions {
         let holding = self.owners.remove(&owner).expect("only who was admitted is finished");
         self.proposed.remove(&owner);
         self.wide.remove(&owner);
+        self.bulk.remove(owner);
         for companion in &holding.companions {
             let other =
                 self.owners.get_mut(companion).expect("companions know of each other's end");

@@ -10,8 +10,9 @@ impl Admissions {
         self.owners.get(&owner).map_or(0, |holding| holding.taken.len())
     }
 
-    /// Cancels an owner's wait and rolls its locks and their modes back to `mark`.
+    /// Cancels an owner's wait and rolls its locks and their modes back to `mark`. Drops its bulk latch.
     pub fn finish_since(&mut self, owner: Owner, mark: usize) -> Vec<RequestId> {
+        self.bulk.remove(owner);
         let mut ready = self.give_up(owner);
         ready.extend(self.narrow(owner, mark, |_| None));
         ready

@@ -344,6 +344,7 @@ impl Sessions {
             let Some(session) = self.live.get_mut(&id) else { return };
             session.arriving.count(session.pg.arriving_bytes().min(session.arriving.held()));
             session.hold_kept(services.gateway.memory());
+            session.parsed_round.take_if(|_| !session.pg.is_copying_in());
             let mut asked = false;
             while let Some(request) =
                 self.live.get_mut(&id).and_then(|session| session.pg.next_request())
@@ -382,6 +383,7 @@ impl Sessions {
                 | Request::Renew(_)
                 | Request::Bind(_)
                 | Request::Run { .. }
+                | Request::Load { .. }
         );
         if has_names && !self.keeps_tables(id) {
             return; // What it names would be something else.
@@ -408,6 +410,9 @@ impl Sessions {
                     id,
                     Again { statement, parameters, is_part, rebound: 0, values },
                 );
+            }
+            Request::Load { insert, chunks, writes } => {
+                self.load(services, id, &insert, (chunks, writes));
             }
             Request::Bind(binding) => self.bind_nested(id, binding),
             Request::Compile(source) => self.compile(services, id, &source),

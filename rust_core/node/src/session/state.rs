@@ -8,7 +8,7 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_system::Usage;
-use phantom_txn::gateway::{Delivery, Owner, Start};
+use phantom_txn::gateway::{Delivery, Owner, Round, Start};
 use phantom_txn::leader::work::{Call, Query, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
@@ -34,6 +34,8 @@ pub struct Session {
     pub running: Option<Running>,
     /// The open transaction, created when it first has state to commit or roll back.
     pub transaction: Option<Box<Transaction>>,
+    /// The rows that the next step of its bulk load writes.
+    pub parsed_round: Option<Box<Round>>,
     /// The newest commit timestamp that the session has seen.
     pub last_seen: Timestamp,
     /// The session-level advisory locks.
@@ -274,6 +276,7 @@ impl Session {
             counted: Usage::default(),
             running: None,
             transaction: None,
+            parsed_round: None,
             last_seen: Timestamp::MIN,
             locks: None,
             preparing: 0,

@@ -7,7 +7,7 @@ use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
 use phantom_types::SideEffects;
 
-use super::Delivery;
+use super::{Delivery, Loaded};
 use crate::leader::work::{
     Finish, FlowId, Grant, Held, Kept, Level, Reply, ShardReply, Staleness, SystemRows, ToLeader,
     Work,
@@ -214,6 +214,8 @@ pub enum FlowEvent {
     Fenced(Vec<(GroupId, LogIndex)>),
     /// The result of a job that spans groups and leaves its transaction open.
     Spanned(Box<Spanned>),
+    /// The result of a step of a bulk load.
+    Loaded(Box<Loaded>),
     /// A snapshot of all groups.
     Snapshot(Reading),
     /// The request failed.

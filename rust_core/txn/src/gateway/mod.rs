@@ -22,6 +22,7 @@
 //! flows    sending requests, handling replies   wire     messages between nodes
 //! leaving  the loss of leaders                  parts    splitting messages into frames
 //! inputs   inputs and effects                   holders  leaders that hold transactions' locks
+//! rounds   the rows of a bulk load between its steps
 //! ```
 
 mod flows;
@@ -29,6 +30,7 @@ mod holders;
 mod inputs;
 mod leaving;
 mod parts;
+mod rounds;
 pub mod wire;
 
 use std::collections::VecDeque;
@@ -47,6 +49,8 @@ pub use self::inputs::{
 };
 pub use self::leaving::SILENCE_NS;
 pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
+pub(crate) use self::rounds::RoundPart;
+pub use self::rounds::{Loaded, Round};
 
 use crate::leader::unknown_outcome;
 use crate::leader::work::{FlowId, Fragment, ToLeader, Visit, Work};

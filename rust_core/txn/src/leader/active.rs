@@ -11,6 +11,7 @@ use phantom_runtime::Pool;
 use phantom_types::{QueryMemory, Share, SideEffects};
 
 use super::Context;
+use super::absence::{Absence, AbsenceCheck};
 use super::commit::bound_to;
 use super::point::{self, Evaluated, PointJob};
 use super::rows::{self, Wanted};
@@ -370,6 +371,8 @@ impl Answer {
 pub enum Task {
     /// Look up keys, reading from disk if necessary.
     Fetch(Fetch),
+    /// Check that the keys of a bulk load are free, then look up other keys.
+    Absence(Box<(AbsenceCheck, Fetch)>),
     /// Compute the keys of a point statement.
     Keys(Box<PointJob>),
     /// Evaluate a point statement on the rows found under its keys.
@@ -409,6 +412,8 @@ pub enum Worked {
     Fetched(Result<(Vec<Option<StoredRow>>, Share), Error>),
     /// Another transaction's intents, at this timestamp, cover one of the keys.
     Taken(Timestamp),
+    /// A key of a bulk load has a row or an intent.
+    Occupied,
     /// The keys that a point statement touches.
     Keys(Result<Touched, Error>),
     /// The result and writes of a point statement.
@@ -427,7 +432,7 @@ impl Task {
         Some(match self {
             Self::Step(running) if running.has_next_result() => return None,
             Self::Fetch(_) | Self::Keys(_) | Self::Evaluate(..) | Self::Scan(..) => Pool::Point,
-            Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
+            Self::Absence(_) | Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
         })
     }
 
@@ -442,6 +447,15 @@ impl Task {
                         let found = rows::fetch(&view, &keys, wanted, &mut memory);
                         Worked::Fetched(found.map(|found| (found, memory)))
                     }
+                }
+            }
+            Self::Absence(mut task) => {
+                let (check, fetch) = &mut *task;
+                match check.step(&fetch.view, &fetch.open) {
+                    Ok(Absence::Proven) => return Self::Fetch(task.1).turn(),
+                    Ok(Absence::Open) => return Turn::Again(Self::Absence(task)),
+                    Ok(Absence::Refuted) => Worked::Occupied,
+                    Err(error) => Worked::Fetched(Err(error)),
                 }
             }
             Self::Keys(job) => Worked::Keys(job.find_keys()),
@@ -461,6 +475,7 @@ impl std::fmt::Debug for Task {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str(match self {
             Self::Fetch(_) => "look up",
+            Self::Absence(_) => "check absence",
             Self::Keys(_) => "find keys",
             Self::Evaluate(..) => "evaluate",
             Self::Step(_) => "step",

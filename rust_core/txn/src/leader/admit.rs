@@ -17,7 +17,7 @@ use super::transactions::locks::not_available;
 use super::transactions::schema::WRITER;
 use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
-use super::work::{Advisory, AdvisoryAsk, Level, ShardWork};
+use super::work::{Advisory, AdvisoryAsk, Level, ShardWork, Verdict};
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, point};
 
 impl GroupLeader {
@@ -451,6 +451,9 @@ impl GroupLeader {
         let (sight, open) = context.shared.horizon.newest(self.group, &intents);
         let open = if open.is_empty() { open } else { self.of_others(request, open) };
         let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
+        if let Some(rows) = self.apply_of(request).and_then(|(apply, _)| apply.inserts.clone()) {
+            return self.check_inserts(context, request, rows, (&view, open), keys);
+        }
         let mut check = StorageCheck::default();
         let active = self.get(request);
         // An INSERT reads the newest rows; its reads are noted once it is evaluated.
@@ -547,6 +550,7 @@ impl GroupLeader {
             }
             Worked::Fetched(found) => self.fetched(context, request, found),
             Worked::Taken(at) => self.wait_for_intents(context, request, at),
+            Worked::Occupied => self.send_verdict(context, request, Verdict::Changed),
             Worked::Keys(keys) => self.keys_found(context, request, keys),
             Worked::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),
             Worked::Stepped(stepped) => self.stepped(context, request, *stepped),
@@ -586,6 +590,6 @@ pub(super) fn deadlock() -> Error {
 }
 
 /// The error for a request with keys of another group.
-fn misrouted() -> Error {
+pub(super) fn misrouted() -> Error {
     Error::internal("a request has reached a group that does not hold its rows")
 }

@@ -35,9 +35,10 @@
 //! sequences  values for `nextval`             transactions  locks, snapshots, read sets
 //! inputs     inputs and effects               shards        statements and commits that span groups
 //! rows       row lookups and system rows      storage       the executor's view of the rows
-//! claims     turns for SKIP LOCKED
+//! claims     turns for SKIP LOCKED            absence       the check of a bulk load's keys
 //! ```
 
+mod absence;
 mod active;
 mod admit;
 mod claims;
@@ -184,6 +185,12 @@ impl GroupLeader {
     /// The number of active requests.
     pub fn count(&self) -> usize {
         self.active.len()
+    }
+
+    /// The number of keys in the lock table.
+    #[cfg(test)]
+    pub(crate) fn locked_keys(&self) -> usize {
+        self.admissions.shown(|_| true).iter().map(|(key, ..)| key).collect::<Set<_>>().len()
     }
 
     /// Whether a request from this origin is active.
@@ -437,6 +444,7 @@ impl GroupLeader {
         self.admissions.forget_read(request);
         self.give_up_intents(active.intents.iter().copied());
         let Scope { owner, txn, .. } = active.scope;
+        self.admissions.unlatch_bulk(request, owner);
         if active.scope.keeps() {
             if self.is_latest(&active) {
                 self.freed.extend(self.admissions.give_up(owner));

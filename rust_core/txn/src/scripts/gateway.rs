@@ -256,7 +256,7 @@ fn show_event(event: FlowEvent) -> String {
         FlowEvent::RowsRead(count) => format!("{count} rows read"),
         FlowEvent::Finished(count, commit) => format!("finished {count} at {}", commit.0),
         FlowEvent::Shard(reply) => format!("{reply:?}"),
-        FlowEvent::Spanned(_) | FlowEvent::Snapshot(_) => {
+        FlowEvent::Spanned(_) | FlowEvent::Loaded(_) | FlowEvent::Snapshot(_) => {
             unreachable!("only spanning jobs report these")
         }
         FlowEvent::Kept(kept) => format!("kept {}", kept.count),

@@ -8,11 +8,12 @@
 //! writes     takes its writes to their leaders    storage   the executor's view of them
 //! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
 //! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
-//! tables     locks tables in all their groups
+//! tables     locks tables in all their groups   load        parses and writes the chunks of a COPY
 //! ```
 
 mod clock;
 mod fragments;
+mod load;
 mod parents;
 mod references;
 mod remote;
@@ -41,6 +42,7 @@ use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
 use self::clock::{ClockRounds, Coverage};
 use self::fragments::{Fragments, TaskEvent};
 pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
+pub use self::load::{Load, split_off};
 pub use self::parents::locks_proxied_rows;
 pub use self::references::ReferenceReads;
 use self::remote::Fetchers;
@@ -120,6 +122,8 @@ pub enum Request {
     Each(Caller, Vec<(GroupId, Work)>),
     /// Locks tables in all their groups. Ends as `Spanned`.
     Tables(Caller, TableLocking),
+    /// Runs one step of a bulk load. Ends as `Loaded`.
+    Load(Box<Load>),
 }
 
 /// The resources of the node that jobs use.
@@ -202,6 +206,7 @@ struct Queues {
     rounds: ClockRounds,
     waiting: Map<u64, Wait>,
     stepped: Mailbox<(u64, Stepped)>,
+    loaded: Mailbox<(u64, Result<load::Worked>)>,
     results: VecDeque<(Owner, FlowEvent)>,
     fragments: Fragments,
 }
@@ -228,6 +233,17 @@ impl Flows<'_, '_> {
         let start = Start::new(Owner::Span(self.id, group), group, work);
         self.job.in_flight.insert(group);
         self.context.step(Input::Start(Start { part, pid, held, lock_timeout_ms, ..start }));
+    }
+
+    /// Requests values of sequences, by OID and count.
+    fn draw(&mut self, calls: Vec<(u32, u64)>) {
+        let work = Work::Shard(ShardWork::Draw(calls, Vec::new()));
+        // Sequences that the transaction has created or altered are in its overlay.
+        if self.has_visited(GroupId::ROWS) {
+            self.send_part(GroupId::ROWS, work);
+        } else {
+            self.send(GroupId::ROWS, work);
+        }
     }
 
     /// Whether a leader has not answered yet.
@@ -322,6 +338,7 @@ enum Kind {
     /// Holds the unsent requests, and the answers joined so far.
     Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
     Tables(TableLocking),
+    Load(Box<Load>),
 }
 
 /// An event for one job.
@@ -330,6 +347,7 @@ enum Event {
     Resume,
     Answer(GroupId, FlowEvent),
     Stepped(Stepped),
+    Loaded(Result<load::Worked>),
     Credit(usize),
     Task(TaskEvent),
     Failed(Error),
@@ -339,6 +357,7 @@ impl Kind {
     fn step(&mut self, event: Event, flows: &mut Flows<'_, '_>) -> Result<()> {
         match (self, event) {
             (_, Event::Failed(error)) => return Err(error),
+            (Self::Load(it), event) => return it.step(event, flows),
             (Self::Statement(it), Event::Start) => return it.start(flows),
             (Self::Statement(it), Event::Resume) => return it.resume(flows),
             (Self::Statement(it), Event::Answer(of, result)) => {
@@ -364,7 +383,7 @@ impl Kind {
             }
             (Self::Tables(it), Event::Start) => it.start(flows),
             (Self::Tables(it), Event::Answer(of, result)) => return it.answered(of, result, flows),
-            (Self::Snapshot | Self::Each(..) | Self::Tables(_), _) => {}
+            (Self::Statement(_) | Self::Snapshot | Self::Each(..) | Self::Tables(_), _) => {}
         }
         Ok(())
     }
@@ -417,6 +436,7 @@ impl Spans {
             rounds: ClockRounds::default(),
             waiting: Map::new(),
             stepped: runtime.mailbox(),
+            loaded: runtime.mailbox(),
             results: VecDeque::new(),
             fragments: Fragments::new(runtime),
         };
@@ -439,6 +459,7 @@ impl Spans {
             }
             Request::Snapshot => (Caller::default(), Kind::Snapshot),
             Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
+            Request::Load(load) => (load.caller().clone(), Kind::Load(load)),
             Request::Each(caller, requests) => {
                 assert!(!requests.is_empty(), "a job without requests would never end");
                 (caller, Kind::Each(requests, None))
@@ -496,9 +517,10 @@ impl Spans {
 
     /// Queues the events from workers, clock rounds and replicas.
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
-        let Queues { rounds, waiting, stepped, fragments, .. } = &mut self.queues;
+        let Queues { rounds, waiting, stepped, loaded, fragments, .. } = &mut self.queues;
         self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
         self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
+        self.events.extend(loaded.take().into_iter().map(|(id, it)| (id, Event::Loaded(it))));
 
         waiting.retain(|id, wait| {
             let event = match *wait {

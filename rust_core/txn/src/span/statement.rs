@@ -145,14 +145,8 @@ impl Statement {
     fn draw(&mut self, flows: &mut Flows<'_, '_>) {
         let calls = self.query.planned.sequences.iter();
         let calls = calls.map(|(of, count)| (*of, u64::from(*count) * self.values_factor));
-        let work = Work::Shard(ShardWork::Draw(calls.collect(), Vec::new()));
+        flows.draw(calls.collect());
         self.stage = Stage::Values;
-        // Sequences that the transaction has created or altered are in its overlay.
-        if flows.has_visited(GroupId::ROWS) {
-            flows.send_part(GroupId::ROWS, work);
-        } else {
-            flows.send(GroupId::ROWS, work);
-        }
     }
 
     fn begin_run(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {

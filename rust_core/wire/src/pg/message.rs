@@ -2,6 +2,7 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_exec::Chunk;
 use phantom_sql::routine::{Binding, Bound};
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Datum};
@@ -38,6 +39,15 @@ pub enum Request {
         /// Whether it joins the session's transaction, starting one if necessary. Otherwise it
         /// autocommits.
         is_part: bool,
+    },
+    /// Run one step of a bulk load in the session's transaction; answered with `Outcome::Loaded`.
+    Load {
+        /// An INSERT of one row, with a parameter for each value.
+        insert: Arc<Prepared>,
+        /// The rows to parse. The driver keeps them for the next step.
+        chunks: Vec<Arc<dyn Chunk>>,
+        /// Whether to write the rows of the previous step.
+        writes: bool,
     },
     /// Fetch more rows of the running statement; answered like `Run`.
     More,
@@ -104,8 +114,30 @@ pub enum Outcome {
         /// Notices to send before the command tag.
         notices: Vec<Error>,
     },
+    /// To `Load`.
+    Loaded {
+        /// The rows written.
+        rows: u64,
+        /// How far the step has come.
+        end: LoadEnd,
+    },
     /// The request failed.
     Failed(Error),
+}
+
+/// The end of a step of a bulk load. The driver keeps rows only after `Parsed`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoadEnd {
+    /// The earlier rows are written, and the chunks are parsed. The next chunks should have this size in all.
+    Parsed(usize),
+    /// The earlier rows are written. One of the chunks has failed, or there were none.
+    Unparsed,
+    /// The earlier rows conflict with others or with a constraint, and none is written.
+    Refused,
+    /// Nothing was done, because an ordinary statement must run first.
+    Postponed,
+    /// Nothing was done, because the INSERT or the cluster does not allow a bulk load.
+    Unsupported,
 }
 
 /// The login information for a role.

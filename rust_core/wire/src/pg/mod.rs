@@ -33,7 +33,7 @@ mod transaction;
 mod utility;
 
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
-pub use message::{Login, Outcome, Piece, Progress, Request};
+pub use message::{LoadEnd, Login, Outcome, Piece, Progress, Request};
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;

@@ -18,8 +18,8 @@ use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
-use crate::op::SubqueryValues;
 use crate::op::derived::values;
+use crate::op::{LoadedRows, SubqueryValues};
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::program::{Program, narrow};
 use crate::storage::{RowWrite, Seen, StoredRow};
@@ -35,6 +35,8 @@ pub(crate) enum NewRows {
     },
     /// A value for each column of the table, over the rows of a query.
     Found { input: Box<dyn Operator>, row: Vec<Program> },
+    /// The rows of a chunk of a bulk load.
+    Loaded(LoadedRows),
 }
 
 /// The action for a row whose key already exists.
@@ -211,8 +213,8 @@ impl InsertRows {
             NewRows::Written { .. } => {
                 self.parts.hidden_keys.get(self.rows).ok_or_else(missing)?.to_vec()
             }
-            // The rows of a query share one id, followed by the row's number.
-            NewRows::Found { .. } => {
+            // The rows of a query or a chunk share one id, followed by the row's number.
+            NewRows::Found { .. } | NewRows::Loaded(_) => {
                 let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
                 let number = u32::try_from(self.rows).expect("memory ends before numbers do");
                 key.extend(number.to_be_bytes());
@@ -395,6 +397,18 @@ impl InsertRows {
         Ok(Some(returned))
     }
 
+    /// Inserts the next rows of a chunk. A load has neither RETURNING nor ON CONFLICT.
+    fn insert_loaded(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        while cx.take(1) > 0 {
+            let NewRows::Loaded(rows) = &mut self.parts.rows else {
+                unreachable!("the caller matched it");
+            };
+            let Some(values) = rows.next_row(cx.eval)? else { return Ok(Progress::Done) };
+            self.insert(values, cx)?;
+        }
+        Ok(Progress::Yield)
+    }
+
     /// The next rows of the query, as rows of the table.
     fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let NewRows::Found { input, row } = &mut self.parts.rows else {
@@ -428,6 +442,9 @@ impl InsertRows {
 
 impl Operator for InsertRows {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if let NewRows::Loaded(_) = self.parts.rows {
+            return self.insert_loaded(cx);
+        }
         let Some(returned) = self.insert_next(cx)? else { return Ok(Progress::Done) };
         if returned.rows() == 0 {
             return Ok(Progress::Yield);

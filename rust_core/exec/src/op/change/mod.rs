@@ -4,6 +4,7 @@
 mod analyze;
 mod enforce;
 mod insert;
+mod loaded;
 mod lock;
 mod modify;
 mod partitioned;
@@ -14,6 +15,8 @@ mod several;
 pub(crate) use analyze::Analyze;
 pub(crate) use enforce::{Enforce, EnforceParts};
 pub(crate) use insert::{InsertParts, InsertRows, NewRows, Taken};
+pub use loaded::{Chunk, ChunkRows};
+pub(crate) use loaded::{LoadedBatches, LoadedRows};
 pub(crate) use lock::{LockRows, LockedRows, RowByRow, RowsOf, SkipLocked};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use partitioned::{

@@ -13,6 +13,7 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_replication::features::PINNED;
 use phantom_txn::gateway::{FlowEvent, Input, Owner, Start};
 use phantom_txn::leader::work::{Call, Query, ShardReply, ShardWork, Work};
+use phantom_txn::span::split_off;
 use phantom_types::SequenceValues;
 
 use super::pins::draws_exactly;
@@ -108,15 +109,6 @@ impl SharedDraws {
 fn cache_of(catalog: &CatalogSnapshot, sequence: u32) -> u64 {
     let sequence = catalog.table_by_oid(sequence).and_then(|table| table.sequence);
     sequence.map_or(1, |it| it.cache.unsigned_abs().min(CACHED_MAX))
-}
-
-/// Takes the first values of a range: as many as it has, up to `count`.
-fn split_off(range: &mut SequenceValues, count: u64) -> SequenceValues {
-    let first = SequenceValues { left: range.left.min(count), ..range.clone() };
-    range.next = range.next.wrapping_add(range.increment.wrapping_mul(first.left.cast_signed()));
-    range.left -= first.left;
-    range.is_called |= first.left > 0;
-    first
 }
 
 impl Sessions {

@@ -6,10 +6,12 @@
 //! placing  one group or several for a query    shard_views  the live relations of Citus
 //! planning distributed plans                   pins         the shard of a query that has only one
 //! draws    sequence values for shards          own_rows     reads of the transaction's own writes
+//! loads    the steps of a bulk load
 //! ```
 
 mod draws;
 mod here;
+mod loads;
 mod own_rows;
 mod pins;
 mod placing;

@@ -76,6 +76,7 @@ impl Sessions {
                 let end = self.keep_spanned(id, *spanned);
                 return self.part_ended(services, id, end);
             }
+            FlowEvent::Loaded(loaded) => return self.on_loaded(services, id, *loaded),
             FlowEvent::Snapshot(reading) => return self.on_snapshot(services, id, reading),
             FlowEvent::Failed(error) => {
                 if self.bind_again_for(services, id, &error) || self.span_for(services, id, &error)
@@ -147,7 +148,7 @@ impl Sessions {
             let deadline = running.deadline;
             session.running = None;
             let how = match &end {
-                Outcome::Done { rows, .. } => Ok(*rows),
+                Outcome::Done { rows, .. } | Outcome::Loaded { rows, .. } => Ok(*rows),
                 Outcome::Failed(error) => Err(error.sqlstate),
                 other => unreachable!("no statement ends with {other:?}"),
             };

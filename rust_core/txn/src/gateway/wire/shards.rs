@@ -12,6 +12,7 @@
 //!          [8, at, snapshot, [intent..], range, 0 rows | 1 back | 2 size | 3 split, amount]  read
 //!          [9, [range, from | null, to, resume, with before, bytes, is compressed]]  changes
 //!          [11, at, snapshot, [intent..], range, [range..], bytes]                   read of many spans
+//!          [12, the fields of an apply, [bytes, [[start, key length, row length, is unique]..]]]  with sorted rows
 //!          [20, after, range]                                                       newest
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
@@ -45,7 +46,7 @@ use crate::cbor::{
 };
 use crate::leader::work::{
     Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
-    RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then,
+    RowPage, ShardRead, ShardReply, ShardWork, SortedRows, TableLocks, TableStep, Then,
 };
 
 const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
@@ -65,7 +66,11 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             out.encode(read.from.map(|from| from.0))?.u64(read.to.0)?.u64(read.resume.0)?;
             out.bool(read.with_before)?.u32(read.bytes)?.bool(*is_compressed).map(drop)
         }
-        ShardWork::Apply(apply, waits) => write_apply(apply, out.array(8)?.u8(1)?.bool(*waits)?),
+        ShardWork::Apply(apply, waits) => {
+            let (fields, tag) = if apply.inserts.is_some() { (9, 12) } else { (8, 1) };
+            write_apply(apply, out.array(fields)?.u8(tag)?.bool(*waits)?)?;
+            apply.inserts.as_deref().map_or(Ok(()), |rows| out.encode(rows).map(drop))
+        }
         ShardWork::Draw(calls, unused) => {
             write_list(calls, out.array(3)?.u8(2)?, |call, out| out.encode(call).map(drop))?;
             write_list(unused, out, write_values)
@@ -104,9 +109,9 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
         (8, 7) => read_read(input, false)?,
         (11, 7) => read_read(input, true)?,
         (9, 2) => read_changes(input)?,
-        (1, 8) => {
+        (1, 8) | (12, 9) => {
             let waits = input.bool()?;
-            ShardWork::Apply(Arc::new(read_apply(input)?), waits)
+            ShardWork::Apply(Arc::new(read_apply(input, fields == 9)?), waits)
         }
         (2, 3) => ShardWork::Draw(input.decode()?, list(input, read_values)?),
         (3, 4) => ShardWork::Prepare(Box::new(Prepare {
@@ -327,7 +332,7 @@ fn write_apply(apply: &Apply, out: &mut Out<'_>) -> Written {
     out.str(&apply.nowait_table)?.u8(apply.then as u8)?.bool(apply.needs_locks).map(drop)
 }
 
-fn read_apply(input: &mut Decoder<'_>) -> Read<Apply> {
+fn read_apply(input: &mut Decoder<'_>, has_inserts: bool) -> Read<Apply> {
     let tables = read_tables(input)?;
     let writes = list(input, |input| {
         expect_fields(input, 4)?;
@@ -346,7 +351,13 @@ fn read_apply(input: &mut Decoder<'_>) -> Read<Apply> {
     })?;
     let nowait_table = input.str()?.to_owned();
     let then = one_of(&Then::ALL, input)?;
-    Ok(Apply { tables, writes, locks, nowait_table, then, needs_locks: input.bool()? })
+    let needs_locks = input.bool()?;
+    let inserts = has_inserts.then(|| input.decode::<SortedRows>().map(Arc::new)).transpose()?;
+    let is_load = writes.is_empty() && then == Then::WriteIntents;
+    if inserts.as_ref().is_some_and(|rows| !is_load || !rows.is_valid()) {
+        return Err(Wrong::message("the rows of a load"));
+    }
+    Ok(Apply { tables, writes, locks, nowait_table, then, needs_locks, inserts })
 }
 
 fn one_of<T: Copy>(all: &[T], input: &mut Decoder<'_>) -> Read<T> {

@@ -8,8 +8,8 @@ use phantom_types::{Datum, EvalContext};
 
 use super::*;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Call, Expected, Finish, Grant, Held, Level, Query, RowPut, TableLocks,
-    TableStep, Work,
+    Advisory, AdvisoryAsk, Apply, Call, Expected, Finish, Grant, Held, Level, NewRow, Query,
+    RowPut, ShardWork, SortedRows, TableLocks, TableStep, Then, Work,
 };
 
 fn run() -> ToLeader {
@@ -81,11 +81,27 @@ fn parts() -> [ToLeader; 4] {
     [part, commit, known, key].map(ToLeader::Run)
 }
 
+/// A part of a bulk load with these keys.
+fn load(keys: [&[u8]; 2]) -> ToLeader {
+    let mut rows = SortedRows::default();
+    for key in keys {
+        rows.push(&[], NewRow { key, row: b"row", is_unique: true });
+    }
+    let apply = Apply { then: Then::WriteIntents, inserts: Some(rows.into()), ..Apply::default() };
+    let work = Work::Shard(ShardWork::Apply(apply.into(), true));
+    ToLeader::Run(Fragment::autocommit(GroupId(2), [3; 16], 9, work))
+}
+
+#[test]
+fn the_rows_of_a_load_must_be_sorted() {
+    assert!(decode_to_leader(&encode_to_leader(&load([b"b", b"a"]), true)).is_err());
+}
+
 #[test]
 fn messages_round_trip() {
     let error = Error::new(sqlstate::UNIQUE_VIOLATION, "taken").with_table("s", "t");
     let end = ToLeader::End(GroupId(2), [3; 16]);
-    let others = [run(), ToLeader::Credit(1, 2), ToLeader::Cancel(3), end];
+    let others = [run(), ToLeader::Credit(1, 2), ToLeader::Cancel(3), end, load([b"a", b"b"])];
     for message in others.into_iter().chain(parts()).chain(advisory()) {
         let bytes = encode_to_leader(&message, true);
         assert_eq!(encode_to_leader(&decode_to_leader(&bytes).expect("valid"), true), bytes);

@@ -76,6 +76,10 @@ impl GroupLeader {
         }
         let count = Verdict::Applied as u64;
         let mut answer = Answer { count, locks_rows: apply.needs_locks, ..Answer::default() };
+        if let Some(rows) = &apply.inserts {
+            let writes = rows.iter().map(|new| (new.key.to_vec(), Some(new.row), new.seen()));
+            return self.write_intents(context, request, &apply.tables, writes, Some(answer));
+        }
         let writes = apply.writes.iter();
         match apply.then {
             Then::WriteIntents if !apply.writes.is_empty() => {

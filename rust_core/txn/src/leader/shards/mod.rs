@@ -5,11 +5,13 @@
 //! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
 //! read      pages for nodes without a replica                changes  pages for backups and change feeds
 //! decided   parts whose locks are released before they are resolved
+//! inserts   the new rows of a bulk load
 //! ```
 
 mod apply;
 mod changes;
 mod decided;
+mod inserts;
 mod prepared;
 mod read;
 mod vote;

@@ -84,6 +84,11 @@ impl PreparedParts {
         self.decided().map(|(commit, _)| commit).min()
     }
 
+    /// The keys that decided parts write.
+    pub fn decided_keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.decided().flat_map(|(_, prepared)| &prepared.part().rows).map(|(key, _)| key)
+    }
+
     /// Whether a decided part writes a key.
     pub fn has_decided(&self, key: &[u8]) -> bool {
         self.decided().any(|(_, prepared)| prepared.part().write_of(key).is_some())

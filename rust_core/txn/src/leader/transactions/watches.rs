@@ -38,10 +38,16 @@ impl Watches {
 
     /// Removes the tokens of the keys that a request wants to lock for writing.
     pub(in crate::leader) fn note_locks(&mut self, wanted: &[(Vec<u8>, Mode)]) {
+        let written = wanted.iter().filter(|(_, mode)| mode.conflicts(Mode::Share));
+        self.note_writes(written.map(|(key, _)| key.as_slice()));
+    }
+
+    /// Removes the tokens of keys that are about to be written.
+    pub(in crate::leader) fn note_writes<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
         if self.young.is_empty() && self.old.is_empty() {
             return;
         }
-        for (key, _) in wanted.iter().filter(|(_, mode)| mode.conflicts(Mode::Share)) {
+        for key in keys {
             let hash = key_hash(key);
             self.young.remove(&hash);
             self.old.remove(&hash);

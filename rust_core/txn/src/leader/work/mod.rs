@@ -4,11 +4,13 @@
 //! return as a batch to the local gateway and encoded to a peer.
 //!
 //! ```text
-//! replies  the leader's replies     shards  requests of statements and commits that span groups
+//! replies      the leader's replies     shards  requests of statements and commits that span groups
+//! sorted_rows  the rows of a bulk load
 //! ```
 
 mod replies;
 mod shards;
+mod sorted_rows;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
@@ -23,6 +25,7 @@ pub use self::shards::{
     Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
     RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then, Verdict,
 };
+pub use self::sorted_rows::{NewRow, SortedRows};
 
 /// Copies of a remote call's parameters: one in the request, one in the executor.
 const COPIES: usize = 2;

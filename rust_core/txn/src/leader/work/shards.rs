@@ -8,7 +8,7 @@ use phantom_query::bound::WhenTaken;
 use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_types::SequenceValues;
 
-use super::Grant;
+use super::{Grant, SortedRows};
 use crate::leader::transactions::locks::mode_of_write;
 
 /// Whole keys from the first, included, to the second, excluded.
@@ -136,6 +136,8 @@ pub struct Apply {
     pub then: Then,
     /// Whether the commit must fail if the locks are lost before it.
     pub needs_locks: bool,
+    /// The new rows of a bulk load, in place of `writes`. They become intents without row locks.
+    pub inserts: Option<Arc<SortedRows>>,
 }
 
 /// A row that a statement locks without writing it.
@@ -149,6 +151,13 @@ pub struct RowLock {
     pub mode: Mode,
     /// The action to take if another transaction holds the lock.
     pub taken: WhenTaken,
+}
+
+impl RowLock {
+    /// The memory that it takes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Self>() + self.key.len()
+    }
 }
 
 /// The last step of an `Apply`.
@@ -318,6 +327,7 @@ impl Apply {
     /// The bytes of its rows and keys.
     pub fn size_bytes(&self) -> usize {
         let writes = self.writes.iter().map(|(key, own, _)| own.size_bytes(key));
-        writes.chain(self.locks.iter().map(|lock| lock.key.len() + size_of::<RowLock>())).sum()
+        let inserts = self.inserts.as_deref().map(SortedRows::size_bytes);
+        writes.chain(inserts).chain(self.locks.iter().map(RowLock::size_bytes)).sum()
     }
 }

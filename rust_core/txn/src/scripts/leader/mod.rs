@@ -9,6 +9,7 @@
 //! run FLOW in=TXN ALTER VERSION           a schema change: the table gets a descriptor of this version
 //! run FLOW .. of=VERSION SQL..            a statement bound to that version of the table
 //! run FLOW in=TXN PREPARE OWNER           its part of a commit across groups, registered by request OWNER in term 1
+//! run FLOW in=TXN LOAD KEY|FIRST..LAST ..   a part of a bulk load; its count is 0 if written, 2 if refused
 //! run FLOW DECIDE TXN STAMP               the announcement of that commit
 //! run FLOW in=TXN KEY NAME                the transaction takes an idempotency key
 //! run FLOW in=TXN [beside=TXN] LOCK KEY [shared] [try]      an advisory lock; the session has another transaction
@@ -36,6 +37,7 @@
 //! intents BYTES                           the size from which a transaction's writes become intents
 //! memory BYTES                            the memory limit of all statements
 //! hold                                    prints the number of requests and the memory that they hold
+//! locks                                   prints the number of locked keys, and of keys read from storage
 //! ```
 
 mod words;
@@ -204,6 +206,10 @@ impl Scene for LeaderScene {
                 let (worked, turns) = ended(self.tasks.remove(&request).expect("it was given"));
                 seen.push(format!("{turns} turns on a worker"));
                 self.step(Input::Worked(request, worked), seen);
+            }
+            "locks" => {
+                let (locks, read) = (self.leader.locked_keys(), self.engine.stats().keys_read);
+                seen.push(format!("{locks} keys locked, {read} read"));
             }
             "hold" => {
                 let account = self.shared.memory.account.as_ref().expect("the scene has one");

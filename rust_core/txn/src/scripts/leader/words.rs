@@ -2,19 +2,22 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
+use phantom_exec::key_of;
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{Table, layout_of};
 use phantom_replication::entry::BoundTable;
+use phantom_types::Datum;
 
 use super::{GROUP, OWN, Open};
 use crate::catalog::{number_key, schema_value};
 use crate::gateway::wire;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Call, Expected, Finish, Fragment, Grant, Held, Kept, Level, Origin,
-    Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, Staleness, ToLeader, Work,
+    Advisory, AdvisoryAsk, Apply, Call, Expected, Finish, Fragment, Grant, Held, Kept, Level,
+    NewRow, Origin, Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, SortedRows,
+    Staleness, Then, ToLeader, Work,
 };
-use crate::leader::{NoSpace, Refusal};
+use crate::leader::{NoSpace, Refusal, whole_key_of};
 use crate::scripts::{bound, eval, named, number, table};
 
 /// The options that may precede a request's text.
@@ -46,6 +49,8 @@ pub fn fragment(
         work
     } else if let ["ALTER", version] = text.as_slice() {
         Work::WriteRows(altered(version.parse().expect("a version")))
+    } else if let ["LOAD", keys @ ..] = text.as_slice() {
+        Work::Shard(ShardWork::Apply(Arc::new(load(keys, version)), true))
     } else if let ["ASK", term] = text.as_slice() {
         Work::Ask(Term(term.parse().expect("a term")))
     } else if let ["KEY", key] = text.as_slice() {
@@ -113,6 +118,22 @@ fn ending(text: &[&str], version: u32) -> Option<Work> {
         }
         _ => return None,
     })
+}
+
+/// A part of a bulk load, with keys and ranges of keys such as `5` and `1..9`.
+fn load(keys: &[&str], version: u32) -> Apply {
+    let (table, mut rows) = (table(), SortedRows::default());
+    for word in keys {
+        let (first, last) = word.split_once("..").unwrap_or((word, word));
+        for key in first.parse().expect("a key")..=last.parse().expect("a key") {
+            let (values, mut row) = ([Datum::Int4(key), Datum::Int4(0)], Vec::new());
+            layout_of(&table).encode(&values, &mut row).expect("a short row");
+            let key = whole_key_of(&table, &key_of(&table, &values).expect("a short key"));
+            rows.push(&[], NewRow { key: &key, row: &row, is_unique: true });
+        }
+    }
+    let tables = vec![BoundTable { oid: table.oid, version }];
+    Apply { tables, then: Then::WriteIntents, inserts: Some(Arc::new(rows)), ..Apply::default() }
 }
 
 /// Parses an advisory lock request.

@@ -1,5 +1,6 @@
-//! COPY FROM STDIN, run as batched INSERTs, and COPY TO STDOUT, run as a query.
+//! COPY FROM STDIN, run as a bulk load or as batched INSERTs, and COPY TO STDOUT, run as a query.
 //!
+//! - A load (`load`) takes the rows where it can. INSERTs take the others, and raise all errors of rows.
 //! - All rows of a COPY are inserted in one transaction. The next batch is parsed while one is
 //!   inserted; once it is full, reading from the client pauses.
 //! - A row may refer to a later one, so self-referencing foreign keys are checked after the last
@@ -7,6 +8,8 @@
 //! - After an error, the client's remaining data is discarded.
 //! - In the extended protocol, Sync is ignored until the data have ended, and the next one commits.
 
+mod chunk;
+mod load;
 mod reader;
 mod writer;
 
@@ -19,13 +22,15 @@ use phantom_sql::needs;
 use phantom_sql::schema::foreign_keys;
 use phantom_sql::settings::{Constraints, Encoding};
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::{Batch, Datum, EvalContext, NO_TYPMOD, RowEvent, TypeId, format};
+use phantom_types::{Batch, Datum, EvalContext, RowEvent};
 
 use super::activity::{Activity, After};
 use super::codec::{self, Frontend};
-use super::encoding::{decode_value, encode_tail};
+use super::encoding::encode_tail;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
+use chunk::Input;
+use load::{Load, Next};
 use reader::Reader;
 
 /// The rows of one INSERT at the start of a COPY.
@@ -37,15 +42,13 @@ const LONG_ROWS: usize = 8_000;
 const PARAMETERS_MAX: usize = 60_000;
 /// The size of the buffered values at which an INSERT starts, however few rows there are.
 const BYTES_MAX: usize = 1 << 20;
-/// Characters of a bad value that its error shows.
-const SHOWN_MAX: usize = 100;
 
 /// The state of a COPY FROM STDIN.
 pub(super) struct Incoming {
-    copy: Arc<Copy>,
+    input: Input,
     after: After,
     reader: Reader,
-    encoding: Encoding,
+    load: Load,
     /// The values of the buffered rows.
     values: Vec<Datum>,
     bytes: usize,
@@ -86,34 +89,20 @@ impl Incoming {
     /// Reads a row, if a whole one has come. The context of an error names the column.
     fn read_row(&mut self, eval: &EvalContext) -> Result<bool> {
         let Some(fields) = self.reader.next(self.is_all)? else { return Ok(false) };
-        let is_binary = self.copy.form.format == CopyFormat::Binary;
-        for (at, (field, (name, ty))) in fields.iter().zip(columns_of(&self.copy)).enumerate() {
-            self.bytes += field.as_deref().map_or(0, <[u8]>::len);
-            self.values.push(match field {
-                None => Datum::Null,
-                Some(bytes) if is_binary => decode_value(self.encoding, Some(*ty), bytes)
-                    .and_then(|bytes| format::receive(*ty, &bytes, at + 1, eval))
-                    .map_err(|error| error.with_context(format!(", column {name}")))?,
-                Some(bytes) => {
-                    let text = format::validate_utf8(bytes)?;
-                    let context = || format!(", column {name}: \"{text:.SHOWN_MAX$}\"");
-                    let value = format::read_text(*ty, NO_TYPMOD, text, eval);
-                    value.map_err(|error| error.with_context(context()))?
-                }
-            });
-        }
+        self.bytes += fields.iter().flatten().map(|field| field.len()).sum::<usize>();
+        self.input.convert(&fields, eval, &mut self.values)?;
         Ok(true)
     }
 
     /// Adds the position in the COPY data to an error's context.
     fn blame(&self, error: Error, place: &str) -> Error {
-        let CopyWith::Table { name: (_, table), .. } = &self.copy.with else { return error };
+        let CopyWith::Table { name: (_, table), .. } = &self.input.copy.with else { return error };
         error.with_position(0).with_context(format!("COPY {table}, {place}"))
     }
 
     /// The number of buffered rows.
     fn rows(&self) -> usize {
-        self.values.len() / columns_of(&self.copy).len().max(1)
+        self.values.len() / self.input.columns().len().max(1)
     }
 
     fn is_distributed(&self) -> bool {
@@ -122,10 +111,13 @@ impl Incoming {
     }
 
     fn is_full(&self) -> bool {
-        let columns = columns_of(&self.copy).len().max(1);
-        let is_long = self.inserted.1 >= LONG_ROWS as u64 && self.is_distributed();
+        let columns = self.input.columns().len().max(1);
+        let is_long =
+            self.inserted.1 >= LONG_ROWS as u64 && self.load.has_ended() && self.is_distributed();
         let rows_max = if is_long { LONG_ROWS } else { ROWS_MAX };
-        self.rows() >= rows_max.min(PARAMETERS_MAX / columns).max(1) || self.bytes >= BYTES_MAX
+        self.rows() >= rows_max.min(PARAMETERS_MAX / columns).max(1)
+            || self.bytes >= BYTES_MAX
+            || self.load.resumes_after(self.reader.lines())
     }
 }
 
@@ -149,14 +141,12 @@ impl PgSession {
         let is_binary = copy.form.format == CopyFormat::Binary;
         codec::write_message(&mut self.out, b'G', |out| head(is_binary, columns.len(), out));
         self.sendable = self.out.len();
-        let names = columns.iter().map(|(name, _)| name.clone()).collect();
-        let encoding = self.copy_encoding(&copy);
-        let reader = Reader::new(copy.form.clone(), names, encoding);
+        let input = Input { encoding: self.copy_encoding(&copy), copy };
         self.incoming = Some(Box::new(Incoming {
-            copy,
+            reader: input.reader(),
+            load: Load::new(input.clone()),
+            input,
             after,
-            reader,
-            encoding,
             values: Vec::new(),
             bytes: 0,
             insert: None,
@@ -176,6 +166,11 @@ impl PgSession {
     fn copy_encoding(&self, copy: &Copy) -> Encoding {
         let given = copy.form.encoding.filter(|_| copy.form.format != CopyFormat::Binary);
         given.unwrap_or_else(|| self.settings.client_encoding())
+    }
+
+    /// Whether a COPY FROM STDIN is in progress.
+    pub fn is_copying_in(&self) -> bool {
+        self.incoming.is_some()
     }
 
     /// Handles a message during COPY FROM STDIN.
@@ -213,24 +208,31 @@ impl PgSession {
         }
     }
 
-    /// Reads ahead during an INSERT, unless the next batch is full. Returns whether it took a
+    /// Reads ahead during a request, unless the next batch or round is full. Returns whether it took a
     /// message.
     pub(super) fn copy_ahead(&mut self) -> bool {
-        let has_room = |it: &Incoming| !it.is_full() && it.failed.is_none();
-        if !matches!(self.activity, Activity::CopyingIn)
-            || !self.incoming.as_deref().is_some_and(has_room)
-        {
-            return false;
-        }
-        // Buffered input goes first: one message may hold more rows than an INSERT takes.
-        let read = self.read_rows();
-        self.incoming.as_mut().expect("it has room").failed = read.err();
-        if !self.incoming.as_deref().is_some_and(has_room) {
+        if !matches!(self.activity, Activity::CopyingIn) || !self.read_ahead() {
             return false;
         }
         let Some(bytes) = self.next_copy_data() else { return false };
         self.incoming.as_mut().expect("it has room").reader.feed(&bytes);
         true
+    }
+
+    /// Reads the buffered input, since one message may hold more rows than a request takes. Returns whether
+    /// there is room for more.
+    fn read_ahead(&mut self) -> bool {
+        let has_room = |it: &Incoming| !it.is_full() && it.failed.is_none();
+        match self.incoming.as_deref_mut() {
+            Some(it) if it.load.is_active() => it.load.fill(&mut it.reader, it.is_all),
+            Some(it) if has_room(it) => {
+                let read = self.read_rows();
+                let incoming = self.incoming.as_mut().expect("it has room");
+                incoming.failed = read.err();
+                has_room(incoming)
+            }
+            _ => false,
+        }
     }
 
     /// Takes the next message if it is data.
@@ -250,6 +252,12 @@ impl PgSession {
         if let Some(error) = incoming.failed.take() {
             return Err(error);
         }
+        if incoming.values.is_empty() && incoming.load.resumes_after(incoming.reader.lines()) {
+            incoming.load.resume();
+        }
+        if incoming.load.is_active() && self.go_on_loading() {
+            return Ok(());
+        }
         self.read_rows()?;
         let incoming = self.incoming.as_mut().expect("the caller looked");
         let rows = incoming.rows();
@@ -262,7 +270,7 @@ impl PgSession {
         } else if rows == 0 && incoming.is_all {
             let incoming = self.incoming.take().expect("it is there");
             self.command_done(format!("COPY {}", incoming.copied), incoming.after);
-        } else if incoming.is_full() || incoming.is_all {
+        } else if rows > 0 && (incoming.is_full() || incoming.is_all) {
             match incoming.insert.clone() {
                 Some((of, insert)) if of == rows => self.insert_copied(insert),
                 _ => self.prepare_insert(rows),
@@ -271,10 +279,34 @@ impl PgSession {
         Ok(())
     }
 
+    /// Takes the next action of an active load. Returns false if that leaves the next rows to INSERTs.
+    fn go_on_loading(&mut self) -> bool {
+        let incoming = self.incoming.as_mut().expect("the caller looked");
+        match incoming.load.next(&mut incoming.reader, incoming.is_all) {
+            Next::Read => {}
+            Next::Prepare => self.prepare_insert(1),
+            Next::Step { insert, chunks, writes } => {
+                self.postpone_self_references(&insert);
+                // The step joins the transaction as a run of its INSERT would.
+                drop(self.run_request(Arc::clone(&insert), Vec::new(), false));
+                self.ask(Request::Load { insert, chunks, writes }, Activity::CopyingIn);
+            }
+            Next::Insert => return false,
+        }
+        true
+    }
+
+    /// Makes the next request skip the foreign keys from the table to itself, which are checked at the end.
+    fn postpone_self_references(&mut self, insert: &Prepared) {
+        let keys = self_references(insert, self.settings.constraints());
+        self.incoming.as_mut().expect("the caller looked").unchecked_keys.extend(&keys);
+        self.settings.leave_untouched(keys);
+    }
+
     fn prepare_insert(&mut self, rows: usize) {
-        let copy = &self.incoming.as_ref().expect("the caller looked").copy;
-        let types: Vec<u32> = columns_of(copy).iter().map(|(_, ty)| ty.0).collect();
-        let (text, parameter_types) = (copy.insert_text(rows).into(), types.repeat(rows));
+        let input = &self.incoming.as_ref().expect("the caller looked").input;
+        let types: Vec<u32> = input.columns().iter().map(|(_, ty)| ty.0).collect();
+        let (text, parameter_types) = (input.copy.insert_text(rows).into(), types.repeat(rows));
         self.ask(Request::Prepare { text, parameter_types }, Activity::CopyingIn);
     }
 
@@ -312,10 +344,9 @@ impl PgSession {
         let incoming = self.incoming.as_mut().expect("the caller looked");
         let is_only_insert = incoming.inserted.1 == 0 && !incoming.is_full();
         if !is_only_insert {
-            let keys = self_references(&insert, self.settings.constraints());
-            incoming.unchecked_keys.extend(&keys);
-            self.settings.leave_untouched(keys);
+            self.postpone_self_references(&insert);
         }
+        let incoming = self.incoming.as_mut().expect("the caller looked");
         self.calls.copy = Some((Course::Batch { is_first: incoming.inserted.1 == 0 }, Vec::new()));
         incoming.last_insert = Some(Arc::clone(&insert));
         incoming.bytes = 0;
@@ -337,6 +368,17 @@ impl PgSession {
                 self.go_on_copying();
             }
             Outcome::Failed(error) if incoming.is_checking => self.fail_copy(&error),
+            Outcome::Prepared(insert, _) if incoming.load.is_active() => {
+                incoming.load.insert = Some(insert);
+                self.go_on_copying();
+            }
+            Outcome::Loaded { rows, end } => {
+                incoming.copied += rows;
+                if let Some(line) = incoming.load.stepped(end, &mut incoming.reader) {
+                    incoming.inserted = (incoming.inserted.1 + 1, line);
+                }
+                self.go_on_copying();
+            }
             Outcome::Prepared(insert, _) if incoming.rows() == 0 => {
                 incoming.last_insert = Some(insert);
                 self.fire_after_copy();
@@ -457,17 +499,11 @@ fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
     keys.filter(|key| !key.is_unproven && !constraints.defers(key)).map(|key| key.oid).collect()
 }
 
-fn columns_of(copy: &Copy) -> &[(String, TypeId)] {
-    match &copy.with {
-        CopyWith::Table { columns, .. } => columns,
-        CopyWith::Query(_) => unreachable!("only a table takes data"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use phantom_sql::copy::CopyForm;
     use phantom_sql::needs::Need;
+    use phantom_types::TypeId;
 
     use super::super::Progress;
     use super::super::session::tests::{prepared, started};
@@ -488,8 +524,9 @@ mod tests {
         };
         let need = Need { of: 0, rights: 0, any: false, by: None };
         let columns = vec![("a".into(), TypeId::INT4)];
-        let with =
-            CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter: None };
+        // With a WHERE, all rows are inserted in batches.
+        let filter = Some("true".into());
+        let with = CopyWith::Table { name: ("public".into(), "t".into()), columns, need, filter };
         let mut session = started();
         session.begin_copy(Arc::new(Copy { form, with }), After::Message);
         let mut data = Vec::new();

@@ -11,12 +11,36 @@ use crate::pg::encoding::decode;
 
 /// The signature that starts the binary format.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
+/// The line that ends text and CSV data.
+const END_MARKER: &[u8] = b"\\.";
 
 /// The raw fields of a row; `None` is NULL.
 pub type Fields<'a> = Vec<Option<Cow<'a, [u8]>>>;
 
 fn bad(message: impl Into<String>) -> Error {
     Error::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
+}
+
+fn unexpected_end() -> Error {
+    bad("unexpected EOF in COPY data")
+}
+
+/// The state of a reader between two rows.
+#[derive(Clone, Copy, Debug)]
+pub struct Position {
+    /// The lines before it.
+    pub lines: u64,
+    line_end: Option<u8>,
+}
+
+/// The result of `Reader::skip`.
+pub enum Skipped<'a> {
+    /// A row with its line end, the position before it, and the line on which it ends.
+    Row { start: Position, bytes: &'a [u8], last_line: u64 },
+    /// More input is needed.
+    Incomplete,
+    /// The end of the data or an error follows, which `Reader::next` reports.
+    NoRow,
 }
 
 /// Splits COPY data into rows and fields.
@@ -89,17 +113,11 @@ impl Reader {
             self.at = self.start;
             return Ok(None);
         }
+        if !self.pass_header(is_all)? {
+            return Ok(None);
+        }
         if self.form.format == CopyFormat::Binary {
             return self.next_binary(is_all);
-        }
-        if !self.has_begun {
-            if self.form.header != Header::Absent {
-                let Some((from, to)) = self.line(is_all)? else { return Ok(None) };
-                if self.form.header == Header::Match {
-                    self.check_header(&decode(self.encoding, &self.buffer[from..to])?)?;
-                }
-            }
-            self.has_begun = true;
         }
         let Some((from, to)) = self.line(is_all)? else { return Ok(None) };
         let line = match decode(self.encoding, &self.buffer[from..to])? {
@@ -109,7 +127,7 @@ impl Reader {
                 &self.decoded
             }
         };
-        if line == b"\\." {
+        if line == END_MARKER {
             self.has_ended = true;
             return Ok(None);
         }
@@ -130,6 +148,85 @@ impl Reader {
             }
         }
         Ok(Some(fields))
+    }
+
+    /// Consumes the next complete row without splitting it into fields.
+    pub fn skip(&mut self, is_all: bool) -> Skipped<'_> {
+        let mut before = (self.start, self.position());
+        let is_row = match self.pass_header(is_all) {
+            Ok(true) if !self.has_ended => {
+                before = (self.start, self.position());
+                self.pass_row(is_all)
+            }
+            Ok(false) => Ok(None),
+            Ok(true) | Err(_) => Ok(Some(false)),
+        };
+        let (from, start) = before;
+        match is_row {
+            Ok(Some(true)) => {
+                Skipped::Row { start, bytes: &self.buffer[from..self.start], last_line: self.lines }
+            }
+            Ok(None) if !is_all => Skipped::Incomplete,
+            _ => {
+                self.go_back(from, start);
+                Skipped::NoRow
+            }
+        }
+    }
+
+    /// Puts back the rows that were skipped since `start`.
+    pub fn unread<'a>(&mut self, start: Position, rows: impl IntoIterator<Item = &'a [u8]>) {
+        let rest = std::mem::take(&mut self.buffer);
+        for bytes in rows {
+            self.buffer.extend_from_slice(bytes);
+        }
+        self.buffer.extend_from_slice(&rest[self.start..]);
+        self.has_begun = true;
+        self.go_back(0, start);
+    }
+
+    fn position(&self) -> Position {
+        Position { lines: self.lines, line_end: self.line_end }
+    }
+
+    /// Returns to a position, which lies at `offset` in the buffer.
+    fn go_back(&mut self, offset: usize, Position { lines, line_end }: Position) {
+        (self.start, self.at, self.lines, self.line_end) = (offset, offset, lines, line_end);
+        (self.is_quoted, self.quoted_lines) = (false, 0);
+    }
+
+    /// Consumes the header, unless that is done. Returns false while it is incomplete.
+    fn pass_header(&mut self, is_all: bool) -> Result<bool> {
+        if self.has_begun {
+            return Ok(true);
+        }
+        if self.form.format == CopyFormat::Binary {
+            let Some(length) = binary_head(&self.buffer)? else {
+                self.check_length(self.buffer.len())?;
+                return if is_all { Err(unexpected_end()) } else { Ok(false) };
+            };
+            (self.start, self.at) = (length, length);
+        } else if self.form.header != Header::Absent {
+            let Some((from, to)) = self.line(is_all)? else { return Ok(false) };
+            if self.form.header == Header::Match {
+                self.check_header(&decode(self.encoding, &self.buffer[from..to])?)?;
+            }
+        }
+        self.has_begun = true;
+        Ok(true)
+    }
+
+    /// Consumes a row or the end marker, and returns whether it was a row; `None` if it is incomplete.
+    fn pass_row(&mut self, is_all: bool) -> Result<Option<bool>> {
+        if self.form.format != CopyFormat::Binary {
+            return Ok(self.line(is_all)?.map(|(from, to)| self.buffer[from..to] != *END_MARKER));
+        }
+        self.check_length(binary_row_bytes(&self.buffer[self.start..]))?;
+        let Some((row, length)) = binary_row(&self.buffer[self.start..])? else { return Ok(None) };
+        let is_row = row.is_some();
+        self.start += length;
+        (self.at, self.lines) = (self.start, self.lines + 1);
+        Ok(Some(is_row))
     }
 
     fn fields<'a>(&self, line: &'a [u8]) -> Result<Fields<'a>> {
@@ -186,7 +283,10 @@ impl Reader {
     /// The next whole line, without its end.
     fn line(&mut self, is_all: bool) -> Result<Option<(usize, usize)>> {
         let is_csv = self.form.format == CopyFormat::Csv;
-        while let Some(byte) = self.buffer.get(self.at).copied() {
+        let special = if is_csv { [self.form.quote, self.form.escape] } else { [b'\\'; 2] };
+        loop {
+            self.at += plain_len(self.buffer.get(self.at..).unwrap_or_default(), special);
+            let Some(byte) = self.buffer.get(self.at).copied() else { break };
             // The meaning of a backslash or a carriage return depends on the byte after it.
             let is_last = || self.at + 1 == self.buffer.len() && !is_all;
             match byte {
@@ -257,14 +357,7 @@ impl Reader {
     }
 
     fn next_binary(&mut self, is_all: bool) -> Result<Option<Fields<'_>>> {
-        let cut = || if is_all { Err(bad("unexpected EOF in COPY data")) } else { Ok(None) };
-        if !self.has_begun {
-            let Some(length) = binary_head(&self.buffer)? else {
-                self.check_length(self.buffer.len())?;
-                return cut();
-            };
-            (self.start, self.at, self.has_begun) = (length, length, true);
-        }
+        let cut = || if is_all { Err(unexpected_end()) } else { Ok(None) };
         self.check_length(binary_row_bytes(&self.buffer[self.start..]))?;
         let rest = &self.buffer[self.start..];
         if rest.is_empty() {
@@ -278,6 +371,17 @@ impl Reader {
         self.lines += u64::from(row.is_some());
         row.map(|fields| self.checked(fields)).transpose()
     }
+}
+
+/// The number of bytes before the first that is CR, LF or one of `special`.
+fn plain_len(bytes: &[u8], special: [u8; 2]) -> usize {
+    let is_special =
+        |byte: u8| byte == b'\n' || byte == b'\r' || byte == special[0] || byte == special[1];
+    // Without an early exit, the compiler compares a whole block at once.
+    let is_plain =
+        |block: &&[u8; 16]| block.iter().map(|it| u8::from(is_special(*it))).max() == Some(0);
+    let in_blocks = bytes.as_chunks().0.iter().take_while(is_plain).count() * 16;
+    in_blocks + bytes[in_blocks..].iter().take_while(|byte| !is_special(**byte)).count()
 }
 
 /// The next part of binary data and its length; `None` if it is still incomplete.
@@ -318,7 +422,7 @@ fn binary_row(bytes: &[u8]) -> Result<Part<'_>> {
         return Ok(Some((None, 2)));
     }
     let mut at = 2;
-    let mut fields = Vec::new();
+    let mut fields = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
         let Some(length) = number(bytes, at).map(i32::from_be_bytes) else { return Ok(None) };
         at += 4;
@@ -476,8 +580,36 @@ mod tests {
         let whole = read(bytes.len().max(1));
         for piece in 1..bytes.len().min(20) {
             assert_eq!(read(piece), whole, "in pieces of {piece}");
+            assert_eq!(
+                rows_of_chunks(form, &names, bytes, piece),
+                whole,
+                "cut in pieces of {piece}"
+            );
         }
         whole
+    }
+
+    /// All rows, where each that can be skipped is parsed as a chunk by a reader of its own.
+    fn rows_of_chunks(
+        form: &CopyForm,
+        names: &[String],
+        bytes: &[u8],
+        piece: usize,
+    ) -> Result<Vec<Row>> {
+        let new = || Reader::new(form.clone(), names.to_vec(), Encoding::Utf8);
+        let (mut reader, mut rows) = (new(), Vec::new());
+        for part in bytes.chunks(piece).chain([&[][..]]) {
+            reader.feed(part);
+            while let Skipped::Row { start, bytes, last_line } = reader.skip(part.is_empty()) {
+                let mut chunk = new();
+                chunk.unread(start, [bytes]);
+                rows.push(owned(chunk.next(true)?.unwrap()));
+                assert_eq!(chunk.lines(), last_line);
+                assert!(chunk.next(true)?.is_none());
+            }
+        }
+        assert!(reader.next(true)?.is_none(), "only an end or an error is left");
+        Ok(rows)
     }
 
     fn some(values: &[&str]) -> Row {

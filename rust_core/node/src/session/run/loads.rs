@@ -1,0 +1,130 @@
+//! The steps of a COPY that runs as a bulk load (`phantom_txn::span::Load`).
+//!
+//! Each step is a statement of the session's transaction. Whatever a statement needs first, such as a
+//! snapshot, an idempotency key or a new plan, is left to an ordinary INSERT of the next row.
+
+use phantom_base::sync::Arc;
+use phantom_exec::Chunk;
+use phantom_query::bound::{Command, Expr, ExprKind};
+use phantom_replication::features::LOADS;
+use phantom_sql::statement::{Planned, Prepared, is_asked};
+use phantom_txn::gateway::Loaded;
+use phantom_txn::span::{self, Load, Request};
+use phantom_types::Datum;
+use phantom_wire::pg::{LoadEnd, Outcome};
+
+use super::pins::draws_exactly;
+use crate::session::state::{Again, Running, Stage};
+use crate::session::{SessionId, Sessions, TxnServices, plans};
+
+/// Whether an INSERT of one row can be repeated for many rows on any workers, in any order.
+fn is_loadable(planned: &Planned) -> bool {
+    let Command::Insert(insert) = &planned.query.command else { return false };
+    // The session answers such calls once for the statement.
+    let asks_of_row = |expr: &Expr| {
+        is_asked(expr) && expr.any(&mut |operand| matches!(operand.kind, ExprKind::Param(_)))
+    };
+    matches!(insert.rows.as_slice(), [row] if !row.iter().any(|it| it.any(&mut |it| asks_of_row(it))))
+        && draws_exactly(planned)
+        && planned.query.watched.is_empty()
+        && !planned.has_internal_requests
+        && !planned.signals_sessions
+}
+
+impl Sessions {
+    /// Starts a step that parses `chunks`. With `writes`, it also writes the round of the previous step.
+    pub(in crate::session) fn load(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        statement: &Arc<Prepared>,
+        (chunks, writes): (Vec<Arc<dyn Chunk>>, bool),
+    ) {
+        self.statements += 1;
+        let session = self.live.get_mut(&id).expect("it has just asked");
+        // A COPY that has failed may have left its round.
+        let earlier = session.parsed_round.take().filter(|_| writes);
+        assert_eq!(earlier.is_some(), writes, "a session keeps a round for its next step");
+        session.timing.begin(services.now, &statement.text);
+        if self.statistics.is_on() && !session.from.is_empty() {
+            session.timing.track(statement);
+        }
+        let mut parameters: Arc<[Datum]> = vec![Datum::Null; statement.parameters.len()].into();
+        let runs = self.statement_to_load(services, id, (statement, &mut parameters));
+        let running = Running::new(runs.clone().ok(), Arc::clone(&parameters), true);
+        self.run_next(services, id, running);
+        let planned = match runs {
+            Ok(_) if self.wants_snapshot(services, id) => Err(LoadEnd::Postponed),
+            runs => runs.and_then(|runs| runs.query().cloned().ok_or(LoadEnd::Unsupported)),
+        };
+        let planned = match planned {
+            Ok(planned) => planned,
+            Err(end) => return self.end_running(services, id, Outcome::Loaded { rows: 0, end }),
+        };
+        let query = span::Query {
+            caller: self.caller(services, id),
+            planned,
+            parameters,
+            eval: self.live.get(&id).expect("it has just asked").pg.eval(),
+            defers: true,
+            changed_tables: Vec::new(),
+            pushdown: None,
+            values: Vec::new(),
+        };
+        let load = Load::new(query, earlier.map(|round| *round), chunks);
+        self.submit_job(services, id, Request::Load(Box::new(load)), Stage::Submitted);
+    }
+
+    /// The statement with the session's settings and constraint modes, or the reason why it cannot load.
+    fn statement_to_load(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        (statement, parameters): (&Arc<Prepared>, &mut Arc<[Datum]>),
+    ) -> Result<Arc<Prepared>, LoadEnd> {
+        let features = services.leaders.common_features();
+        let is_supported = |planned: &Arc<Planned>| {
+            (LOADS | planned.additions) & !features == 0 && is_loadable(planned)
+        };
+        if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {
+            return Err(LoadEnd::Unsupported);
+        }
+        let begun = Again {
+            statement: Arc::clone(statement),
+            parameters: Arc::clone(parameters),
+            is_part: true,
+            rebound: 0,
+            values: Vec::new(),
+        };
+        if !plans::is_current(statement, &self.catalog_of(id))
+            || self.check_needs(id, &statement.needs).is_err()
+            || self.live.get(&id).expect("it has just asked").lacks_key(&begun)
+        {
+            return Err(LoadEnd::Postponed);
+        }
+        let runs = self.with_settings(services, id, (statement, parameters), true);
+        let runs = runs.map_err(|_| LoadEnd::Postponed)?;
+        let constraints =
+            self.live.get(&id).expect("it has just asked").pg.settings().constraints();
+        Ok(runs.switched(constraints).map_or(runs, Arc::new))
+    }
+
+    /// Adds the writes of a step to the transaction, and keeps the round that it has parsed.
+    pub(super) fn on_loaded(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        loaded: Loaded,
+    ) {
+        let end = match loaded.written.map(|written| self.keep_spanned(id, written)) {
+            None => Outcome::Loaded { rows: 0, end: LoadEnd::Refused },
+            Some(Outcome::Done { rows, .. }) => {
+                let (round, next_bytes) = loaded.parsed.unzip();
+                self.live.get_mut(&id).expect("its statement runs").parsed_round = round;
+                Outcome::Loaded { rows, end: next_bytes.map_or(LoadEnd::Unparsed, LoadEnd::Parsed) }
+            }
+            Some(failed) => failed,
+        };
+        self.end_running(services, id, end);
+    }
+}
