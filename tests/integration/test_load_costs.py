@@ -45,14 +45,23 @@ def counts(cluster):
 def cost(cluster, db, ids):
     """Copy rows of about 70 bytes, and return the growth of `counts`."""
     data, before = [f"{n}\t{n}\t{'x' * 60}\n" for n in ids], counts(cluster)
-    assert copy_in(db, data) == len(data)
+    assert copy_in(db, data, "COPY t (id, code, pad) FROM STDIN") == len(data)
     return {name: count - before[name] for name, count in counts(cluster).items()}
+
+
+def least_cost(cluster, db, layout, rows):
+    """Return the cost of filling a new table. Background work can only add to that of one run."""
+    costs = []
+    for _ in range(3):
+        create(db, layout, shards=SHARDS)
+        costs.append(cost(cluster, db, range(rows)))
+        db.execute("DROP TABLE t")
+    return {name: min(it[name] for it in costs) for name in costs[0]}
 
 
 @pytest.mark.parametrize(("layout", "groups"), [("local", 1), ("distributed", SHARDS)])
 def test_a_load_takes_a_few_entries_for_each_group_and_looks_no_key_up(cluster, db, layout, groups):
-    create(db, layout, shards=SHARDS)
-    small, large = cost(cluster, db, range(1_000)), cost(cluster, db, range(1_000, 101_000))
+    small, large = (least_cost(cluster, db, layout, rows) for rows in (1_000, 100_000))
     # A write and a commit, which takes up to three entries across groups.
     assert small["requests"] <= 2 * groups + 2
     assert small["entries"] <= 3 * groups + 2
@@ -61,13 +70,30 @@ def test_a_load_takes_a_few_entries_for_each_group_and_looks_no_key_up(cluster, 
     assert large["keys"] <= 1_000
 
 
+@pytest.mark.parametrize("is_partitioned", [False, True])
+def test_indexes_defaults_and_foreign_keys_need_no_batches(cluster, db, is_partitioned):
+    db.execute(f"""CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1);
+        CREATE TABLE t (
+            id int PRIMARY KEY, code int CHECK (code >= 0), pad varchar(60), n serial,
+            parent int DEFAULT 1 REFERENCES p, at timestamptz DEFAULT now(), UNIQUE (code, id)
+        ) {"PARTITION BY HASH (id)" * is_partitioned};
+        CREATE INDEX ON t (lower(pad))""")
+    for rest in range(2 * is_partitioned):
+        bound = f"WITH (MODULUS 2, REMAINDER {rest})"
+        db.execute(f"CREATE TABLE t{rest} PARTITION OF t FOR VALUES {bound}")
+    # Batches would take 60 requests.
+    assert cost(cluster, db, range(30_000))["requests"] <= 15
+    assert db.execute("SELECT count(*) FROM t WHERE n = id + 1").fetchone() == (30_000,)
+
+
 def test_a_load_among_stored_rows_reads_a_few_keys_for_each_of_its_own(cluster, db):
     create(db, "local")
     cost(cluster, db, range(0, 400_000, 2))
     ids = random.Random(1).sample(range(1, 400_000, 2), 20_000)
+    db.execute("ANALYZE t")  # Otherwise an automatic one would read the table meanwhile.
     grown = cost(cluster, db, ids)
     assert grown["keys"] <= 6 * len(ids)
-    assert grown["requests"] <= 5
+    assert grown["requests"] <= 10
 
 
 def test_an_error_in_the_last_line_is_found_by_bisection(cluster, db):

@@ -139,13 +139,7 @@ impl Fragment {
         if !is_bound {
             return Err(Error::internal("a query comes with the tables that it was bound to"));
         }
-        let mut system = SystemRows::default();
-        if tables.iter().any(|table| table.colocation == NO_COLOCATION) {
-            // All system relations and catalog functions must see the same snapshot.
-            let format = Arc::make_mut(&mut eval.format);
-            format.names = format.names.fixed();
-            system = SystemRows::of(&tables, &eval.format.names)?;
-        }
+        let system = system_rows(&tables, &mut eval)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
         if query.analysis.is_some() {
@@ -340,6 +334,17 @@ impl Fragment {
         }
         Some(Batch::new(columns, end - start))
     }
+}
+
+/// The rows of the system relations among `tables`.
+fn system_rows(tables: &[Arc<Table>], eval: &mut EvalContext) -> Result<SystemRows> {
+    if tables.iter().all(|table| table.colocation != NO_COLOCATION) {
+        return Ok(SystemRows::default());
+    }
+    // All system relations and catalog functions must see the same snapshot.
+    let format = Arc::make_mut(&mut eval.format);
+    format.names = format.names.fixed();
+    SystemRows::of(tables, &eval.format.names)
 }
 
 /// The number of rows that a step may examine before it yields. It is a count and not a time, so

@@ -1,7 +1,7 @@
 //! A bound COPY between the client and a table or query.
 //!
-//! COPY FROM runs as batched INSERTs and COPY TO as a SELECT, so defaults, constraints, locks and
-//! transactions work as they do for those statements.
+//! COPY FROM runs as INSERTs, in batches or as a bulk load, and COPY TO as a SELECT. So defaults,
+//! constraints, locks and transactions work as they do for those statements.
 
 use std::fmt::Write as _;
 

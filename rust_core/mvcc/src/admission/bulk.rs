@@ -2,7 +2,7 @@
 //!
 //! A bulk load would otherwise add a queue to the lock table for each new row. Its latch shares the
 //! list with the request instead. When another owner asks for one of the keys, the lock table first
-//! converts that key into an ordinary lock of the latch's owner, as InnoDB does with implicit locks.
+//! converts that key into an ordinary lock of the latch's owner.
 //! Waits and deadlock detection therefore see only ordinary locks, and other keys in the same span
 //! stay free.
 

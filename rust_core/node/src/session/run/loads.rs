@@ -21,10 +21,11 @@ use crate::session::{SessionId, Sessions, TxnServices, plans};
 fn is_loadable(planned: &Planned) -> bool {
     let Command::Insert(insert) = &planned.query.command else { return false };
     // The session answers such calls once for the statement.
-    let asks_of_row = |expr: &Expr| {
+    let mut asks_of_row = |expr: &Expr| {
         is_asked(expr) && expr.any(&mut |operand| matches!(operand.kind, ExprKind::Param(_)))
     };
-    matches!(insert.rows.as_slice(), [row] if !row.iter().any(|it| it.any(&mut |it| asks_of_row(it))))
+    insert.rows.len() == 1
+        && !insert.rows.iter().flatten().any(|value| value.any(&mut asks_of_row))
         && draws_exactly(planned)
         && planned.query.watched.is_empty()
         && !planned.has_internal_requests

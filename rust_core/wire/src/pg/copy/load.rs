@@ -65,7 +65,8 @@ pub struct Load {
 impl Load {
     pub fn new(input: Input) -> Self {
         // A WHERE makes the INSERT a query, and rows without columns cannot be inserted one by one.
-        let is_plain = matches!(&input.copy.with, CopyWith::Table { filter: None, columns, .. } if !columns.is_empty());
+        let is_plain = matches!(input.copy.with, CopyWith::Table { filter: None, .. })
+            && !input.columns().is_empty();
         Self {
             input,
             paused_until: (!is_plain).then_some(u64::MAX),
