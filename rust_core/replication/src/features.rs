@@ -35,6 +35,7 @@
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// 137438953472 statements that are pinned to a shard, and fences of many groups
 /// 274877906944 sorted rows of a bulk load, which a leader admits under one latch
+/// 2199023255552 replies that report the progress of a bulk statement
 /// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
 /// 35184372088832 commits across groups are announced to their participants, which release their locks at once
 /// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
@@ -89,6 +90,7 @@ pub const FEATURES: u64 = 1
     | FRAGMENTS
     | CATALOG_BARRIERS
     | DETOURS
+    | PROGRESS
     | RECOVERY
     | SHARDS
     | CACHE
@@ -171,6 +173,8 @@ pub const CATALOG_BARRIERS: u64 = 16_777_216;
 pub const RECOVERY: u64 = 134_217_728;
 /// Feature bit: links through a third node; replies that report a wait for admission.
 pub const DETOURS: u64 = 1 << 53;
+/// Feature bit: replies that report the progress of a bulk statement.
+pub const PROGRESS: u64 = 1 << 41;
 /// Feature bit: key prefixes of tables, and the cache of the Redis protocol.
 pub const CACHE: u64 = 131_072;
 /// Feature bit: search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`.

@@ -5,6 +5,7 @@ from typing import Any
 import cbor2
 
 from phantomdb.control.cluster.activity.peers import WAIT_S, Peers
+from phantomdb.core.sql import Result
 
 #: The most sessions of one node, and the most characters of a statement.
 SESSIONS_MAX, TEXT_MAX = 1_000, 1_000
@@ -20,7 +21,14 @@ _SESSIONS = f"""
     WHERE state <> 'idle' AND application_name NOT IN ('phantomdb activity', 'phantomdb console')
         OR state <> 'idle' AND client_addr IS NOT NULL
     ORDER BY query_start LIMIT {SESSIONS_MAX}"""  # noqa: S608 - numbers
+_PROGRESS = """
+    SELECT pid, command, relname::text AS table, phase, rows_done, rows_total, bytes_done
+    FROM phantom_stat_progress WHERE command IS NOT NULL"""
 _SETTINGS = ("SET search_path = pg_catalog", "SET application_name = 'phantomdb activity'")
+
+
+def _records(result: Result) -> list[dict[str, Any]]:
+    return [dict(zip(result.columns, row, strict=True)) for row in result.rows]
 
 
 class Sessions:
@@ -34,8 +42,9 @@ class Sessions:
     async def _own(self, role: str) -> bytes:
         with await self._node.connect(role, WAIT_S) as session:
             await session.execute_many([(it, ()) for it in _SETTINGS])
-            result = await session.execute(_SESSIONS)
-        return cbor2.dumps([dict(zip(result.columns, row, strict=True)) for row in result.rows])
+            sessions = _records(await session.execute(_SESSIONS))
+            progress = {it.pop("pid"): it for it in _records(await session.execute(_PROGRESS))}
+        return cbor2.dumps([it | {"progress": progress.get(it["pid"])} for it in sessions])
 
     async def listed(self, role: str) -> dict[str, Any]:
         """Return the sessions, the oldest statement first, and the nodes that have not answered.
@@ -46,7 +55,10 @@ class Sessions:
         for wait in await self._node.lock_waits():
             blockers.setdefault(wait.pid, set()).update(wait.blockers)
         sessions = [
-            it | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
+            # A node of an older release reports no progress.
+            {"progress": None}
+            | it
+            | {"node": node, "blockers": sorted(blockers.get(it["pid"], ()))}
             for node, share in shares.answers.items()
             for it in cbor2.loads(share)
         ]

@@ -16,6 +16,7 @@
 //! calls              the requests of routines
 //! cancel             cancellation and timeouts
 //! slow               statement timing, the slow statement log
+//! progress           `pg_stat_progress_*`
 //! statistics         `pg_stat_statements`
 //! transaction        uncommitted writes, COMMIT
 //! sequences          `setval`
@@ -32,6 +33,7 @@ mod decisions;
 mod internal_requests;
 mod own;
 mod plans;
+mod progress;
 mod roles;
 mod run;
 mod sequences;

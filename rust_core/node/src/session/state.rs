@@ -8,6 +8,7 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_system::Usage;
+use phantom_system::progress::Progress;
 use phantom_txn::gateway::{Delivery, Owner, Round, Start};
 use phantom_txn::leader::work::{Call, Query, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
@@ -121,6 +122,8 @@ pub struct Running {
     pub call_result: Option<(u32, EncodedRows)>,
     /// The statement and its own parameters, if a `SharedPlan` runs in its place.
     pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
+    /// Set if the statement is a long operation, such as an index build.
+    pub progress: Option<Box<Progress>>,
 }
 
 /// The progress of a running statement.
@@ -244,6 +247,7 @@ impl Running {
             spans: false,
             call_result: None,
             original: None,
+            progress: None,
         }
     }
 

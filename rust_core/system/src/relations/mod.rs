@@ -56,8 +56,8 @@ pub use catalog::{SystemCatalog, catalog_view};
 pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
 use live::labels;
 pub use live::replicas::{REPLICATION, SLOTS, ShownReplica, replication, slots};
-pub use live::shards;
 pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks};
+pub use live::{progress, shards};
 
 use classes::{ShownIndex, indexes_of};
 use statistics::pg_stats;

@@ -302,6 +302,9 @@ impl Gateway {
             Reply::Queued(it) => {
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Queued(it)));
             }
+            Reply::Progress(it) => {
+                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Progress(it)));
+            }
             Reply::RowsRead(count) => {
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::RowsRead(count)));
             }

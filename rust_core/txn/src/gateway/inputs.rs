@@ -9,8 +9,8 @@ use phantom_types::SideEffects;
 
 use super::{Delivery, Loaded};
 use crate::leader::work::{
-    Finish, FlowId, Grant, Held, Kept, Level, Reply, ShardReply, Staleness, SystemRows, ToLeader,
-    Work,
+    Finish, FlowId, Grant, Held, Kept, Level, Reply, RowCounts, ShardReply, Staleness, SystemRows,
+    ToLeader, Work,
 };
 
 /// The originator of a request. An owner has one flow at a time.
@@ -200,6 +200,8 @@ pub enum FlowEvent {
     Sequences(SideEffects),
     /// The number of rows that a part of the statement has scanned.
     RowsRead(u64),
+    /// The progress of a bulk statement.
+    Progress(RowCounts),
     /// Whether the statement now waits for admission (`heavy`).
     Queued(bool),
     /// Rows of system relations.

@@ -502,7 +502,12 @@ impl Spans {
 
     /// Handles the result of a job's flow.
     pub fn answered(&mut self, id: u64, group: GroupId, result: FlowEvent) {
-        self.events.push_back((id, Event::Answer(group, result)));
+        if matches!(result, FlowEvent::Progress(_)) {
+            // The flow goes on.
+            self.queues.results.extend(self.jobs.get(&id).map(|(_, job)| (job.owner, result)));
+        } else {
+            self.events.push_back((id, Event::Answer(group, result)));
+        }
     }
 
     /// A job has entered the queue of heavy statements, or was admitted.

@@ -290,6 +290,9 @@ impl Statement {
     /// Handles the result of a worker's step.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
         flows.report_rows_read(stepped.rows_read());
+        if let Some(counts) = stepped.counts(GroupId(0)) {
+            flows.notify(FlowEvent::Progress(counts));
+        }
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 self.run.parked = Some(stepped.running);

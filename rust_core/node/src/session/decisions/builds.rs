@@ -5,6 +5,7 @@
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_txn::catalog::OwnObjects;
 
+use super::super::progress::of_vector_build;
 use super::super::{SessionId, Sessions, TxnServices};
 
 /// A committed change that waits for indexes.
@@ -33,8 +34,10 @@ impl Sessions {
     pub(in crate::session) fn end_commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let Some(session) = self.live.get_mut(&id) else { return };
         let indexes = std::mem::take(&mut session.new_indexes);
-        match session.running.as_ref().filter(|_| !indexes.is_empty()) {
+        match session.running.as_mut().filter(|_| !indexes.is_empty()) {
             Some(running) => {
+                running.progress =
+                    of_vector_build(indexes[0], &self.catalog.snapshot()).map(Box::new);
                 self.build_waits.push(BuildWait { session: id, number: running.number, indexes });
             }
             None => self.end_build(services, id),

@@ -313,6 +313,7 @@ impl Sessions {
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return Some(Outcome::Failed(refused.to_client_error()));
         }
+        self.show_enforcement(id, &planned);
         let call = Call::Local { planned, parameters: Arc::from([]) };
         let query = Query::new(call, eval, false);
         self.send_work(services, id, group, Work::Query(Box::new(query)));

@@ -19,7 +19,7 @@ use phantom_types::{Draws, EvalContext, Reach};
 use crate::health::time_of;
 use crate::session::roles::rights::role_of;
 use crate::session::state::{Running, Session};
-use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices};
+use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices, progress};
 
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
 const NUMBER_BITS: u32 = 16;
@@ -80,6 +80,11 @@ impl Sessions {
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
                     system::idle_process(table.oid, self.started)?
                 }
+                view if system::progress::VIEWS.contains(&view) => {
+                    let all =
+                        progress::operations(self.live.values().map(Box::as_ref), asks(), &catalog);
+                    system::progress::rows(view, &catalog, &all)?
+                }
                 _ => continue,
             };
             names = names.with_rows(table.oid, rows);
@@ -96,6 +101,15 @@ impl Sessions {
         let draws = Draws::of(&mut self.random).at(self.clock_ms);
         eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
         Ok(eval)
+    }
+
+    /// Shows the progress of the query with which a session's schema change builds indexes or validates foreign keys.
+    pub(in crate::session) fn show_enforcement(&mut self, id: SessionId, planned: &Planned) {
+        if let Some(running) = self.live.get_mut(&id).and_then(|it| it.running.as_mut()) {
+            let before = running.progress.as_deref();
+            running.progress =
+                progress::of_enforcement(planned, before, &self.catalog).map(Box::new);
+        }
     }
 
     /// Usage counters since the node started, by database.

@@ -29,6 +29,7 @@ use phantom_replication::require_features;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_system::is_live;
+use phantom_system::progress::Progress;
 use phantom_txn::gateway::{Delivery, Input, Start};
 use phantom_txn::leader::work::{Call, Query, Work};
 use phantom_txn::leader::{has_left_its_shard, is_stale_schema};
@@ -41,7 +42,7 @@ use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
 use super::state::{Again, Procedure, Running, Stage};
-use super::{SessionId, Sessions, TxnServices, plans};
+use super::{SessionId, Sessions, TxnServices, plans, progress};
 pub(super) use draws::SharedDraws;
 pub(super) use here::{LocalQuery, LocalRun};
 use own_rows::OwnRows;
@@ -82,7 +83,8 @@ impl Sessions {
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
         let original =
             (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
-        self.run_next(services, id, Running { rebound, original, ..running });
+        let progress = self.first_progress(id, &runs.body).map(Box::new);
+        self.run_next(services, id, Running { rebound, original, progress, ..running });
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
             Some(error) => return self.fail_running(services, id, error),
@@ -122,6 +124,17 @@ impl Sessions {
             Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
                 unreachable!("a session runs these itself")
             }
+        }
+    }
+
+    /// The progress with which a statement starts, if it is a long operation.
+    fn first_progress(&mut self, id: SessionId, body: &Body) -> Option<Progress> {
+        match body {
+            Body::Schema(change) => progress::of_change(change, &self.catalog_of(id)),
+            Body::Query(planned) if self.live.get(&id)?.pg.settings().constraints().is_copy() => {
+                progress::of_copy_step(planned, &self.catalog)
+            }
+            _ => None,
         }
     }
 

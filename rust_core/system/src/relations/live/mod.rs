@@ -3,6 +3,7 @@
 
 pub mod databases;
 pub(crate) mod labels;
+pub mod progress;
 pub mod replicas;
 pub mod shards;
 
@@ -103,6 +104,7 @@ pub fn is_live(table: &Table) -> bool {
     [ACTIVITY, LOCKS, databases::DATABASES, replicas::REPLICATION, replicas::SLOTS]
         .contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
+        || progress::VIEWS.contains(&table.oid)
         || shards::LIVE.contains(&table.oid)
 }
 

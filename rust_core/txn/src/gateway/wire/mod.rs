@@ -45,6 +45,8 @@
 //!               [9, flow, grant]                           the transaction is registered
 //!               [10, flow, reply]                          see `shards`
 //!               [12, flow, count]                          rows that were scanned
+//!               [13, flow, is queued]                      the statement waits for admission
+//!               [41, flow, [group, scanned, written]]      the progress of a bulk statement
 //! error         [severity, sqlstate, message, detail, hint, position, schema, table, column, type, constraint,
 //!                file, line, routine]          the oldest peers omit the last three
 //! ```
@@ -266,6 +268,7 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         Reply::Shard(reply) => shards::write_reply(reply, out.array(3)?.u8(10)?.u64(flow)?)?,
         Reply::Queued(it) => _ = out.array(3)?.u8(13)?.u64(flow)?.bool(*it)?,
         Reply::RowsRead(count) => _ = out.array(3)?.u8(12)?.u64(flow)?.u64(*count)?,
+        Reply::Progress(counts) => _ = out.encode((41, flow, counts))?,
         Reply::NeedPlan => {
             out.array(2)?.u8(5)?.u64(flow)?;
         }
@@ -304,6 +307,7 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
         (5, 2) => Reply::NeedPlan,
         (12, 3) => Reply::RowsRead(input.u64()?),
         (13, 3) => Reply::Queued(input.bool()?),
+        (41, 3) => Reply::Progress(input.decode()?),
         (9, 3) => Reply::Registered(read_grant(&mut input)?),
         (10, 3) => Reply::Shard(shards::read_reply(&mut input)?),
         (6, 3) => Reply::SystemRows(list(&mut input, |input| {

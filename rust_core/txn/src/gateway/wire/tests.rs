@@ -146,3 +146,11 @@ fn damaged_bytes_are_refused_without_a_panic() {
         let _ = decode_reply(&damaged);
     }
 }
+
+#[test]
+fn a_report_of_progress_keeps_its_bytes() {
+    let counts = crate::leader::work::RowCounts { group: 2, scanned: 3, written: 4 };
+    let bytes = encode_reply(1, &Reply::Progress(counts));
+    assert_eq!(bytes, b"\x83\x18\x29\x01\x83\x02\x03\x04");
+    assert!(matches!(decode_reply(&bytes), Ok((1, Reply::Progress(read))) if read == counts));
+}

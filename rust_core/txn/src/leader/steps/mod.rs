@@ -6,12 +6,13 @@
 //!
 //! ```text
 //! running  a query on its worker     checked  validation of its writes, and restarts
-//! pinned   a query in a shard
+//! pinned   a query in a shard        tally    the progress of a bulk statement
 //! ```
 
 mod checked;
 mod pinned;
 mod running;
+mod tally;
 
 use std::cell::LazyCell;
 
@@ -23,7 +24,7 @@ use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
-use phantom_replication::features::DETOURS;
+use phantom_replication::features::{DETOURS, PROGRESS};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
 
@@ -301,10 +302,10 @@ impl GroupLeader {
             Ok(rows) => rows,
             Err(error) => return self.fail(context, request, error),
         };
-        let input = Some(Box::new(input));
         let running = Box::new(Running {
             check,
-            input,
+            tally: tally::Tally::of(&input),
+            input: Some(Box::new(input)),
             fragment: None,
             writes: Vec::new().into_iter(),
             finished: None,
@@ -384,9 +385,7 @@ impl GroupLeader {
         stepped: Stepped,
     ) {
         self.steps_job(request).drawn = stepped.running.drawn();
-        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
-            context.reply(self.get(request).origin, Reply::RowsRead(count));
-        }
+        self.report_counts(context, request, &stepped);
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
                 self.steps_job(request).parked = Some(stepped.running);
@@ -443,6 +442,17 @@ impl GroupLeader {
                 self.fail(context, request, error);
             }
             Err(error) => self.fail(context, request, error),
+        }
+    }
+
+    fn report_counts(&mut self, context: &mut Context<'_>, request: RequestId, stepped: &Stepped) {
+        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
+            context.reply(self.get(request).origin, Reply::RowsRead(count));
+        }
+        if let Some(counts) = stepped.counts(self.group)
+            && context.replica.has_feature(PROGRESS)
+        {
+            context.reply(self.get(request).origin, Reply::Progress(counts));
         }
     }
 

@@ -1,19 +1,20 @@
 //! Execution of a query on a worker, one step at a time.
 
-use phantom_base::Result;
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
+use phantom_base::{GroupId, Result};
 use phantom_exec::{
     Exchange, Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget, Storage,
 };
 use phantom_mvcc::Reader;
 
 use super::pinned::check_parents;
+use super::tally::Tally;
 use crate::heavy::Ticket;
 use crate::leader::rows::rows_for;
 use crate::leader::transactions::snapshots::StorageCheck;
 use crate::leader::turns::cancelled;
-use crate::leader::work::Rows;
+use crate::leader::work::{RowCounts, Rows};
 
 /// The size of one part of a statement's writes, in bytes. The node's thread can lock and validate that
 /// much in a few milliseconds.
@@ -56,6 +57,7 @@ pub struct Running {
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
     pub(super) peeks: Peeks,
+    pub(super) tally: Option<Tally>,
 }
 
 /// A query returned by a worker after a step.
@@ -71,6 +73,17 @@ impl Stepped {
     pub fn rows_read(&self) -> Option<u64> {
         let has_ended = matches!(self.result, Ok(Progress::Done(_)) | Err(_));
         self.running.fragment.as_ref().map(|it| it.rows_read()).filter(|it| has_ended && *it > 0)
+    }
+
+    /// The counts so far of a bulk statement that goes on. `group` names the part that it is.
+    pub fn counts(&self, group: GroupId) -> Option<RowCounts> {
+        let goes_on = match &self.result {
+            Ok(Progress::Writes(_)) => true,
+            Ok(Progress::Rows(rows)) => rows.is_empty(),
+            Ok(Progress::Done(_)) | Err(_) => false,
+        };
+        let Tally { scanned, written, .. } = *self.running.tally.as_ref().filter(|_| goes_on)?;
+        Some(RowCounts { group: group.0, scanned, written })
     }
 }
 
@@ -96,6 +109,7 @@ impl Running {
     ) -> Box<Self> {
         Box::new(Self {
             check,
+            tally: Tally::of(&input),
             input: Some(Box::new(input)),
             fragment: None,
             writes: Vec::new().into_iter(),
@@ -124,6 +138,12 @@ impl Running {
         match progress.transpose() {
             Some(result) => {
                 self.ticket.pause();
+                if let (Some(tally), Some(fragment)) = (&mut self.tally, &self.fragment) {
+                    tally.scanned = fragment.rows_read();
+                    if let Ok(Progress::Writes(writes)) = &result {
+                        tally.add(writes);
+                    }
+                }
                 Ok(Stepped { running: self, result })
             }
             None => Err(self),
@@ -179,6 +199,12 @@ impl Running {
             }
             // The node's thread parks it until its fragments deliver.
             Step::Yield if self.storage.exchange().is_some_and(Exchange::is_starved) => {
+                Some(Progress::Rows(Vec::new()))
+            }
+            // The node's thread reports the counts, and resumes it.
+            Step::Yield
+                if self.tally.as_ref().is_some_and(|it| it.is_due(fragment.rows_read())) =>
+            {
                 Some(Progress::Rows(Vec::new()))
             }
             Step::Yield => None,

@@ -20,7 +20,7 @@ use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, SequenceValues};
 
-pub use self::replies::{Kept, Reply, Rows, SystemRows};
+pub use self::replies::{Kept, Reply, RowCounts, Rows, SystemRows};
 pub use self::shards::{
     Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
     RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then, Verdict,

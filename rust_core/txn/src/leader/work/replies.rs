@@ -9,6 +9,20 @@ use super::{Grant, ShardReply};
 /// Rows of system relations with their versions, for each span.
 pub type SystemRows = Vec<Vec<(Vec<u8>, u64)>>;
 
+/// The rows that one run of a bulk statement has handled so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
+pub struct RowCounts {
+    /// The group in which it runs; 0 at the gateway.
+    #[n(0)]
+    pub group: u64,
+    /// The rows that it has scanned.
+    #[n(1)]
+    pub scanned: u64,
+    /// The rows, or the entries of new indexes, that it has handed over for writing.
+    #[n(2)]
+    pub written: u64,
+}
+
 /// A leader's reply to a flow.
 #[derive(Clone, Debug)]
 pub enum Reply {
@@ -18,6 +32,8 @@ pub enum Reply {
     Sequences(SideEffects),
     /// The rows that a run of the statement has scanned, sent before the final reply.
     RowsRead(u64),
+    /// The progress of a bulk statement.
+    Progress(RowCounts),
     /// Whether the statement now waits for admission (`heavy`).
     Queued(bool),
     /// The request succeeded.

@@ -195,6 +195,7 @@ pub fn shown(reply: &Reply) -> String {
         Reply::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
         Reply::NotLeader(leader) => format!("not the leader, but {leader}"),
         Reply::Queued(is_queued) => format!("queued: {is_queued}"),
+        Reply::Progress(it) => format!("{} rows scanned, {} written", it.scanned, it.written),
         Reply::RowsRead(count) => format!("{count} rows read"),
         Reply::Registered(_) => "registered".to_owned(),
         Reply::Shard(reply) => format!("{reply:?}"),

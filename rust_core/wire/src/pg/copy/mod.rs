@@ -10,6 +10,7 @@
 
 mod chunk;
 mod load;
+mod progress;
 mod reader;
 mod writer;
 
@@ -22,6 +23,7 @@ use phantom_sql::needs;
 use phantom_sql::schema::foreign_keys;
 use phantom_sql::settings::{Constraints, Encoding};
 use phantom_sql::statement::{Body, Prepared};
+use phantom_system::progress::Progress as CopyProgress;
 use phantom_types::{Batch, Datum, EvalContext, RowEvent};
 
 use super::activity::{Activity, After};
@@ -57,6 +59,9 @@ pub(super) struct Incoming {
     /// The first and the last line of the rows that are inserted.
     inserted: (u64, u64),
     copied: u64,
+    /// The rows that were passed to the running INSERT.
+    submitted: u64,
+    progress: Box<CopyProgress>,
     /// Whether the client has sent all its data.
     is_all: bool,
     /// An error in a row that was read ahead during an INSERT.
@@ -83,9 +88,22 @@ pub(super) struct Outgoing {
     statement: Option<Arc<Prepared>>,
     /// Bytes that begin the next message: drivers expect the binary header together with the first row.
     prefix: &'static [u8],
+    progress: Box<CopyProgress>,
 }
 
 impl Incoming {
+    fn feed(&mut self, bytes: &[u8]) {
+        self.progress.bytes_done += bytes.len() as u64;
+        self.reader.feed(bytes);
+    }
+
+    /// Counts inserted rows. WHERE or a trigger has excluded the other submitted ones.
+    fn count(&mut self, rows: u64) {
+        self.copied += rows;
+        self.progress.add_rows(rows);
+        self.progress.rows_excluded += std::mem::take(&mut self.submitted).saturating_sub(rows);
+    }
+
     /// Reads a row, if a whole one has come. The context of an error names the column.
     fn read_row(&mut self, eval: &EvalContext) -> Result<bool> {
         let Some(fields) = self.reader.next(self.is_all)? else { return Ok(false) };
@@ -129,7 +147,8 @@ impl PgSession {
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
             let prefix =
                 if copy.form.format == CopyFormat::Binary { writer::BINARY_HEAD } else { &[] };
-            let outgoing = Outgoing { copy, after, quoted: Vec::new(), statement: None, prefix };
+            let (quoted, progress) = (Vec::new(), progress::begin(&copy));
+            let outgoing = Outgoing { copy, after, quoted, statement: None, prefix, progress };
             self.ask(request, Activity::CopyingOut(outgoing));
             return;
         };
@@ -143,6 +162,7 @@ impl PgSession {
         self.sendable = self.out.len();
         let input = Input { encoding: self.copy_encoding(&copy), copy };
         self.incoming = Some(Box::new(Incoming {
+            progress: progress::begin(&input.copy),
             reader: input.reader(),
             load: Load::new(input.clone()),
             input,
@@ -152,6 +172,7 @@ impl PgSession {
             insert: None,
             inserted: (0, 0),
             copied: 0,
+            submitted: 0,
             is_all: false,
             failed: None,
             unchecked_keys: Set::new(),
@@ -177,7 +198,7 @@ impl PgSession {
     pub(super) fn copy_message(&mut self, message: Frontend) {
         let incoming = self.incoming.as_mut().expect("the caller looked");
         match message {
-            Frontend::CopyData(bytes) => incoming.reader.feed(&bytes),
+            Frontend::CopyData(bytes) => incoming.feed(&bytes),
             Frontend::CopyDone => incoming.is_all = true,
             Frontend::Flush | Frontend::Sync => return,
             Frontend::CopyFail(why) => {
@@ -215,7 +236,7 @@ impl PgSession {
             return false;
         }
         let Some(bytes) = self.next_copy_data() else { return false };
-        self.incoming.as_mut().expect("it has room").reader.feed(&bytes);
+        self.incoming.as_mut().expect("it has room").feed(&bytes);
         true
     }
 
@@ -350,6 +371,7 @@ impl PgSession {
         self.calls.copy = Some((Course::Batch { is_first: incoming.inserted.1 == 0 }, Vec::new()));
         incoming.last_insert = Some(Arc::clone(&insert));
         incoming.bytes = 0;
+        incoming.submitted = incoming.rows() as u64;
         incoming.inserted = (incoming.inserted.1 + 1, incoming.reader.lines());
         let next = Vec::with_capacity(incoming.values.len());
         let values = std::mem::replace(&mut incoming.values, next);
@@ -373,7 +395,7 @@ impl PgSession {
                 self.go_on_copying();
             }
             Outcome::Loaded { rows, end } => {
-                incoming.copied += rows;
+                incoming.count(rows);
                 if let Some(line) = incoming.load.stepped(end, &mut incoming.reader) {
                     incoming.inserted = (incoming.inserted.1 + 1, line);
                 }
@@ -388,7 +410,7 @@ impl PgSession {
                 self.insert_copied(insert);
             }
             Outcome::Done { rows, .. } => {
-                incoming.copied += rows;
+                incoming.count(rows);
                 self.go_on_copying();
             }
             // A data or constraint error, for which the exact row is unknown.
@@ -414,6 +436,7 @@ impl PgSession {
                 }
                 let is_last = matches!(&outgoing.after, After::Pieces(rest) if rest.is_empty());
                 let request = self.run_request(query.clone(), Vec::new(), is_last);
+                progress::name_source(&mut outgoing.progress, &query);
                 outgoing.statement = Some(query);
                 self.ask(request, Activity::CopyingOut(outgoing));
             }
@@ -464,14 +487,18 @@ impl PgSession {
     }
 
     fn copy_batch(&mut self, outgoing: &mut Outgoing, batch: &Batch) -> Result<()> {
-        let Outgoing { copy, quoted, prefix, .. } = outgoing;
+        let Outgoing { copy, quoted, prefix, progress, .. } = outgoing;
         let (session, encoding) = (self.settings.format().clone(), self.copy_encoding(copy));
         for row in 0..batch.len() {
             codec::try_write_message(&mut self.out, b'd', |out| {
+                let start = out.len();
                 out.extend_from_slice(std::mem::take(prefix));
-                writer::write_row((&copy.form, quoted), (&session, encoding), (batch, row), out)
+                writer::write_row((&copy.form, quoted), (&session, encoding), (batch, row), out)?;
+                progress.bytes_done += (out.len() - start) as u64;
+                Ok(())
             })?;
         }
+        progress.add_rows(batch.len() as u64);
         Ok(())
     }
 

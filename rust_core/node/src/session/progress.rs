@@ -1,0 +1,94 @@
+//! Recognises the statements that are long operations, and lists the sessions that run one.
+
+use phantom_base::sync::Arc;
+use phantom_query::bound::Command as Bound;
+use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_sql::schema::SchemaChange;
+use phantom_sql::statement::Planned;
+use phantom_system::progress::{Command, Operation, Phase, Progress};
+use phantom_txn::catalog::Catalog;
+
+use super::roles::rights::role_of;
+use super::state::Session;
+
+/// The OID of the role `pg_read_all_stats`.
+const READ_ALL_STATS: u32 = 3375;
+
+/// The progress of a CREATE INDEX that has not locked its table yet.
+pub fn of_change(change: &SchemaChange, catalog: &CatalogSnapshot) -> Option<Progress> {
+    let SchemaChange::CreateIndex(create) = change else { return None };
+    let table = catalog.table(&create.table.0, &create.table.1)?;
+    let command =
+        if create.is_alone { Command::CreateIndexConcurrently } else { Command::CreateIndex };
+    Some(Progress::new(command, (table.oid, &table.name), Phase::WaitingForWriters))
+}
+
+/// The progress of a query that builds indexes or validates foreign keys. `before` is that of its statement so far.
+pub fn of_enforcement(
+    planned: &Planned,
+    before: Option<&Progress>,
+    catalog: &Catalog,
+) -> Option<Progress> {
+    let (Bound::Enforce(rules), Some(table)) = (&planned.query.command, planned.tables.first())
+    else {
+        return None;
+    };
+    let built: Vec<_> = table.indexes.iter().filter(|index| rules.contains(&index.oid)).collect();
+    let (command, phase) = match before.map(|it| it.command) {
+        _ if built.is_empty() => (Command::Validate, Phase::Scanning),
+        Some(command @ Command::CreateIndexConcurrently) => (command, Phase::ScanningForIndex),
+        _ => (Command::CreateIndex, Phase::ScanningForIndex),
+    };
+    let mut progress = Progress::new(command, (table.oid, &table.name), phase);
+    progress.rows_estimate = estimate(table, catalog);
+    progress.has_many_entries = built.len() > 1 || built.iter().any(|it| !it.method.is_ordered());
+    Some(progress)
+}
+
+/// The progress of the step of a schema change that copies a table's rows.
+pub fn of_copy_step(planned: &Planned, catalog: &Catalog) -> Option<Progress> {
+    let [new, old, ..] = planned.tables.as_slice() else { return None };
+    let is_moved = new.distribution != old.distribution;
+    let command = if is_moved { Command::Redistribute } else { Command::Rewrite };
+    let mut progress = Progress::new(command, (new.oid, &new.name), Phase::Copying);
+    // Statistics are stored under the OID, which the new rows take over.
+    progress.rows_estimate =
+        estimate(catalog.snapshot().table_by_oid(new.oid).unwrap_or(old), catalog);
+    Some(progress)
+}
+
+/// The progress of the wait for the vector index with this storage id.
+pub fn of_vector_build(index: u32, catalog: &CatalogSnapshot) -> Option<Progress> {
+    let table =
+        catalog.tables().find(|table| table.indexes.iter().any(|it| it.storage_id == index))?;
+    Some(Progress::new(Command::CreateIndex, (table.oid, &table.name), Phase::BuildingIndex))
+}
+
+fn estimate(table: &Arc<Table>, catalog: &Catalog) -> u64 {
+    catalog.estimated_rows(std::slice::from_ref(table)).first().copied().unwrap_or(0)
+}
+
+/// The operations of these sessions by pid, as a role sees them. As in PostgreSQL, the details need the
+/// privileges of the session's role or of `pg_read_all_stats`.
+pub fn operations<'s>(
+    sessions: impl Iterator<Item = &'s Session>,
+    reader: u32,
+    catalog: &CatalogSnapshot,
+) -> Vec<Operation<'s>> {
+    let operation = |session: &'s Session| {
+        let of_statement = session.running.as_ref().and_then(|it| it.progress.as_deref());
+        let progress = session.pg.copy_progress().or(of_statement)?;
+        let roles = [role_of(catalog, session.pg.role()), READ_ALL_STATS];
+        let is_visible =
+            catalog.is_superuser(reader) || roles.iter().any(|it| catalog.acts_for(reader, *it));
+        Some(Operation {
+            pid: session.pg.identity().pid,
+            database: session.pg.database(),
+            is_visible,
+            progress,
+        })
+    };
+    let mut all: Vec<_> = sessions.filter_map(operation).collect();
+    all.sort_unstable_by_key(|it| it.pid);
+    all
+}
