@@ -1,4 +1,4 @@
-"""Long operations report their progress, and can be cancelled."""
+"""Long operations report their progress, can be cancelled, and then give their space back."""
 
 import itertools
 import os
@@ -8,9 +8,10 @@ from contextlib import closing, contextmanager, suppress
 import psycopg
 import pytest
 from kit.availability import get
-from kit.cluster import ROWS_GROUP, leader_of, session, wait_until
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.console import fetch
 from kit.databases import fresh_database
+from kit.gauges import folder_bytes, metric
 from psycopg.errors import QueryCanceled
 from psycopg.rows import dict_row
 
@@ -208,3 +209,44 @@ def test_the_build_of_a_vector_index_has_a_phase(node):
             row = wait_shown(node, "pg_stat_progress_create_index", pid, "phase = 'building index'")
             end.result()
         assert (row["datname"], row["relid"]) == (db.info.dbname, oid)
+
+
+#: 1,024 characters that compress badly.
+NOISE = "(SELECT string_agg(md5(k || '.' || n), '') FROM generate_series(1, 32) n)"
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("operation", ["index", "rewrite", "copy"])
+def test_a_cancelled_operation_gives_its_space_back(tmp_path, operation):
+    rows = 60_000
+    with running_cluster(tmp_path, nodes=1, memory_bytes=64 << 20) as cluster:
+        [node] = cluster.nodes
+        with session(node, statement_timeout_s=300) as db:
+            table = filled(db, rows=rows, value=NOISE)
+            before = metric(node, "phantomdb_table_bytes")
+            half = f"rows_done > {rows // 2} AND phase NOT LIKE '%scanning%'"
+            if operation == "copy":
+                pid = db.info.backend_pid
+                with suppress(QueryCanceled), db.cursor().copy(f"COPY {table} FROM STDIN") as copy:
+                    # A load holds its last rounds back until more data come.
+                    for k in range(2 * rows):
+                        copy.write_row((-k, os.urandom(512).hex()))
+                    wait_shown(node, "phantom_stat_progress", pid, half)
+                    peak = metric(node, "phantomdb_table_bytes")
+                    db.cancel()
+            else:
+                # The second build never ends, and shares its transaction with the first.
+                index = f"CREATE INDEX ON {table} (v); CREATE INDEX ON {table} ({table}(k))"
+                statement = index if operation == "index" else rewrite(table)
+                with cancelled_afterwards(node, statement) as pid:
+                    wait_shown(node, "phantom_stat_progress", pid, half)
+                    peak = metric(node, "phantomdb_table_bytes")
+            assert db.execute(f"SELECT count(*) FROM {table}").fetchone() == (rows,)
+        assert peak > 1.3 * before
+
+        def is_reclaimed():
+            return folder_bytes(node.directory / "tables") < 1.2 * before
+
+        wait_until(node, "the space is reclaimed", is_reclaimed, seconds=180)
+        assert not list(node.directory.glob("spill-*"))

@@ -18,8 +18,11 @@
 
 use std::sync::Arc;
 
+use phantom_base::Map;
+
 use super::unwanted::{Purged, Unwanted};
 use crate::key;
+use crate::table::Table;
 
 /// The garbage collection settings of one keyspace.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +33,8 @@ pub(crate) struct Garbage {
     pub has_overlaps: bool,
     /// Counts the changes of `rules`, and the purges.
     pub epoch: u64,
+    /// The void timestamps of all rules, each with the first epoch that has it.
+    pub void_since: Arc<Map<u64, u64>>,
     pub unwanted: Unwanted,
     /// Like `unwanted`, with its own timestamp, for data whose retention period has ended.
     pub expired: Unwanted,
@@ -40,7 +45,19 @@ impl Garbage {
     /// Adds a rule, in place of one with the same span.
     pub fn set_rule(&mut self, rule: GcRule) {
         let rules = Arc::make_mut(&mut self.rules);
-        match rules.binary_search_by_key(&(&rule.start, &rule.end), |it| (&it.start, &it.end)) {
+        let place =
+            rules.binary_search_by_key(&(&rule.start, &rule.end), |it| (&it.start, &it.end));
+        let before = place.map_or(&[][..], |at| &rules[at].void);
+        if *before != *rule.void {
+            let since = Arc::make_mut(&mut self.void_since);
+            for gone in before.iter().filter(|it| rule.void.binary_search(it).is_err()) {
+                since.remove(gone);
+            }
+            for void in &*rule.void {
+                since.entry(*void).or_insert(self.epoch + 1);
+            }
+        }
+        match place {
             Ok(at) => rules[at] = rule,
             Err(at) => {
                 rules.insert(at, rule);
@@ -48,6 +65,11 @@ impl Garbage {
                 self.has_overlaps |= neighbours.any(|pair| !pair[0].ends_before(&pair[1]));
             }
         }
+    }
+
+    /// Whether the newest versions of a table have become void since it was written.
+    pub fn has_voided(&self, table: &Table) -> bool {
+        self.void_since.get(&table.properties.newest).is_some_and(|epoch| table.epoch < *epoch)
     }
 
     /// The timestamp up to which all versions of a key are dropped, if there is one.

@@ -88,6 +88,8 @@ pub(crate) fn pick(
     });
     let of_purges = idle()
         .filter_map(|(keyspace, levels)| purging(levels, keyspace, &garbage(keyspace).purged));
+    let of_aborts =
+        idle().filter_map(|(keyspace, levels)| voided(levels, keyspace, &garbage(keyspace)));
     let by_garbage = idle().filter_map(|(keyspace, levels)| {
         let Garbage { rules, unwanted, expired, .. } = garbage(keyspace);
         let of = |gone| dropped(levels, keyspace, oldest, gone);
@@ -97,7 +99,7 @@ pub(crate) fn pick(
             .or_else(|| hiding(levels, keyspace, oldest, &rules))
     });
     let is_sound = |choice: &Choice| !choice.inputs().any(|t| refused.contains(&t.file));
-    unread.chain(of_purges).chain(by_size).chain(by_garbage).find(is_sound)
+    unread.chain(of_purges).chain(by_size).chain(of_aborts).chain(by_garbage).find(is_sound)
 }
 
 /// A level's size relative to its threshold, in thousandths.
@@ -166,6 +168,15 @@ fn purging(levels: &Levels, keyspace: usize, purged: &[Purged]) -> Option<Choice
     }
     match find(Purged::may_be_in)? {
         // File numbers order level 0, so none of its tables can be rewritten in place.
+        (0, _) => choose(levels, keyspace, 0),
+        (level, table) => Some(alone(keyspace, level, table, false)),
+    }
+}
+
+/// Picks a table whose newest versions are void, as after a cancelled bulk write. Nothing else would
+/// reclaim their space in a table that is not written again.
+fn voided(levels: &Levels, keyspace: usize, garbage: &Garbage) -> Option<Choice> {
+    match levels.all().find(|(_, table)| garbage.has_voided(table))? {
         (0, _) => choose(levels, keyspace, 0),
         (level, table) => Some(alone(keyspace, level, table, false)),
     }

@@ -360,6 +360,33 @@ fn a_flush_compares_its_keys_with_no_rule_of_an_idle_shard() {
 }
 
 #[test]
+fn void_versions_are_compacted_even_if_no_level_is_full() {
+    const VERSIONS: Keyspace = Keyspace(11);
+    let engine = open(&SimFs::new(1), tiny()).unwrap();
+    let mut random = SeededRandom::new(1);
+    let mut write = |keys: std::ops::Range<u8>, at| {
+        for key in keys {
+            let value: Vec<u8> = (0..500).map(|_| random.below(256) as u8).collect();
+            let mut batch = Batch::new();
+            engine
+                .write(batch.put_at(VERSIONS, &[key], at, &value).bytes(), Durability::Disk)
+                .unwrap();
+        }
+        engine.flush().unwrap();
+        engine.run_jobs().unwrap();
+        engine.stats().table_bytes
+    };
+    let (live, all) = (write(0..20, 5), write(20..120, 7));
+    assert!(all > 4 * live);
+    engine.set_gc(VERSIONS, Span::default(), 0, [7].into()).unwrap();
+    engine.run_jobs().unwrap();
+    let after = engine.stats();
+    assert!((10_000..live + 1_000).contains(&after.table_bytes), "{after:?}");
+    engine.set_gc(VERSIONS, Span::default(), 0, [7].into()).unwrap();
+    assert!(engine.next_job().is_none(), "no table is rewritten twice");
+}
+
+#[test]
 fn old_tombstones_are_compacted_even_if_no_level_is_full() {
     const VERSIONS: Keyspace = Keyspace(11);
     let engine = open(&SimFs::new(1), tiny()).unwrap();
