@@ -283,6 +283,8 @@ impl Gateway {
         if flow.in_doubt_term.is_some() {
             return self.on_outcome(context, id, reply);
         }
+        let owner = flow.owner;
+        let mut notify = |event| self.effects.push_back(Effect::Notify(owner, event));
         match reply {
             Reply::Rows(rows) => match flow.deliver(rows, self.memory.share()) {
                 Ok(rows) => {
@@ -299,15 +301,9 @@ impl Gateway {
                 flow.has_rows |= !sequences.events.is_empty();
                 self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Sequences(sequences)));
             }
-            Reply::Queued(it) => {
-                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Queued(it)));
-            }
-            Reply::Progress(it) => {
-                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::Progress(it)));
-            }
-            Reply::RowsRead(count) => {
-                self.effects.push_back(Effect::Notify(flow.owner, FlowEvent::RowsRead(count)));
-            }
+            Reply::Queued(it) => notify(FlowEvent::Queued(it)),
+            Reply::Progress(it) => notify(FlowEvent::Progress(it)),
+            Reply::RowsRead(count) => notify(FlowEvent::RowsRead(count)),
             Reply::Finished { count, commit } => {
                 self.finish(id, FlowEvent::Finished(count, commit));
             }
