@@ -13,6 +13,16 @@ pub struct Truncated {
     pub missing: usize,
 }
 
+/// Appends a number with seven bits to a byte, lowest first. The top bit is set while more follow.
+#[inline]
+pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
 /// A cursor over borrowed bytes. Every read may fail, and none panics.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
@@ -72,6 +82,20 @@ impl<'a> Reader<'a> {
     /// The next byte.
     pub fn u8(&mut self) -> Result<u8, Truncated> {
         self.array::<1>().map(|[byte]| byte)
+    }
+
+    /// The next number that `put_varint` wrote.
+    #[inline]
+    pub fn varint(&mut self) -> Result<u64, Truncated> {
+        let mut number = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.u8()?;
+            number |= u64::from(byte & 0x7F) << shift;
+            if byte < 0x80 {
+                break;
+            }
+        }
+        Ok(number)
     }
 
     integers!(u16 u16_be u16, u32 u32_be u32, u64 u64_be u64, i16 i16_be i16, i32 i32_be i32, i64 i64_be i64);

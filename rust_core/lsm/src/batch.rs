@@ -82,6 +82,22 @@ impl Batch {
         self.push(OpKind::Put, keyspace, key, Some(ts), value)
     }
 
+    /// Like `put_at`, for a key and a value that each come in two parts.
+    #[inline]
+    pub fn put_parts_at(
+        &mut self,
+        keyspace: Keyspace,
+        key: [&[u8]; 2],
+        ts: u64,
+        value: [&[u8]; 2],
+    ) {
+        let len = |parts: [&[u8]; 2]| parts[0].len() + parts[1].len();
+        self.push_header(OpKind::Put, keyspace, len(key) + 8, len(value));
+        for part in [key[0], key[1], &(!ts).to_be_bytes(), value[0], value[1]] {
+            self.bytes.extend_from_slice(part);
+        }
+    }
+
     /// Adds the tombstone of a timestamp in a versioned keyspace.
     pub fn delete_at(&mut self, keyspace: Keyspace, key: &[u8], ts: u64) -> &mut Self {
         self.push(OpKind::Delete, keyspace, key, Some(ts), &[])
@@ -122,18 +138,23 @@ impl Batch {
         value: &[u8],
     ) -> &mut Self {
         let key_len = key.len() + if ts.is_some() { 8 } else { 0 };
-        self.bytes.reserve(OP_HEADER_BYTES + key_len + value.len());
-        self.bytes.extend_from_slice(&[kind as u8, 0]);
-        self.bytes.extend_from_slice(&keyspace.0.to_le_bytes());
-        self.bytes.extend_from_slice(&(key_len as u32).to_le_bytes());
-        self.bytes.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        self.push_header(kind, keyspace, key_len, value.len());
         self.bytes.extend_from_slice(key);
         if let Some(ts) = ts {
             self.bytes.extend_from_slice(&(!ts).to_be_bytes());
         }
         self.bytes.extend_from_slice(value);
-        self.count += 1;
         self
+    }
+
+    #[inline]
+    fn push_header(&mut self, kind: OpKind, keyspace: Keyspace, key_len: usize, value_len: usize) {
+        self.bytes.reserve(OP_HEADER_BYTES + key_len + value_len);
+        self.bytes.extend_from_slice(&[kind as u8, 0]);
+        self.bytes.extend_from_slice(&keyspace.0.to_le_bytes());
+        self.bytes.extend_from_slice(&(key_len as u32).to_le_bytes());
+        self.bytes.extend_from_slice(&(value_len as u32).to_le_bytes());
+        self.count += 1;
     }
 }
 
@@ -189,6 +210,12 @@ impl<'a> Ops<'a> {
     /// Starts at the first operation.
     pub fn new(packed: &'a [u8]) -> Self {
         Self(Reader::new(packed))
+    }
+
+    /// The offset of the next operation.
+    #[inline]
+    pub fn position(&self) -> usize {
+        self.0.position()
     }
 
     #[inline]

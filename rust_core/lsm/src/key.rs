@@ -81,6 +81,12 @@ pub(crate) fn split(key: &[u8]) -> (&[u8], u64) {
     }
 }
 
+/// The first `bytes` of a logical key, or all of a shorter one.
+#[inline]
+pub(crate) fn prefix(logical: &[u8], bytes: usize) -> &[u8] {
+    logical.get(..bytes).unwrap_or(logical)
+}
+
 /// The hash of a logical key for Bloom filters.
 pub(crate) fn filter_hash(logical: &[u8]) -> u64 {
     xxh3_64(logical)

@@ -18,6 +18,7 @@
 //!
 //! ```text
 //! write -> log, memtable/ -> flush (engine/jobs.rs) -> table/ -> compact/ -> table/
+//! ingest -> table/
 //! get   <- memtable/, table/ by way of cache.rs       scan <- iter/       open <- manifest/, log
 //! ```
 

@@ -64,6 +64,10 @@ pub struct EngineOptions {
     pub block_bytes: usize,
     /// Size at which a compaction starts its next table.
     pub table_bytes: u64,
+    /// The size in bytes from which `Engine::ingest` writes puts with one prefix to a table.
+    pub ingest_bytes: usize,
+    /// Keys that share this many leading bytes belong together, like the rows of a relation.
+    pub prefix_bytes: usize,
     /// Size of level 1 in bytes; each level below is ten times as large.
     pub level_bytes: u64,
     /// The number of level 0 tables in a keyspace that triggers a compaction.
@@ -112,6 +116,8 @@ impl EngineOptions {
             cache_bytes: None,
             block_bytes: 4 << 10,
             table_bytes: 16 << 20,
+            ingest_bytes: 256 << 10,
+            prefix_bytes: 8,
             level_bytes: 64 << 20,
             l0_compact: 4,
             l0_max: 12,

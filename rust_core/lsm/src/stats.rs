@@ -8,6 +8,7 @@ pub(crate) struct Counters {
     pub flushes: AtomicU64,
     pub compactions: AtomicU64,
     pub table_bytes_written: AtomicU64,
+    pub ingested_bytes: AtomicU64,
     pub replayed_bytes: AtomicU64,
     pub stalls: AtomicU64,
     pub keys_read: AtomicU64,
@@ -37,8 +38,10 @@ pub struct Stats {
     pub flushes: u64,
     /// Compactions done.
     pub compactions: u64,
-    /// Bytes written by flushes and compactions.
+    /// Bytes written by flushes, compactions and ingestion.
     pub table_bytes_written: u64,
+    /// Bytes of ingested tables.
+    pub ingested_bytes: u64,
     /// Bytes of the log's segments.
     pub log_bytes: u64,
     /// Bytes of log records applied to memtables by `open`.

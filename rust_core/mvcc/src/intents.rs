@@ -95,6 +95,12 @@ pub fn read_record(key: &[u8], value: &[u8]) -> Option<(GroupId, Timestamp, Fate
     Some((GroupId(u64::from_be_bytes(*group)), Timestamp(u64::from_be_bytes(*at)), fate))
 }
 
+/// Whether a batch writes intents, which it does after their record.
+pub fn writes_intents(ops: &[u8]) -> bool {
+    let first = Ops::new(ops).flatten().next().filter(|op| op.keyspace == RECORDS);
+    first.and_then(|op| read_record(op.key, op.value)).is_some_and(|it| it.2 == Fate::Pending)
+}
+
 /// The timestamp from which reads see a batch's writes; `None` if it writes nothing visible.
 ///
 /// Each entry has one such timestamp. A group's entries are ordered by it, except for cross-group

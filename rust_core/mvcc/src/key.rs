@@ -104,8 +104,14 @@ impl RelationId {
     pub fn parse(key: &[u8]) -> Option<(Self, &[u8])> {
         let (relation, rest) = key.split_first_chunk::<RELATION_BYTES>()?;
         let (_slot, columns) = rest.split_first_chunk::<2>()?;
-        let id = u64::from_be_bytes(*relation);
-        Some((Self { set: (id >> 32) as u32, number: (id & 0xFFFF_FFFF) as u32 }, columns))
+        Some((Self::of_prefix(relation), columns))
+    }
+
+    /// The inverse of `prefix`.
+    #[inline]
+    pub fn of_prefix(prefix: &[u8; RELATION_BYTES]) -> Self {
+        let id = u64::from_be_bytes(*prefix);
+        Self { set: (id >> 32) as u32, number: (id & 0xFFFF_FFFF) as u32 }
     }
 }
 

@@ -22,6 +22,7 @@ pub mod intents;
 pub mod key;
 mod overlay;
 mod reader;
+pub mod run;
 
 pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId, SortedKeys};
 pub use horizon::{Horizon, Reading};

@@ -3,6 +3,7 @@
 //! ```text
 //! entry  kind u8 | flags u8 (0) | 0 u16 | group_epoch u32 | closed_ts u64 | body
 //! batch  txn id 16 B | count u32 | count x (table oid u32, descriptor version u32) | packed ops
+//! run    txn id 16 B | timestamp u64 | run (`phantom_mvcc::run`)
 //! ```
 //!
 //! Entries that hold a member list have the same header; `phantom_raft` makes them.
@@ -14,16 +15,22 @@
 use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
+use phantom_base::{GroupId, Timestamp};
 use phantom_lsm::{Batch, Ops};
+use phantom_mvcc::Fate;
+use phantom_mvcc::run::{self, Run};
 use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
-use crate::features::{INTENTS, SHARDS};
+use crate::features::{INTENTS, RUNS, SHARDS};
 
 /// Bytes before an entry's body.
 pub const HEADER_BYTES: usize = 16;
 
 /// Spare capacity for the operations of a small write, so that its buffer need not grow.
 const OPS_CAPACITY: usize = 256;
+
+/// The typical size of a batch, as a multiple of its run's.
+const RUN_EXPANSION: usize = 4;
 
 /// The epoch of a group that was never split nor merged.
 const FIRST_EPOCH: u32 = 0;
@@ -39,6 +46,8 @@ pub enum EntryKind {
     Intents,
     /// A batch that includes records of a commit across groups.
     Vote,
+    /// Intents in the form of a run.
+    Run,
 }
 
 impl EntryKind {
@@ -48,6 +57,7 @@ impl EntryKind {
             Self::Noop | Self::Batch => 0,
             Self::Intents => INTENTS,
             Self::Vote => SHARDS,
+            Self::Run => RUNS,
         }
     }
 }
@@ -75,6 +85,27 @@ pub struct BatchBody<'a> {
     pub ops: &'a [u8],
 }
 
+/// The body of a run's entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunBody<'a> {
+    /// The transaction that wrote it.
+    pub txn: TxnId,
+    /// The timestamp of its intents.
+    pub at: Timestamp,
+    /// The encoded run.
+    pub run: &'a [u8],
+}
+
+impl RunBody<'_> {
+    /// The batch that the entry stands for in a group: the record of the intents, then their puts.
+    pub fn expand(&self, group: GroupId) -> Result<Batch, MalformedEntry> {
+        let mut ops = Batch::behind(Vec::with_capacity(RUN_EXPANSION * self.run.len()));
+        Fate::Pending.write(group, self.at, &mut ops);
+        run::expand(self.run, self.at, &mut ops).ok_or(MalformedEntry::Ops)?;
+        Ok(ops)
+    }
+}
+
 /// A decoded entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decoded<'a> {
@@ -82,6 +113,8 @@ pub enum Decoded<'a> {
     Noop,
     /// To be applied.
     Batch(BatchBody<'a>),
+    /// To be expanded and applied.
+    Run(RunBody<'a>),
     /// The group's new member list.
     Members(Members),
 }
@@ -147,6 +180,17 @@ impl NewEntry {
         Self::of_kind(EntryKind::Vote, txn, tables, write)
     }
 
+    /// A transaction's run, whose rows become intents at `at`.
+    pub fn run(txn: TxnId, at: Timestamp, run: &Run) -> Self {
+        let parts = [&header(EntryKind::Run, 0)[..], &txn, &at.0.to_le_bytes(), &run.0];
+        Self {
+            kind: EntryKind::Run,
+            bytes: parts.concat().into(),
+            is_removal: false,
+            is_lazy: false,
+        }
+    }
+
     fn of_kind(
         kind: EntryKind,
         txn: TxnId,
@@ -181,6 +225,7 @@ fn header(kind: EntryKind, extra_bytes: usize) -> Vec<u8> {
         EntryKind::Batch => 1,
         EntryKind::Intents => 2,
         EntryKind::Vote => 3,
+        EntryKind::Run => 5,
     };
     bytes.extend_from_slice(&[kind, 0, 0, 0]);
     bytes.extend_from_slice(&FIRST_EPOCH.to_le_bytes());
@@ -201,6 +246,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
         0 => Ok(Decoded::Noop),
         1..=3 => decode_batch(r.rest()).map(Decoded::Batch),
         MEMBERS_KIND => Ok(Decoded::Members(Members::decode(r.rest())?)),
+        5 => Ok(Decoded::Run(RunBody { txn: r.array()?, at: Timestamp(r.u64()?), run: r.rest() })),
         _ => Err(MalformedEntry::Unknown { kind, flags, epoch }),
     }
 }
@@ -211,6 +257,7 @@ pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
         Decoded::Noop | Decoded::Members(_) => Ok(()),
         Decoded::Batch(batch) if Ops::new(batch.ops).all(|op| op.is_ok()) => Ok(()),
         Decoded::Batch(_) => Err(MalformedEntry::Ops),
+        Decoded::Run(run) => run::is_valid(run.run).then_some(()).ok_or(MalformedEntry::Ops),
     }
 }
 
@@ -251,6 +298,22 @@ mod tests {
         assert_eq!(check_entry(&entry.bytes), Ok(()));
         assert_eq!(entry.body_bytes(), 20 + 16 + ops.bytes().len());
         assert_eq!(decode_entry(&NewEntry::noop().bytes), Ok(Decoded::Noop));
+    }
+
+    #[test]
+    fn a_run_has_these_bytes_and_stands_for_a_record_and_its_puts() {
+        let relation = phantom_mvcc::key::RelationId { set: 1, number: 2 };
+        let entry =
+            NewEntry::run([9; 16], Timestamp(7), &Run::new(relation, b"\0\x01\x01kv".into()));
+        let run = b"\0\0\0\x01\0\0\0\x02\x50\0\x01\x01kv\x05\0\0\0";
+        assert_eq!(*entry.bytes, [&[5][..], &[0; 15], &[9; 16], &[7], &[0; 7], run].concat());
+        let Ok(Decoded::Run(body)) = decode_entry(&entry.bytes) else { panic!("not a run") };
+        let mut expected = Batch::new();
+        Fate::Pending.write(GroupId(2), Timestamp(7), &mut expected);
+        expected.put_at(Keyspace::DATA, &relation.key(b"k"), 7, b"\0v");
+        assert_eq!(body.expand(GroupId(2)).unwrap().bytes(), expected.bytes());
+        let is_whole = |cut| check_entry(&entry.bytes[..cut]).is_ok();
+        assert!(is_whole(entry.bytes.len()) && !is_whole(entry.bytes.len() - 1));
     }
 
     #[test]

@@ -35,6 +35,7 @@
 /// 268435456 statements by lists of composite keys, and reads of many spans of a shard
 /// 137438953472 statements that are pinned to a shard, and fences of many groups
 /// 274877906944 sorted rows of a bulk load, which a leader admits under one latch
+/// 549755813888 runs, and index builds in shards
 /// 2199023255552 replies that report the progress of a bulk statement
 /// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
 /// 35184372088832 commits across groups are announced to their participants, which release their locks at once
@@ -54,6 +55,7 @@
 /// 576460752303423488 ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`
 /// ```
 pub const FEATURES: u64 = 1
+    | RUNS
     | TEXT_SEARCH
     | ADDRESSES_AND_BITS
     | INVERTED
@@ -137,6 +139,8 @@ pub const KEY_LISTS: u64 = 268_435_456;
 pub const KEY_CASTS: u64 = 67_108_864;
 /// Feature bit: heartbeats summarise idle groups.
 pub const SUMS: u64 = 2;
+/// Feature bit: entries and requests that carry runs; index builds in shards.
+pub const RUNS: u64 = 1 << 39;
 /// Feature bit: intents, for transactions that are too large for one entry.
 pub const INTENTS: u64 = 4;
 /// Feature bit: expression indexes and partial indexes.

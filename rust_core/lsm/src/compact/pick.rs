@@ -8,17 +8,24 @@
 //!
 //! When no level is too large, compaction reclaims space. It picks a table of which a quarter is
 //! unwanted or collectable, or one whose old versions may shadow a quarter of the entries beneath
-//! it. Each keyspace runs one compaction at a time.
+//! it. Last, it joins small neighbours, which ingestion leaves behind. Each keyspace runs one
+//! compaction at a time.
 
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use phantom_base::Set;
+use phantom_base::{Map, Set};
 
 use super::filter::{Garbage, GcRule};
 use super::unwanted::{Purged, Unwanted};
+use crate::key;
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
+
+/// Small tables are joined once this many are neighbours.
+const JOINED_MIN: usize = 8;
+/// A keyspace with more tables than this joins small ones during a load already, since each is an open file.
+const TABLES_MANY: usize = 512;
 
 /// The inputs and the output level of a compaction.
 #[derive(Clone)]
@@ -40,6 +47,8 @@ pub(crate) struct Targets {
     pub l0_tables: usize,
     /// Bytes of level 1; ten times as many for each level below.
     pub level_bytes: u64,
+    /// Bytes of a full table.
+    pub table_bytes: u64,
 }
 
 impl Choice {
@@ -55,6 +64,12 @@ impl Choice {
     pub fn inputs(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.upper.iter().chain(&self.lower)
     }
+
+    /// Whether its output may overlap a range of logical keys in a level.
+    pub fn may_write(&self, level: usize, (first, last): (&[u8], &[u8])) -> bool {
+        let is_near = |(smallest, largest): (&[u8], &[u8])| smallest <= last && first <= largest;
+        self.to == level && bounds_of(self.inputs()).is_some_and(is_near)
+    }
 }
 
 /// Chooses a compaction, skipping `busy` keyspaces and `refused` (corrupt) tables. `oldest` is the
@@ -62,13 +77,13 @@ impl Choice {
 pub(crate) fn pick(
     levels: &[Levels],
     targets: Targets,
-    busy: &Set<usize>,
+    busy: &Map<usize, Choice>,
     refused: &Set<u64>,
     oldest: u64,
     garbage: impl Fn(usize) -> Garbage,
 ) -> Option<Choice> {
     let mut due: Vec<(u64, usize, usize)> = Vec::new();
-    for (keyspace, levels) in levels.iter().enumerate().filter(|(i, _)| !busy.contains(i)) {
+    for (keyspace, levels) in levels.iter().enumerate().filter(|(i, _)| !busy.contains_key(i)) {
         for level in 0..LEVELS - 1 {
             let score = score(levels, level, targets);
             if score >= 1_000 {
@@ -79,7 +94,7 @@ pub(crate) fn pick(
     due.sort_by_key(|(score, keyspace, level)| (std::cmp::Reverse(*score), *keyspace, *level));
     let by_size =
         due.iter().filter_map(|(_, keyspace, level)| choose(&levels[*keyspace], *keyspace, *level));
-    let idle = || levels.iter().enumerate().filter(|(i, _)| !busy.contains(i));
+    let idle = || levels.iter().enumerate().filter(|(i, _)| !busy.contains_key(i));
     let unread = idle().filter_map(|(keyspace, levels)| {
         let Garbage { unwanted, expired, .. } = garbage(keyspace);
         let is_nobodys = |table: &Table| unwanted.has_all_of(table) || expired.has_all_of(table);
@@ -95,8 +110,10 @@ pub(crate) fn pick(
         let of = |gone| dropped(levels, keyspace, oldest, gone);
         of(&unwanted)
             .or_else(|| of(&expired))
+            .or_else(|| aborted(levels, keyspace, &rules))
             .or_else(|| superseded(levels, keyspace, oldest, &rules))
             .or_else(|| hiding(levels, keyspace, oldest, &rules))
+            .or_else(|| small_neighbours(levels, keyspace, targets.table_bytes, &rules))
     });
     let is_sound = |choice: &Choice| !choice.inputs().any(|t| refused.contains(&t.file));
     unread.chain(of_purges).chain(by_size).chain(of_aborts).chain(by_garbage).find(is_sound)
@@ -116,11 +133,45 @@ fn choose(levels: &Levels, keyspace: usize, from: usize) -> Option<Choice> {
         return Some(down(levels, keyspace, 0, levels.tables(0)));
     }
     let cost = |table: &&Arc<Table>| {
-        let dragged = overlapped(levels, from + 1, from_ref(table)).iter().map(|t| t.size);
+        let dragged = overlapped(levels, from + 1, table.logical_bounds()).iter().map(|t| t.size);
         (dragged.sum::<u64>().saturating_mul(1_000) / table.size.max(1), table.file)
     };
     let table = levels.tables(from).iter().min_by_key(cost)?;
     Some(down(levels, keyspace, from, from_ref(table)))
+}
+
+/// Picks a table below level 0 that begins and ends with void versions, as one of an aborted load does.
+fn aborted(levels: &Levels, keyspace: usize, rules: &[GcRule]) -> Option<Choice> {
+    let rules: Vec<&GcRule> = rules.iter().filter(|rule| !rule.void.is_empty()).collect();
+    let is_void = |key: &[u8]| {
+        let (logical, at) = key::split(key);
+        rules.iter().any(|rule| rule.covers(logical) && rule.void.binary_search(&at).is_ok())
+    };
+    let (level, table) = levels.all().find(|(level, table)| {
+        *level > 0 && is_void(&table.properties.smallest) && is_void(&table.properties.largest)
+    })?;
+    Some(alone(keyspace, level, table, false))
+}
+
+/// Picks small neighbours below level 0, to join them. While there are few tables it waits until
+/// they are old, so that it does not slow their load down.
+fn small_neighbours(
+    levels: &Levels,
+    keyspace: usize,
+    table_bytes: u64,
+    rules: &[GcRule],
+) -> Option<Choice> {
+    let are_many = (1..LEVELS).map(|level| levels.tables(level).len()).sum::<usize>() > TABLES_MANY;
+    let is_due = |table: &Arc<Table>| {
+        table.size < table_bytes / 4
+            && (are_many || is_collected(rules, table, table.properties.newest))
+    };
+    (1..LEVELS).find_map(|level| {
+        let mut stretches = levels.tables(level).split(|table| !is_due(table));
+        let upper = stretches.find_map(|it| it.get(..JOINED_MIN))?.to_vec();
+        let lower = Vec::new();
+        Some(Choice { keyspace, from: level, to: level, upper, lower, is_unwanted: false })
+    })
 }
 
 /// Picks a table below level 0 in which a quarter of the entries are collectable.
@@ -142,7 +193,7 @@ fn superseded(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -
 fn hiding(levels: &Levels, keyspace: usize, oldest: u64, rules: &[GcRule]) -> Option<Choice> {
     let entries = |tables: &[Arc<Table>]| tables.iter().map(|t| t.properties.entries).sum::<u64>();
     let under = |level: usize, upper: &[Arc<Table>]| -> u64 {
-        (level + 1..LEVELS).map(|lower| entries(overlapped(levels, lower, upper))).sum()
+        (level + 1..LEVELS).map(|lower| entries(beneath(levels, lower, upper))).sum()
     };
     let old = || seen(levels, oldest).filter(|(_, t)| is_collected(rules, t, t.properties.newest));
     // Tables of level 0 overlap, so they are compacted together.
@@ -215,11 +266,22 @@ fn is_collected(rules: &[GcRule], table: &Table, up_to: u64) -> bool {
     false
 }
 
+/// The smallest and the largest logical key of some tables.
+fn bounds_of<'a>(tables: impl Iterator<Item = &'a Arc<Table>>) -> Option<(&'a [u8], &'a [u8])> {
+    tables.map(|it| it.logical_bounds()).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+}
+
 /// The tables of a level (not 0) that overlap the key range of `upper`.
-fn overlapped<'a>(levels: &'a Levels, level: usize, upper: &[Arc<Table>]) -> &'a [Arc<Table>] {
-    let smallest = upper.iter().map(|t| t.logical_bounds().0).min();
-    let largest = upper.iter().map(|t| t.logical_bounds().1).max();
-    let Some((smallest, largest)) = smallest.zip(largest) else { return &[] };
+fn beneath<'a>(levels: &'a Levels, level: usize, upper: &[Arc<Table>]) -> &'a [Arc<Table>] {
+    bounds_of(upper.iter()).map_or(&[], |bounds| overlapped(levels, level, bounds))
+}
+
+/// The tables of a level (not 0) that overlap a range of logical keys, both bounds included.
+pub(crate) fn overlapped<'a>(
+    levels: &'a Levels,
+    level: usize,
+    (smallest, largest): (&[u8], &[u8]),
+) -> &'a [Arc<Table>] {
     let tables = levels.tables(level);
     let start = tables.partition_point(|t| t.logical_bounds().1 < smallest);
     &tables[start..tables.partition_point(|t| t.logical_bounds().0 <= largest)]
@@ -227,7 +289,7 @@ fn overlapped<'a>(levels: &'a Levels, level: usize, upper: &[Arc<Table>]) -> &'a
 
 /// A compaction that merges `upper` into the next level.
 fn down(levels: &Levels, keyspace: usize, from: usize, upper: &[Arc<Table>]) -> Choice {
-    let lower = overlapped(levels, from + 1, upper).to_vec();
+    let lower = beneath(levels, from + 1, upper).to_vec();
     Choice { keyspace, from, to: from + 1, upper: upper.to_vec(), lower, is_unwanted: false }
 }
 

@@ -22,7 +22,7 @@ use crate::manifest::{Edit, Manifest, Placed};
 use crate::memtable::{MemCursor, Memtable};
 use crate::table::{Access, Built, Table, TableCursor, path_of};
 use crate::version::View;
-use crate::{Direction, Error, Result};
+use crate::{Direction, EngineOptions, Error, Result};
 
 /// A background flush or compaction. If it is dropped without being run, it is offered again.
 pub struct Job {
@@ -72,12 +72,12 @@ impl Drop for Job {
     }
 }
 
-/// The changes that a finished job makes.
+/// The changes that a finished job or an ingestion makes.
 #[derive(Default)]
-struct Change {
-    edit: Edit,
+pub(super) struct Change {
+    pub edit: Edit,
     /// The keyspace index, level and table of each addition.
-    added: Vec<(usize, usize, Arc<Table>)>,
+    pub added: Vec<(usize, usize, Arc<Table>)>,
     removed: Vec<(usize, usize, Arc<Table>)>,
     flushed: Option<Arc<Memtable>>,
 }
@@ -90,7 +90,7 @@ impl Inner {
         match &kind {
             Kind::Flush(_) => tree.flushing = true,
             Kind::Compact(choice) => {
-                tree.busy.insert(choice.keyspace);
+                tree.busy.insert(choice.keyspace, choice.clone());
             }
         }
         drop(tree);
@@ -105,8 +105,11 @@ impl Inner {
         if let (false, Some(memtable)) = (tree.flushing, view.frozen.last()) {
             return Some(Kind::Flush(memtable.clone()));
         }
-        let targets =
-            Targets { l0_tables: self.options.l0_compact, level_bytes: self.options.level_bytes };
+        if tree.is_ingesting {
+            return None;
+        }
+        let EngineOptions { l0_compact, level_bytes, table_bytes, .. } = self.options;
+        let targets = Targets { l0_tables: l0_compact, level_bytes, table_bytes };
         let garbage = |keyspace| tree.garbage.get(&keyspace).cloned().unwrap_or_default();
         pick(&view.levels, targets, &tree.busy, &tree.refused, oldest, garbage).map(Kind::Compact)
     }
@@ -265,7 +268,7 @@ impl Inner {
     }
 
     /// Makes the names of new tables durable, which must precede the edit that refers to them.
-    fn sync_tables(&self, made: &[u64]) -> Result<()> {
+    pub(super) fn sync_tables(&self, made: &[u64]) -> Result<()> {
         if made.is_empty() {
             return Ok(());
         }
@@ -273,7 +276,7 @@ impl Inner {
         synced.map_err(|e| Error::io("sync the directory of tables", &e))
     }
 
-    fn undo(&self, made: &[u64]) {
+    pub(super) fn undo(&self, made: &[u64]) {
         for file in made {
             // A file that cannot be removed now is an orphan, and the next open removes it.
             let _ = self.fs.remove(&path_of(&self.tables_dir, *file));
@@ -283,11 +286,20 @@ impl Inner {
     /// Makes the edit durable, then publishes it to readers.
     fn install(&self, mut change: Change) -> Result<()> {
         let mut manifest = self.manifest.lock();
-        self.refuse_if_poisoned()?;
-        change.edit.next_file = Some(self.next_file.load(Ordering::Relaxed));
-        let appended = manifest.append(&change.edit);
-        appended.map_err(|e| self.poison("write the manifest", &e))?;
+        self.log_edit(&mut manifest, &mut change.edit)?;
+        self.publish(&change);
+        self.roll_if_long(&mut manifest)
+    }
 
+    /// Makes an edit durable.
+    pub(super) fn log_edit(&self, manifest: &mut Manifest, edit: &mut Edit) -> Result<()> {
+        self.refuse_if_poisoned()?;
+        edit.next_file = Some(self.next_file.load(Ordering::Relaxed));
+        manifest.append(edit).map_err(|e| self.poison("write the manifest", &e))
+    }
+
+    /// Shows a durable change to readers. The caller still holds the manifest.
+    pub(super) fn publish(&self, change: &Change) {
         let changing = self.view_change.lock();
         let mut tree = self.tree.lock();
         let applied = tree.state.apply(&change.edit);
@@ -295,17 +307,19 @@ impl Inner {
         let view = self.view.load_full();
         let new = Arc::new(change.view(&view));
         self.view.store(new.clone());
-        let state = manifest.is_long().then(|| tree.state.clone());
         drop((tree, changing));
         self.size_cache(&new);
         for (_, _, table) in &change.added {
             self.counters.table_bytes_written.fetch_add(table.size, Ordering::Relaxed);
         }
-        if let Some(state) = state {
-            let rolled = self.roll(&mut manifest, &state);
-            rolled.map_err(|e| self.poison("begin a new manifest", &e))?;
+    }
+
+    pub(super) fn roll_if_long(&self, manifest: &mut Manifest) -> Result<()> {
+        if !manifest.is_long() {
+            return Ok(());
         }
-        Ok(())
+        let state = self.tree.lock().state.clone();
+        self.roll(manifest, &state).map_err(|e| self.poison("begin a new manifest", &e))
     }
 
     fn roll(&self, manifest: &mut Manifest, state: &crate::manifest::State) -> io::Result<()> {

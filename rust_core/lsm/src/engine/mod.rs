@@ -11,12 +11,14 @@
 //! - `open.rs`: opening and recovery
 //! - `write.rs`: batches, applied entries, write stalls and free space checks
 //! - `deferred.rs`: the write-back buffer of short-lived values
+//! - `ingest.rs`: large batches that become tables at once
 //! - `read.rs`: point reads and scans
 //! - `jobs.rs`: flushes, compactions and manifest edits
 //! - `purge.rs`: the removal of whole spans
 //! - `snapshot.rs`: the sequence numbers that reads use
 
 mod deferred;
+mod ingest;
 mod jobs;
 mod open;
 mod purge;
@@ -35,6 +37,7 @@ use phantom_log::{Level, Log, Reclaimed, Record, Stream};
 use phantom_vfs::{Lock, Vfs};
 
 use crate::compact::filter::{Garbage, GcRule};
+use crate::compact::pick::Choice;
 use crate::compact::unwanted::{KeySpan, Unwanted};
 use crate::iter::EmptySpans;
 use crate::manifest::{Manifest, State};
@@ -96,8 +99,10 @@ struct Tree {
     /// The contents of the manifest.
     state: State,
     flushing: bool,
-    /// Keyspaces with a running compaction.
-    busy: Set<usize>,
+    /// The running compactions, by keyspace.
+    busy: Map<usize, Choice>,
+    /// Whether levels have been chosen for ingested tables that are not published yet.
+    is_ingesting: bool,
     /// Corrupt tables, which are never compacted.
     refused: Set<u64>,
     garbage: Map<usize, Garbage>,
@@ -345,6 +350,7 @@ impl Inner {
             flushes: count(&self.counters.flushes),
             compactions: count(&self.counters.compactions),
             table_bytes_written: count(&self.counters.table_bytes_written),
+            ingested_bytes: count(&self.counters.ingested_bytes),
             log_bytes: self.log.bytes(),
             replayed_bytes: count(&self.counters.replayed_bytes),
             cut_bytes: self.log.recovered().cut_bytes,

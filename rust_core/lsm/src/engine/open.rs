@@ -73,7 +73,8 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         tree: Mutex::new(Tree {
             state,
             flushing: false,
-            busy: Set::new(),
+            busy: Map::new(),
+            is_ingesting: false,
             refused: Set::new(),
             garbage: Map::new(),
             poisoned: None,
@@ -249,6 +250,9 @@ struct Replay {
 impl Replay {
     fn new(state: &State, options: &EngineOptions, levels: Vec<Levels>) -> Self {
         let active = Memtable::new(&options.keyspaces, options.memtable_bytes, state.flushed_lsn);
+        // A compaction may have stored the number of an ingested table before any flush recorded it.
+        let stored = levels.iter().flat_map(Levels::all).map(|(_, table)| table.properties.max_seq);
+        let last_seq = stored.fold(state.last_seq, u64::max);
         let view = View { active, frozen: Vec::new(), levels: Arc::new(levels) };
         let keyspaces = options.keyspaces.clone();
         let memtable_bytes = options.memtable_bytes;
@@ -257,7 +261,7 @@ impl Replay {
             memtable_bytes,
             flushed_lsn: state.flushed_lsn,
             view,
-            last_seq: state.last_seq,
+            last_seq,
             bytes: 0,
             error: None,
         }

@@ -238,7 +238,7 @@ impl Engine {
     }
 
     /// The memtables and tables that may have entries in a span, with timestamps above `above`.
-    fn uncached_sources(
+    pub(super) fn uncached_sources(
         &self,
         at: &Snapshot,
         keyspace: usize,

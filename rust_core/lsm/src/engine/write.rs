@@ -114,7 +114,7 @@ impl Engine {
 
 impl Inner {
     /// Validates the caller's batches; returns their number of operations.
-    fn check(&self, batches: &[&[u8]], source: Source) -> Result<u32> {
+    pub(super) fn check(&self, batches: &[&[u8]], source: Source) -> Result<u32> {
         let too_large = |what, bytes, limit| Err(Error::TooLarge { what, bytes, limit });
         let bytes = batches.iter().map(|batch| batch.len()).sum();
         if bytes > BATCH_BYTES_MAX {
@@ -144,7 +144,7 @@ impl Inner {
     }
 
     /// Puts a checked batch of committed entries into the memtable.
-    fn apply(
+    pub(super) fn apply(
         &self,
         commit: &mut Commit,
         batches: &[&[u8]],
@@ -259,7 +259,7 @@ impl Inner {
 
     /// Waits for flushes and compactions to catch up, running jobs if allowed; `Stalled` after
     /// `stall_max`.
-    fn admit_debt(inner: &Arc<Self>) -> Result<()> {
+    pub(super) fn admit_debt(inner: &Arc<Self>) -> Result<()> {
         let mut left = inner.options.stall_max;
         let mut stalled = false;
         loop {

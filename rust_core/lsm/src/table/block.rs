@@ -12,6 +12,8 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use phantom_base::bytes::put_varint;
+
 use crate::key;
 
 /// The restart interval. A backward step rescans from the previous restart: with eight, a backward
@@ -118,14 +120,6 @@ fn checksum(covered: &[u8], file: u64, offset: u64) -> u32 {
 
 fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 #[inline]

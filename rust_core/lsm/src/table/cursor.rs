@@ -28,6 +28,8 @@ struct Place {
     key: Vec<u8>,
     tag: u64,
     value: Range<usize>,
+    /// See `Table::seq_tag`.
+    seq_tag: u64,
 }
 
 impl Place {
@@ -41,7 +43,7 @@ impl Place {
         }
         self.key.truncate(entry.shared);
         self.key.extend_from_slice(block.bytes(entry.suffix));
-        (self.at, self.end, self.tag) = (at, entry.value.end, entry.tag);
+        (self.at, self.end, self.tag) = (at, entry.value.end, entry.tag | self.seq_tag);
         self.value = entry.value;
         Some(())
     }
@@ -50,7 +52,8 @@ impl Place {
 impl TableCursor {
     pub fn new(table: Arc<Table>, cache: Arc<BlockCache>, access: Access) -> Self {
         assert!(access != Access::CachedOnly, "a cursor may read");
-        Self { table, cache, access, block: None, place: Place::default(), valid: false }
+        let place = Place { seq_tag: table.seq_tag, ..Place::default() };
+        Self { table, cache, access, block: None, place, valid: false }
     }
 
     /// The current entry: key, tag and value.

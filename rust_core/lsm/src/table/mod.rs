@@ -64,6 +64,8 @@ pub(crate) struct Table {
     pub properties: Properties,
     /// The epoch of the collection rules that it was written under; 0 if that is not known.
     pub epoch: u64,
+    /// The sequence number of an ingested table, in the form of a tag. It is added to the stored tags.
+    seq_tag: u64,
     path: PathBuf,
     handle: Box<dyn VfsFile>,
     filter: Vec<u8>,
@@ -114,7 +116,17 @@ impl Table {
             .map_err(|_| corrupt(footer.index.0, "the index"))?;
         let properties = Properties::decode(&part(footer.properties)?)
             .map_err(|_| corrupt(footer.properties.0, "the properties"))?;
-        Ok(Self { file, size, properties, epoch: 0, path, handle, filter, index })
+        Ok(Self { file, size, properties, epoch: 0, seq_tag: 0, path, handle, filter, index })
+    }
+
+    /// Gives all entries a sequence number in memory. They must be stored with number 0, and no two
+    /// may have the same key.
+    pub fn set_seq(&mut self, seq: u64) {
+        assert_eq!(
+            self.properties.max_seq, 0,
+            "a table has either stored numbers or one in memory"
+        );
+        (self.properties.max_seq, self.seq_tag) = (seq, seq << 8);
     }
 
     /// Memory of the pinned parts in bytes.
@@ -258,7 +270,7 @@ impl Table {
         } else if !same(target.len()) {
             return Ok(Found::Absent);
         }
-        Ok(Found::Entry(Version { tag: entry.tag, ts, value: entry.value, block }))
+        Ok(Found::Entry(Version { tag: entry.tag | self.seq_tag, ts, value: entry.value, block }))
     }
 
     /// Reads every block from the disk, and checks the order and the number of entries.

@@ -7,6 +7,7 @@ mod crash;
 mod deferred;
 mod deleted;
 mod faults;
+mod ingest;
 mod oracle;
 mod purge;
 mod rot;

@@ -29,6 +29,7 @@ impl NodeCore {
             ("flushes", engine.flushes),
             ("compactions", engine.compactions),
             ("table_bytes_written", engine.table_bytes_written),
+            ("ingested_bytes", engine.ingested_bytes),
             ("log_bytes", engine.log_bytes),
             ("replayed_bytes", engine.replayed_bytes + self.replication.replayed_bytes()),
             ("cut_bytes", engine.cut_bytes),

@@ -199,6 +199,7 @@ fn replication_settings(
 ) -> phantom_replication::Settings {
     phantom_replication::Settings {
         memory_bytes: settings.memory_bytes,
+        ingest_bytes: settings.intents_from_bytes / 8,
         cores: settings.cores,
         log_bytes_max: settings.log_bytes_max,
         lazy_ns: settings.lazy_ns,

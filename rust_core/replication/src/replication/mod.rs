@@ -106,6 +106,8 @@ pub struct Settings {
     pub memory_bytes: usize,
     /// Size of a memtable in bytes; 0 follows from `memory_bytes`.
     pub memtable_bytes: usize,
+    /// The size in bytes from which intents and the rows of snapshots are written straight to tables.
+    pub ingest_bytes: usize,
     /// Size of a log segment in bytes, a multiple of 32 KiB.
     pub segment_bytes: u32,
     /// The log size in bytes beyond which entries are released even though a member lacks them.
@@ -135,6 +137,7 @@ impl Default for Settings {
             limits: Limits::default(),
             memory_bytes: 256 << 20,
             memtable_bytes: 0,
+            ingest_bytes: 256 << 10,
             segment_bytes: 4 << 20,
             log_bytes_max: 1 << 30,
             disk_reserve: None,
@@ -383,6 +386,7 @@ fn open_engine(
     options.deferred = vec![phantom_lsm::Keyspace::APPLIED, phantom_lsm::Keyspace::PREPARED];
     options.memory_bytes = settings.memory_bytes;
     options.memtable_bytes = settings.memtable_bytes;
+    options.ingest_bytes = settings.ingest_bytes;
     options.segment_bytes = settings.segment_bytes;
     options.disk_reserve = settings.disk_reserve;
     if runtime.is_inline() {

@@ -76,7 +76,7 @@ impl Restorer {
                 };
             }
         }
-        self.engine.apply(&[ops.bytes()], &[], Lsn(0))?;
+        self.engine.ingest(Keyspace::DATA, &[ops.bytes()], &[], Lsn(0))?;
         Ok(self.engine.run_jobs()?)
     }
 

@@ -85,6 +85,7 @@ impl Replica {
             limits: Limits::of(common.network),
             memory_bytes: 16 << 20,
             memtable_bytes: 64 << 10,
+            ingest_bytes: 256,
             segment_bytes: 64 << 10,
             release_entries: 4,
             chunk_bytes: 4 << 10,

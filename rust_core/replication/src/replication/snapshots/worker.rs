@@ -22,8 +22,9 @@ use crate::replication::groups::stored::{floor_key, members_key, spans};
 use crate::replication::workers::EngineWorker;
 use crate::replication::workers::apply::{self, Applier, Mark, mark_key};
 
-/// How much of a chunk is written at once, in bytes. The groups' own entries wait that long.
-const BATCH_BYTES: usize = 32 << 10;
+/// Chunks are collected until they have this many times the engine's `ingest_bytes`, so that they
+/// become tables of a useful size.
+const BATCH_TABLES: usize = 8;
 /// The interval between checks of the engine's jobs.
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
@@ -48,7 +49,7 @@ pub enum Report {
         gid: GroupId,
         attempt: u64,
     },
-    /// A chunk is in the engine. After the last, the snapshot is durable and the observers know it.
+    /// A chunk is accepted. After the last, the snapshot is durable and the observers know it.
     Written {
         gid: GroupId,
         attempt: u64,
@@ -78,7 +79,7 @@ enum Wait {
 #[derive(Default)]
 struct State {
     sources: Map<u64, Source>,
-    /// Operations that have arrived and are not written yet, often only the beginning of one.
+    /// Operations that have arrived and are not written yet.
     unwritten: Map<GroupId, Vec<u8>>,
     waits: Map<GroupId, Wait>,
 }
@@ -218,6 +219,9 @@ impl Worker {
 
     /// Writes the whole operations at the front of `unwritten`, and after the last the header's mark.
     fn write(&self, gid: GroupId, unwritten: &mut Vec<u8>, last: Option<&Header>) -> Result<()> {
+        if last.is_none() && unwritten.len() < self.batch_bytes() {
+            return Ok(());
+        }
         let mut written = 0;
         let outcome = self.write_ops(gid, unwritten, &mut written);
         unwritten.drain(..written);
@@ -236,6 +240,10 @@ impl Worker {
         Ok(())
     }
 
+    fn batch_bytes(&self) -> usize {
+        BATCH_TABLES * self.engine.ingest_bytes().max(1)
+    }
+
     fn write_ops(&self, gid: GroupId, ops: &[u8], written: &mut usize) -> Result<()> {
         let (spans, needs) = (spans(gid), self.engine.log().end());
         let is_own = |op: phantom_lsm::Op<'_>| {
@@ -244,14 +252,14 @@ impl Worker {
         };
         loop {
             let rest = ops.get(*written..).unwrap_or_default();
-            let (batch, _) = rest.split_at(whole_ops_bytes(rest, BATCH_BYTES)?);
+            let (batch, _) = rest.split_at(whole_ops_bytes(rest, 2 * self.batch_bytes())?);
             if batch.is_empty() {
                 return Ok(());
             }
             if !Ops::new(batch).all(|op| op.is_ok_and(is_own)) {
                 return Err(Error::BadSnapshot("writes outside its group"));
             }
-            self.engine.apply(&[batch], &[], needs)?;
+            self.engine.ingest(Keyspace::DATA, &[batch], &[], needs)?;
             *written += batch.len();
             if self.engine.has_frozen() {
                 self.flusher.ring();

@@ -8,17 +8,22 @@
 //! that applied the same entries have the same hash, so divergence shows at once. The hash is
 //! stored under the group's id in `Keyspace::APPLIED`, and so is flushed together with its
 //! position.
+//!
+//! Runs and large batches of intents are *bulk* entries. They have chunks of their own, which the
+//! engine ingests. No read sees their rows before a later entry commits them, so it is harmless
+//! that a crash may keep those rows without the position.
 
+use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::bytes::Reader;
 use phantom_base::sync::Mutex;
-use phantom_base::{GroupId, LogIndex, Map, Term, Timestamp, mark};
+use phantom_base::{GroupId, LogIndex, Lsn, Map, Term, Timestamp, mark};
 use phantom_log::Stream;
 use phantom_lsm::{Batch, Engine, Keyspace, Snapshot};
-use phantom_mvcc::intents::seen_from;
+use phantom_mvcc::intents::{seen_from, writes_intents};
 use phantom_raft::{Committed, Members};
 use phantom_runtime::{Mailbox, Service, WorkerWaker};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -26,7 +31,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::super::error::{Error, Result};
 use super::super::groups::stored::members_key;
 use super::super::snapshots;
-use crate::entry::{BatchBody, Decoded, decode_entry};
+use crate::entry::{BatchBody, Decoded, MalformedEntry, decode_entry};
 
 /// How much of a range is applied in one engine batch, in bytes of entries.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -241,6 +246,44 @@ impl State {
     }
 }
 
+/// An entry with its term.
+type Logged = (u64, Arc<[u8]>);
+
+/// Whether an entry is a run, or a batch of intents that is large enough to be ingested.
+fn is_bulk(engine: &Engine, (_, data): &Logged) -> bool {
+    match decode_entry(data) {
+        Ok(Decoded::Run(_)) => true,
+        Ok(Decoded::Batch(it)) => it.ops.len() >= engine.ingest_bytes() && writes_intents(it.ops),
+        _ => false,
+    }
+}
+
+/// Applies the first chunk of the entries that follow the mark `before`, blocking if necessary.
+/// Passes the chunk to `then`.
+fn apply_first_chunk(
+    engine: &Engine,
+    (gid, before): (GroupId, Mark),
+    (entries, needs): (&[Logged], Lsn),
+    then: impl FnOnce(&Chunk<'_>) -> Mark,
+) -> Result<Mark> {
+    // A run is alone in its chunk, because it expands to several times its size.
+    let is_run = |(_, data): &Logged| matches!(decode_entry(data), Ok(Decoded::Run(_)));
+    let are_alike = |a: &Logged, b: &Logged| {
+        is_bulk(engine, a) == is_bulk(engine, b) && !is_run(a) && !is_run(b)
+    };
+    let entries = entries.chunk_by(are_alike).next();
+    let entries = entries.unwrap_or_else(|| panic!("{gid}: the log gives the entries that it has"));
+    let expanded = OnceCell::new();
+    let chunk = Chunk::decode(gid, before, entries, &expanded)?;
+    let positions = [(gid.0, chunk.mark.index.0)];
+    if entries.first().is_some_and(|it| is_bulk(engine, it)) {
+        engine.ingest(Keyspace::DATA, &chunk.ops(), &positions, needs)?;
+    } else {
+        engine.apply(&chunk.ops(), &positions, needs)?;
+    }
+    Ok(then(&chunk))
+}
+
 /// Entries that are applied together.
 struct Chunk<'a> {
     gid: GroupId,
@@ -252,29 +295,41 @@ struct Chunk<'a> {
 }
 
 impl<'a> Chunk<'a> {
-    /// Decodes the entries that follow the mark `before`.
-    fn decode(gid: GroupId, before: Mark, entries: &'a [(u64, Arc<[u8]>)]) -> Result<Self> {
+    /// Decodes the entries that follow the mark `before`. One may be a run, whose batch is then kept in
+    /// `expanded`.
+    fn decode(
+        gid: GroupId,
+        before: Mark,
+        entries: &'a [Logged],
+        expanded: &'a OnceCell<Batch>,
+    ) -> Result<Self> {
         let mut mark = before;
         let (mut own, mut batches) = (Batch::new(), Vec::new());
         for (term, data) in entries {
             mark.index = mark.index.next();
             mark.bytes += data.len() as u64;
             mark.hash = xxh3_64_with_seed(data, mark.hash);
-            let decoded = decode_entry(data)
-                .map_err(|error| Error::Damaged(format!("{gid}: entry {}: {error}", mark.index)))?;
-            match decoded {
-                Decoded::Noop => {}
-                Decoded::Batch(batch) => {
-                    let seen_from = seen_from(batch.ops);
-                    mark.newest = mark.newest.max(seen_from.unwrap_or_default());
-                    let (index, term) = (mark.index, Term(*term));
-                    batches.push(Applied { gid, index, term, batch, seen_from });
+            let index = mark.index;
+            let damaged =
+                |error: MalformedEntry| Error::Damaged(format!("{gid}: entry {index}: {error}"));
+            let batch = match decode_entry(data).map_err(damaged)? {
+                Decoded::Noop => continue,
+                Decoded::Batch(batch) => batch,
+                Decoded::Run(run) => {
+                    assert!(expanded.get().is_none(), "a chunk has one run");
+                    let ops = run.expand(gid).map_err(damaged)?;
+                    let ops = expanded.get_or_init(|| ops).bytes();
+                    BatchBody { txn: run.txn, tables: Vec::new(), ops }
                 }
                 Decoded::Members(members) => {
-                    let members = Members { index: mark.index, ..members };
+                    let members = Members { index, ..members };
                     own.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
+                    continue;
                 }
-            }
+            };
+            let seen_from = seen_from(batch.ops);
+            mark.newest = mark.newest.max(seen_from.unwrap_or_default());
+            batches.push(Applied { gid, index, term: Term(*term), batch, seen_from });
         }
         own.put(Keyspace::APPLIED, &mark_key(gid), &mark.encode());
         Ok(Self { gid, mark, own, batches })
@@ -291,11 +346,9 @@ pub fn apply_whole_log(engine: &Engine, gid: GroupId, mut mark: Mark) -> Result<
     let (log, stream) = (engine.log(), Stream(gid.0));
     while mark.index.0 < log.bounds(stream).last {
         let entries = log.read(stream, mark.index.next().0, CHUNK_BYTES)?;
-        let chunk = Chunk::decode(gid, mark, &entries.list)?;
-        assert!(chunk.mark.index > mark.index, "{gid}: the log gives the entries that it has");
-        engine.apply(&chunk.ops(), &[(gid.0, chunk.mark.index.0)], log.durable())?;
+        mark =
+            apply_first_chunk(engine, (gid, mark), (&entries.list, log.durable()), |it| it.mark)?;
         engine.run_jobs()?;
-        mark = chunk.mark;
     }
     Ok(mark)
 }
@@ -364,7 +417,11 @@ impl Applier {
         let log = self.engine.log();
         let entries = log.recent(Stream(gid.0), first.0, last.0, AT_ONCE_BYTES);
         let Some(entries) = entries.filter(|_| !state.failed) else { return Ok(None) };
-        let chunk = Chunk::decode(gid, state.mark(gid, first), &entries.list)?;
+        if entries.list.iter().any(|it| is_bulk(&self.engine, it)) {
+            return Ok(None);
+        }
+        let no_run = OnceCell::new();
+        let chunk = Chunk::decode(gid, state.mark(gid, first), &entries.list, &no_run)?;
         let positions = [(gid.0, chunk.mark.index.0)];
         if self.engine.try_apply(&chunk.ops(), &positions, log.durable())?.is_none() {
             mark!("left_to_the_apply_worker");
@@ -386,10 +443,8 @@ impl Applier {
         let read = self.engine.log().read(Stream(gid.0), first.0, CHUNK_BYTES)?;
         let wanted = usize::try_from(last.0 - first.0 + 1).unwrap_or(usize::MAX);
         let entries = read.list.get(..wanted.min(read.list.len())).unwrap_or_default();
-        let chunk = Chunk::decode(gid, mark, entries)?;
-        assert!(chunk.mark.index >= first, "{gid}: the log gives what it made durable");
-        self.engine.apply(&chunk.ops(), &[(gid.0, chunk.mark.index.0)], needs)?;
-        let mark = state.applied(&chunk);
+        let report = |chunk: &Chunk<'_>| state.applied(chunk);
+        let mark = apply_first_chunk(&self.engine, (gid, mark), (entries, needs), report)?;
         self.mailbox.post(Report::Applied { gid, mark });
         Ok(mark.index)
     }

@@ -1,0 +1,203 @@
+//! Ingestion: large batches become table files at once, without a memtable, a flush or compactions.
+//!
+//! - Only puts are ingested, and only into key ranges that hold nothing. Tombstones thus stay above
+//!   the versions that they hide, and an ingested table adds no work to reads of older keys.
+//! - A table goes to the deepest level in which it overlaps neither a table nor the output of a
+//!   running compaction.
+//! - Its entries are stored with sequence number 0. In memory it has the number of the moment at
+//!   which it became visible, so older snapshots do not see it.
+//! - The table is durable before the batch's position is. After a crash the batch is applied again,
+//!   this time to the memtable, and compaction drops the duplicates.
+
+use std::sync::Arc;
+
+use phantom_base::sync::Ordering;
+use phantom_base::{Lsn, Map, mark, mutant};
+use phantom_log::Level;
+
+use super::jobs::Change;
+use super::{Engine, Inner, Seq, Tree};
+use crate::compact::pick::overlapped;
+use crate::iter::Merge;
+use crate::manifest::Placed;
+use crate::table::{Table, TableBuilder, path_of};
+use crate::version::{LEVELS, Levels};
+use crate::{Batch, Direction, Error, Keyspace, Op, OpKind, Ops, Result, Source, key};
+
+/// A whole key and its value.
+type Put<'a> = (&'a [u8], &'a [u8]);
+
+impl Engine {
+    /// Like `apply`, but writes large groups of puts in the versioned keyspace `k` straight to tables.
+    /// Blocks on the disk.
+    ///
+    /// No whole key of `k` may occur twice. After a crash, those puts may be present although the
+    /// positions are not.
+    pub fn ingest(
+        &self,
+        k: Keyspace,
+        batches: &[&[u8]],
+        positions: &[(u64, u64)],
+        needs: Lsn,
+    ) -> Result<Seq> {
+        let inner = &self.inner;
+        let keyspace = inner.versioned(k)?;
+        inner.check(batches, Source::Stream)?;
+        let (mut groups, mut rest) = inner.group_puts(k, batches);
+        let mut ingested = Vec::new();
+        for puts in groups.values_mut() {
+            if self.is_worth_a_table(keyspace, puts)? {
+                ingested.push(std::mem::take(puts));
+            }
+        }
+        if ingested.is_empty() {
+            return self.apply(batches, positions, needs);
+        }
+        Inner::admit_debt(inner)?;
+        // A crash must not leave tables ahead of their log.
+        if !mutant!("table_ingested_before_its_log") {
+            inner.log.commit(needs, Level::Durable)?;
+        }
+        let mut made = Vec::new();
+        let Ok(tables) = inner.write_ingested(k, &mut ingested, &mut made) else {
+            // A flush reports the error if it persists.
+            mark!("ingestion_fell_back_to_the_memtable");
+            inner.undo(&made);
+            return self.apply(batches, positions, needs);
+        };
+        for (key, value) in groups.into_values().flatten() {
+            rest.put(k, key, value);
+        }
+        let keys = ingested.iter().flatten().map(|(key, _)| key::split(key).0);
+        let seq = inner.publish_ingested(keyspace, tables, keys, (&rest, positions, needs));
+        inner.tree.lock().is_ingesting = false;
+        inner.progress.notify_all();
+        seq
+    }
+
+    /// The size in bytes from which `ingest` writes a group of puts to a table.
+    pub fn ingest_bytes(&self) -> usize {
+        self.inner.options.ingest_bytes
+    }
+
+    /// Whether a group of puts is large, and no stored key lies within its range.
+    fn is_worth_a_table(&self, keyspace: usize, puts: &[Put<'_>]) -> Result<bool> {
+        let bytes: usize = puts.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let keys = || puts.iter().map(|(key, _)| key::split(key).0);
+        if bytes < self.ingest_bytes() {
+            return Ok(false);
+        }
+        let Some((first, last)) = keys().min().zip(keys().max()) else { return Ok(false) };
+        let sources = self.uncached_sources(&self.snapshot(), keyspace, (first, last), None);
+        let mut stored = Merge::new(sources, Direction::Forward);
+        stored.seek(Some((first, u64::MAX)))?;
+        Ok(stored.entry().is_none_or(|(key, ..)| key::split(key).0 > last))
+    }
+}
+
+impl Inner {
+    /// Splits checked batches into the puts of `k`, by their key prefix, and all other operations.
+    fn group_puts<'a>(
+        &self,
+        k: Keyspace,
+        batches: &[&'a [u8]],
+    ) -> (Map<&'a [u8], Vec<Put<'a>>>, Batch) {
+        let (mut groups, mut rest) = (Map::<_, Vec<_>>::new(), Batch::new());
+        for op in batches.iter().flat_map(|batch| Ops::new(batch)) {
+            let Op { kind, keyspace, key, value } = op.expect("the batch was checked");
+            match kind {
+                OpKind::Put if keyspace == k => {
+                    let prefix = key::prefix(key::split(key).0, self.options.prefix_bytes);
+                    groups.entry(prefix).or_default().push((key, value));
+                }
+                OpKind::Put => _ = rest.put(keyspace, key, value),
+                OpKind::Delete => _ = rest.delete(keyspace, key),
+            }
+        }
+        (groups, rest)
+    }
+
+    /// Sorts each group and writes it to a durable table. `made` receives the numbers of the files.
+    fn write_ingested(
+        &self,
+        k: Keyspace,
+        groups: &mut [Vec<Put<'_>>],
+        made: &mut Vec<u64>,
+    ) -> Result<Vec<Table>> {
+        let failed = |error: std::io::Error| Error::io("write a table", &error);
+        let mut tables = Vec::new();
+        for puts in groups {
+            puts.sort_unstable_by(|a, b| key::order(a.0, b.0));
+            let file = self.next_file.fetch_add(1, Ordering::Relaxed);
+            made.push(file);
+            let (path, block_bytes) = (path_of(&self.tables_dir, file), self.options.block_bytes);
+            let mut builder =
+                TableBuilder::create(&*self.fs, &path, file, (k.0, true), block_bytes)
+                    .map_err(failed)?;
+            for (key, value) in &*puts {
+                builder.add(key, key::tag(0, OpKind::Put), value).map_err(failed)?;
+            }
+            let size = builder.finish().map_err(failed)?.size;
+            tables.push(Table::open(&*self.fs, &self.tables_dir, file, size)?);
+        }
+        self.sync_tables(made)?;
+        Ok(tables)
+    }
+
+    /// Adds tables to the manifest, and makes them visible together with the rest of their batch.
+    /// No compaction starts until the caller clears `Tree::is_ingesting`.
+    fn publish_ingested<'k>(
+        &self,
+        keyspace: usize,
+        tables: Vec<Table>,
+        keys: impl Iterator<Item = &'k [u8]>,
+        (rest, positions, needs): (&Batch, &[(u64, u64)], Lsn),
+    ) -> Result<Seq> {
+        let mut manifest = self.manifest.lock();
+        let (mut change, id) = (Change::default(), self.options.keyspaces[keyspace].id.0);
+        let levels: Vec<usize> = {
+            let (mut tree, view) = (self.tree.lock(), self.view.load());
+            tree.is_ingesting = true;
+            tables
+                .iter()
+                .map(|it| free_level(&tree, keyspace, &view.levels[keyspace], it))
+                .collect()
+        };
+        for (table, level) in tables.iter().zip(&levels) {
+            let placed = Placed { keyspace: id, level: *level as u8, file: table.file };
+            change.edit.added.push((placed, table.size));
+        }
+        self.log_edit(&mut manifest, &mut change.edit)?;
+
+        let mut commit = self.commit.lock();
+        let seq = commit.next_seq;
+        commit.next_seq += 1;
+        for (mut table, level) in tables.into_iter().zip(levels) {
+            mark!("a_table_is_ingested");
+            if !mutant!("ingested_table_seen_by_older_snapshots") {
+                table.set_seq(seq);
+            }
+            self.counters.ingested_bytes.fetch_add(table.size, Ordering::Relaxed);
+            change.added.push((keyspace, level, Arc::new(table)));
+        }
+        self.publish(&change);
+        if !mutant!("ingestion_cuts_no_empty_span") {
+            self.empty[keyspace].cut(keys);
+        }
+        let seq = self.apply(&mut commit, &[rest.bytes()], positions, needs);
+        drop(commit);
+        self.roll_if_long(&mut manifest)?;
+        Ok(seq)
+    }
+}
+
+/// The deepest level with room for a table. Level 0 always has room.
+fn free_level(tree: &Tree, keyspace: usize, levels: &Levels, table: &Table) -> usize {
+    let bounds = table.logical_bounds();
+    let running = tree.busy.get(&keyspace).filter(|_| !mutant!("ingested_into_a_compaction"));
+    let is_free = |level: &usize| {
+        overlapped(levels, *level, bounds).is_empty()
+            && running.is_none_or(|choice| !choice.may_write(*level, bounds))
+    };
+    (1..LEVELS).rev().find(is_free).unwrap_or(0)
+}
