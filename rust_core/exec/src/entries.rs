@@ -18,7 +18,7 @@ use phantom_types::{Datum, EvalContext, codec};
 
 use crate::errors::{duplicate_value, shown_value};
 use crate::operator::StepContext;
-use crate::path::item_prefix;
+use crate::path::write_item_prefix;
 use crate::storage::{RowWrite, Seen, Storage};
 
 /// The memory overhead of an entry: a node of the map, and the write that it becomes.
@@ -70,13 +70,14 @@ impl KeptIndex {
         )))
     }
 
-    /// Appends the entries of a row in key order. `index` is its own position.
-    fn add_entries(
+    /// Passes the keys of a row's entries to `visit` in order, each with whether it is contended. They
+    /// are made in `key`.
+    fn visit_entries(
         &self,
-        index: usize,
         (row, row_key): (&[Datum], &[u8]),
         eval: &EvalContext,
-        out: &mut Vec<Entry>,
+        key: &mut Vec<u8>,
+        mut visit: impl FnMut(&[u8], bool) -> Result<()>,
     ) -> Result<()> {
         let scope = Scope::new(&[], eval);
         let (condition, mut expressions) = self.formulas()?;
@@ -85,13 +86,15 @@ impl KeptIndex {
         {
             return Ok(());
         }
-        let mut add = |mut key: Vec<u8>, is_contended: bool| {
+        let mut add = |key: &mut Vec<u8>, is_contended: bool| {
             if !is_contended {
                 key.extend_from_slice(row_key);
             }
-            self.check_length(&key).map(|()| out.push(Entry { index, key, is_contended }))
+            self.check_length(key)?;
+            visit(key, is_contended).map(|()| key.clear())
         };
-        let (mut key, mut has_null) = (Vec::new(), false);
+        let mut has_null = false;
+        key.clear();
         for (position, attnum) in self.index.columns().enumerate() {
             let made;
             let value = if attnum == 0 {
@@ -102,14 +105,18 @@ impl KeptIndex {
             };
             let Some(class) = self.classes.get(position) else {
                 has_null |= value.is_null();
-                codec::key::encode_column(value, &mut key);
+                codec::key::encode_column(value, key);
                 continue;
             };
             let items = class.items(value, eval)?;
             if items.len() > ITEMS_MAX {
-                add(item_prefix(position, None), false)?;
-            } else {
-                items.iter().try_for_each(|it| add(item_prefix(position, Some(it)), false))?;
+                write_item_prefix(position, None, key);
+                add(key, false)?;
+                continue;
+            }
+            for item in &items {
+                write_item_prefix(position, Some(item), key);
+                add(key, false)?;
             }
         }
         if self.classes.is_empty() {
@@ -205,12 +212,29 @@ impl Indexes {
     /// # Errors
     /// `54000` for a key over 8 KiB; those of the indexes' expressions.
     pub fn entries(&self, row: &[Datum], row_key: &[u8], eval: &EvalContext) -> Result<Vec<Entry>> {
-        let (held, mut entries) = (eval.meter.held(), Vec::with_capacity(self.0.len()));
+        let mut entries = Vec::with_capacity(self.0.len());
+        self.visit_entries((row, row_key), eval, &mut Vec::new(), |index, key, is_contended| {
+            entries.push(Entry { index, key: key.to_vec(), is_contended });
+            Ok(())
+        })?;
+        Ok(entries)
+    }
+
+    /// Like `entries`, without allocating them: passes the fields of each to `visit`. Keys are made in `key`.
+    pub fn visit_entries(
+        &self,
+        row: (&[Datum], &[u8]),
+        eval: &EvalContext,
+        key: &mut Vec<u8>,
+        mut visit: impl FnMut(usize, &[u8], bool) -> Result<()>,
+    ) -> Result<()> {
+        let held = eval.meter.held();
         for (at, index) in self.iter().enumerate() {
-            index.add_entries(at, (row, row_key), eval, &mut entries)?;
+            index
+                .visit_entries(row, eval, key, |key, is_contended| visit(at, key, is_contended))?;
             eval.meter.settle(held);
         }
-        Ok(entries)
+        Ok(())
     }
 
     /// The entries to delete and the entries to write, when a row with its key changes or is deleted.

@@ -9,6 +9,7 @@ use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
 };
 
+use crate::backfill::SortedRun;
 use crate::build::{Builder, Inputs};
 use crate::explain::Analyzed;
 use crate::memory::{Memory, Reservation};
@@ -296,6 +297,22 @@ impl Fragment {
         match &mut self.root {
             Root::Read(_) => Vec::new(),
             Root::Write(root) => root.take_writes(),
+        }
+    }
+
+    /// Makes an index build hand its entries over as runs that expand to at most `run_bytes`. The caller
+    /// must then call `take_run` after each step.
+    pub fn write_runs(&mut self, run_bytes: usize) {
+        if let Root::Write(root) = &mut self.root {
+            root.write_runs(run_bytes);
+        }
+    }
+
+    /// Takes the run that the last step has completed.
+    pub fn take_run(&mut self) -> Option<SortedRun> {
+        match &mut self.root {
+            Root::Read(_) => None,
+            Root::Write(root) => root.take_run(),
         }
     }
 

@@ -10,6 +10,7 @@
 //! - Rows are read through the traits of `storage`.
 //! - This crate knows nothing of SQL text, nodes, networks or threads.
 
+mod backfill;
 mod build;
 mod check;
 mod entries;
@@ -39,6 +40,7 @@ mod system_rows;
 #[cfg(test)]
 mod testing;
 
+pub use backfill::{CatchUp, Copied, Fill, RowCopy, SortedRun};
 pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;
 pub use foreign::Concerns;

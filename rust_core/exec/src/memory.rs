@@ -89,6 +89,11 @@ impl Memory {
         self.spare_beside(0)
     }
 
+    /// Whether the node has temporary files.
+    pub fn can_spill(&self) -> bool {
+        self.of.account.as_ref().is_some_and(|it| it.spill_files().is_some())
+    }
+
     fn spare_beside(&self, own: usize) -> usize {
         let account = self.of.account.as_ref().filter(|it| it.spill_files().is_some());
         let spare = |it: &Arc<Account>| it.spare(own).min(OPERATOR_BYTES_MAX / 4 * 3);

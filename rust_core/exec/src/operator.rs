@@ -5,6 +5,7 @@ use phantom_base::{Map, Result, Set, Timestamp};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, EvalContext};
 
+use crate::backfill::SortedRun;
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
 use crate::storage::{RowWrite, Storage};
@@ -107,6 +108,15 @@ pub(crate) trait Writer: Operator {
     /// Takes the writes that can no longer change, between two steps. There may be none before the
     /// end.
     fn take_writes(&mut self) -> Vec<RowWrite>;
+
+    /// Asks an index build to hand its entries over as runs that expand to at most this size. The caller
+    /// must then call `take_run` after each step.
+    fn write_runs(&mut self, _run_bytes: usize) {}
+
+    /// Takes the run that the last step has completed.
+    fn take_run(&mut self) -> Option<SortedRun> {
+        None
+    }
 
     /// After the end: the number of rows that the statement writes, and the remaining writes.
     fn finish(&mut self) -> (u64, Vec<RowWrite>);

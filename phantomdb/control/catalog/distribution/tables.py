@@ -1,8 +1,9 @@
 """The descriptors that `create_distributed_table` and its siblings produce.
 
 The core has checked the arguments (`rust_core/statements/src/schema/distribution.rs`). A table
-whose rows move gets empty storage for itself and its indexes. A hidden table keeps the old rows
-under the old distribution until the statement's steps have copied them.
+whose rows move gets empty storage for itself and its indexes. An online move fills that storage
+before the descriptors are written. Otherwise a hidden table keeps the old rows under the old
+distribution until the statement's steps have copied them.
 """
 
 from collections.abc import Iterator, Sequence
@@ -45,11 +46,19 @@ class ShardRequest:
 
 @dataclass(frozen=True, slots=True)
 class Redistributed:
-    """A table with its new distribution column, and the name for its old rows if they move."""
+    """A table with its new distribution column, and the way in which its rows move, if they do."""
 
     table: Table
     column: int
+    #: The name for the old rows while steps copy them.
     hidden: str | None
+    is_online: bool = False
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs needed: for the hidden table, and for new storage."""
+        storage = 1 + len(self.table.indexes)
+        return 1 + storage if self.hidden is not None else storage * self.is_online
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +74,7 @@ class Distribute:
     @property
     def oids_needed(self) -> int:
         """The OIDs needed: for hidden tables, and for new storage."""
-        return sum(2 + len(it.table.indexes) for it in self.tables if it.hidden is not None)
+        return sum(it.oids_needed for it in self.tables)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors."""
@@ -78,6 +87,10 @@ class Distribute:
             if changed.hidden is not None:
                 hidden = old_rows(table, changed.hidden, next(unused))
                 objects[hidden.oid] = hidden
+                # The steps encode each row anew, with all of its columns.
+                columns = tuple(replace(column, missing=None) for column in table.columns)
+                table = _emptied(replace(table, columns=columns), unused)
+            elif changed.is_online:
                 table = _emptied(table, unused)
             distribution = self._distribution(changed.column)
             objects[table.oid] = replace(
@@ -142,7 +155,6 @@ def _emptied(table: Table, unused: Iterator[int]) -> Table:
     return replace(
         table,
         storage_id=next(unused),
-        columns=tuple(replace(column, missing=None) for column in table.columns),
         indexes=tuple(replace(index, storage_id=next(unused)) for index in table.indexes),
     )
 

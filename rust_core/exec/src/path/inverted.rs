@@ -18,15 +18,20 @@ const MATCHING_PART: f64 = 0.005;
 const OPERANDS_MAX: usize = 64;
 
 /// The beginning of the keys of an item's entries; `None` is the overflow.
-pub(crate) fn item_prefix(position: usize, item: Option<&[u8]>) -> Vec<u8> {
+fn item_prefix(position: usize, item: Option<&[u8]>) -> Vec<u8> {
     let mut key = Vec::with_capacity(item.map_or(0, <[u8]>::len) + 24);
-    let position = i16::try_from(position).expect("an index has few keys");
-    codec::key::encode_column(ValueRef::Int2(position), &mut key);
-    match item {
-        Some(item) => codec::key::encode_bytes(item, &mut key),
-        None => codec::key::encode_column(ValueRef::Null, &mut key),
-    }
+    write_item_prefix(position, item, &mut key);
     key
+}
+
+/// Appends `item_prefix` to a key.
+pub(crate) fn write_item_prefix(position: usize, item: Option<&[u8]>, key: &mut Vec<u8>) {
+    let position = i16::try_from(position).expect("an index has few keys");
+    codec::key::encode_column(ValueRef::Int2(position), key);
+    match item {
+        Some(item) => codec::key::encode_bytes(item, key),
+        None => codec::key::encode_column(ValueRef::Null, key),
+    }
 }
 
 /// Replaces the items of a search with the beginnings of their entries' keys.

@@ -20,7 +20,7 @@ mod span;
 
 pub(crate) use choose::{Finder, LOOKED_UP_MAX};
 pub(crate) use cost::{GET, SEEK, SORT};
-pub(crate) use inverted::item_prefix;
+pub(crate) use inverted::write_item_prefix;
 pub(crate) use nearest::Nearest;
 pub(crate) use order::{Presorted, Wanted};
 pub use span::{Place, Span};

@@ -31,10 +31,32 @@ use crate::row_store::RowStore;
 /// The size in memory from which buffered rows become a block.
 const BLOCK_BYTES: usize = 32 << 10;
 
-struct Block {
+/// The location of some bytes in a temporary file.
+pub(crate) struct Block {
     at: u64,
     len: usize,
     checksum: u64,
+}
+
+impl Block {
+    /// Appends bytes to a file.
+    pub fn write(file: &dyn SpillFile, bytes: &[u8], memory: &mut Memory) -> Result<Self> {
+        let at = file.append(bytes)?;
+        memory.count_spilled(bytes.len());
+        Ok(Self { at, len: bytes.len(), checksum: xxh3_64(bytes) })
+    }
+
+    /// Reads and verifies the bytes.
+    pub fn read(&self, file: &dyn SpillFile) -> Result<Vec<u8>> {
+        let mut bytes = vec![0; self.len];
+        file.read(&mut bytes, self.at)?;
+        if xxh3_64(&bytes) == self.checksum { Ok(bytes) } else { Err(self.damaged()) }
+    }
+
+    fn damaged(&self) -> Error {
+        let message = format!("a temporary file is damaged at offset {}", self.at);
+        Error::new(sqlstate::DATA_CORRUPTED, message).with_hint("Check the node's disk.")
+    }
 }
 
 /// Rows in a file. As an operator it returns them in the order in which they were written.
@@ -54,14 +76,8 @@ impl Run {
     /// Reads the next block.
     fn next_block(&mut self) -> Result<Option<Batch>> {
         let Some(block) = self.blocks.pop_front() else { return Ok(None) };
-        let mut bytes = vec![0; block.len];
-        self.file.read(&mut bytes, block.at)?;
-        let is_intact = xxh3_64(&bytes) == block.checksum;
-        let batch = is_intact.then(|| columns::decode(&self.types, &bytes)).flatten();
-        batch.map(Some).ok_or_else(|| {
-            let message = format!("a temporary file is damaged at offset {}", block.at);
-            Error::new(sqlstate::DATA_CORRUPTED, message).with_hint("Check the node's disk.")
-        })
+        let batch = columns::decode(&self.types, &block.read(&*self.file)?);
+        batch.map(Some).ok_or_else(|| block.damaged())
     }
 }
 
@@ -102,9 +118,7 @@ impl RunWriter {
         let rows = std::mem::replace(&mut self.buffer, RowStore::new(&self.run.types));
         let mut bytes = Vec::with_capacity(rows.size_bytes() + rows.size_bytes() / 4);
         columns::encode(rows.columns(), rows.len(), &mut bytes);
-        let at = self.run.file.append(&bytes)?;
-        memory.count_spilled(bytes.len());
-        self.run.blocks.push_back(Block { at, len: bytes.len(), checksum: xxh3_64(&bytes) });
+        self.run.blocks.push_back(Block::write(&*self.run.file, &bytes, memory)?);
         self.run.rows += rows.len() as u64;
         Ok(())
     }

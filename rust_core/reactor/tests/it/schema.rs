@@ -91,7 +91,8 @@ impl Changes {
             IndexKey { column, descending: false, nulls_first: false }
         };
         let keys = (0..columns).map(key).collect();
-        table.indexes.push(Index { oid, storage_id: oid + 1, name, keys, ..Index::default() });
+        let (storage_id, is_unique) = (oid + 1, input.bool().unwrap());
+        table.indexes.push(Index { oid, storage_id, name, keys, is_unique, ..Index::default() });
     }
 
     /// Builds the descriptor of the table that a session asks to create.

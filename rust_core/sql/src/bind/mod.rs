@@ -49,6 +49,7 @@ use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
+pub use ddl::stored::index_formulas;
 pub use ddl::view::{grouping_keys, view_definition};
 use ddl::{extension, view};
 use query::cluster_calls;

@@ -5,8 +5,9 @@
 //! (`phantomdb/control/sharding/colocation.py`) and makes the descriptors
 //! (`phantomdb/control/catalog/distribution`).
 //!
-//! A table whose rows move gets empty storage. Its old rows are a hidden table with the old distribution until
-//! the steps have copied and dropped them, all in the caller's transaction.
+//! A table whose rows move gets empty storage, which is filled in the caller's transaction. An online move
+//! fills it before the descriptors are written. Otherwise the old rows are a hidden table with the old
+//! distribution until the steps have copied and dropped them.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
@@ -26,6 +27,8 @@ use super::{Step, TableName, Written};
 pub enum DistributionFunction {
     /// `create_distributed_table`
     Distribute,
+    /// `create_distributed_table_concurrently`
+    DistributeConcurrently,
     /// `create_reference_table`
     Reference,
     /// `undistribute_table`
@@ -45,6 +48,7 @@ impl DistributionFunction {
     pub fn named(name: &str) -> Option<Self> {
         let all = [
             Self::Distribute,
+            Self::DistributeConcurrently,
             Self::Reference,
             Self::Undistribute,
             Self::Alter,
@@ -59,6 +63,7 @@ impl DistributionFunction {
     pub fn tag(self) -> &'static str {
         match self {
             Self::Distribute => "create_distributed_table()",
+            Self::DistributeConcurrently => "create_distributed_table_concurrently()",
             Self::Reference => "create_reference_table()",
             Self::Undistribute => "undistribute_table()",
             Self::Alter => "alter_distributed_table()",
@@ -75,7 +80,7 @@ impl DistributionFunction {
         const COLOCATE: (&str, TypeId) = ("colocate_with", TypeId::TEXT);
         const COUNT: (&str, TypeId) = ("shard_count", TypeId::INT4);
         match self {
-            Self::Distribute => {
+            Self::Distribute | Self::DistributeConcurrently => {
                 &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
             }
             Self::Reference => &[TABLE],
@@ -97,7 +102,7 @@ impl DistributionFunction {
 
     /// How many leading parameters have no default.
     pub fn required(self) -> usize {
-        if self == Self::Distribute { 2 } else { 1 }
+        if matches!(self, Self::Distribute | Self::DistributeConcurrently) { 2 } else { 1 }
     }
 }
 
@@ -127,6 +132,8 @@ pub struct CallContext<'a> {
     pub catalog: &'a CatalogSnapshot,
     /// The catalog of all databases, which share the shard groups.
     pub cluster: &'a CatalogSnapshot,
+    /// Decides whether the rows of these tables move online.
+    pub moves_online: &'a dyn Fn(&[Arc<Table>]) -> bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -140,6 +147,7 @@ struct Plan {
     /// First set, shard count and column type of every colocation in the cluster.
     in_use: Set<(u32, u32, u32)>,
     shard_copies: u32,
+    is_online: bool,
     steps: Vec<Step>,
 }
 
@@ -179,7 +187,9 @@ impl DistributionChange {
         let call = Call { function: self.function, values, context };
         let first = call.required(self.function.parameters()[0].0)?;
         let (tables, target) = match self.function {
-            DistributionFunction::Distribute => call.distribute(call.table(first)?)?,
+            DistributionFunction::Distribute | DistributionFunction::DistributeConcurrently => {
+                call.distribute(call.table(first)?)?
+            }
             DistributionFunction::Reference => {
                 let table = call.table(first)?;
                 refuse_distributed(&table)?;
@@ -205,7 +215,9 @@ impl DistributionChange {
         };
         let tables = with_partitions(tables, target, context.catalog)?;
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
-        let steps = moved.flat_map(|(table, _)| copying(table)).collect();
+        let moved: Vec<_> = moved.map(|(table, _)| Arc::clone(table)).collect();
+        let is_online = (context.moves_online)(&moved);
+        let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table)).collect();
         let colocation = |table: &Arc<Table>| {
             let sharding = table.sharding()?;
             Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
@@ -216,8 +228,8 @@ impl DistributionChange {
         let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
         let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
         let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
-        let plan =
-            Plan { tables, children, target, in_use, shard_copies: context.shard_copies, steps };
+        let shard_copies = context.shard_copies;
+        let plan = Plan { tables, children, target, in_use, shard_copies, is_online, steps };
         Ok(Self { plan: Some(plan), ..self.clone() })
     }
 
@@ -231,15 +243,16 @@ impl DistributionChange {
         tables.map(|table| (table.schema.clone(), table.name.clone())).collect()
     }
 
-    /// Writes [`distribute`, [[column, hidden table | null]..], target]. The target is `local`, `reference` or
-    /// [shard count, column type, `default` | `none` | first set, [[first set, shard count, column type]..],
-    /// copies].
+    /// Writes [`distribute`, [[column, hidden table | null, moves online]..], target]. The target is `local`,
+    /// `reference` or [shard count, column type, `default` | `none` | first set, [[first set, shard count,
+    /// column type]..], copies].
     pub(super) fn write(&self, out: &mut Out<'_>) -> Written {
         let plan = self.plan.as_ref().expect("a call is resolved before it is decided");
         out.array(3)?.str("distribute")?.array(plan.tables.len() as u64)?;
         for (table, column) in &plan.tables {
-            let hidden = plan.target.moves_rows_of(table).then(|| hidden_name(table));
-            out.array(2)?.u16(*column)?.encode(hidden)?;
+            let moves = plan.target.moves_rows_of(table);
+            let hidden = (moves && !plan.is_online).then(|| hidden_name(table));
+            out.array(3)?.u16(*column)?.encode(hidden)?.bool(moves && plan.is_online)?;
         }
         match plan.target {
             Target::Local => out.str("local")?,

@@ -628,8 +628,17 @@ impl SchemaChange {
             Self::CreateIndex(create) => create.is_alone,
             Self::Drop(drop) => drop.is_alone,
             Self::Database(change) => change.is_alone(),
+            Self::Distribution(call) => {
+                call.function == DistributionFunction::DistributeConcurrently
+            }
             _ => false,
         }
+    }
+
+    /// The name of such a change in errors.
+    pub fn name_when_alone(&self) -> String {
+        let has_keyword = matches!(self, Self::CreateIndex(_) | Self::Drop(_));
+        format!("{}{}", self.tag(), if has_keyword { " CONCURRENTLY" } else { "" })
     }
 }
 

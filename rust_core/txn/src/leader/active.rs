@@ -276,6 +276,7 @@ impl Job {
             Self::Commit(tables) => tables.clone(),
             Self::Shard(ShardWork::Fence(fence)) => fence.tables.clone(),
             Self::Shard(ShardWork::Apply(apply, _)) => apply.tables.clone(),
+            Self::Steps(job) => bound_to(job.checked_tables()),
             job => bound_to(job.tables()),
         }
     }

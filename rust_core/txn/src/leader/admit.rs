@@ -8,7 +8,7 @@ use phantom_mvcc::{Asked, Reader, Reads, View};
 use phantom_query::bound::WhenTaken;
 use phantom_types::Share;
 
-use super::active::{Blocker, Fetch, Job, Stage, Task, Worked};
+use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, Worked};
 use super::rows::{self, Wanted};
 use super::shards::lost_registration;
 use super::shared::stale_schema;
@@ -524,6 +524,10 @@ impl GroupLeader {
             Job::WriteRows(_) => self.rows_checked(context, request, &found),
             Job::Commit(_) => self.commit_checked(context, request, &found),
             Job::SetAside(_) => self.set_aside(context, request, &found),
+            Job::Shard(ShardWork::Run(run)) => {
+                let run = run.clone();
+                self.write_run(context, request, &run, Some(Answer::default()));
+            }
             Job::Shard(_) => self.apply_checked(context, request, &found),
             Job::ReadRows(_)
             | Job::OfNewer(_)

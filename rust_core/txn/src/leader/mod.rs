@@ -77,6 +77,7 @@ pub use shards::lost_registration;
 pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
 pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
+pub(crate) use steps::{encode_run, run_bytes};
 pub use steps::{has_left_its_shard, leaves_its_shard};
 pub use storage::whole_key_of;
 pub(crate) use storage::{GroupStorage, TakenRows, whole_span};

@@ -235,7 +235,7 @@ pub(super) fn query_job(
     own: &Overlay,
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
-    let Query { mut is_point, call, eval, defers, values } = query;
+    let Query { mut is_point, call, eval, defers, values, built } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
     let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
@@ -244,6 +244,10 @@ pub(super) fn query_job(
     let database = eval.format.names.database();
     if matches!(call, Call::Remote { .. }) {
         use_local_names(&context.shared.catalog, &mut eval, own)?;
+    }
+    if let Some(table) = &built {
+        let job = StepsJob::building(&call, eval, table, locks.set())?;
+        return Ok(job.map(|job| Job::Steps(Box::new(job))));
     }
     let Some(planned) = context.shared.planned(&call, own, database)? else { return Ok(None) };
     // Only the executor reads the parents in reference tables from a shard.
@@ -262,7 +266,7 @@ pub(super) fn query_job(
     let hidden_keys = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
-            let query = Query { is_point, call, eval, defers, values };
+            let query = Query { is_point, call, eval, defers, values, built };
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
@@ -272,7 +276,7 @@ pub(super) fn query_job(
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let calls: Calls = calls.collect();
         let Some(is_enough) = context.shared.sequences.draw(&calls, &eval.draws) else {
-            let query = Query { is_point, call, eval, defers, values };
+            let query = Query { is_point, call, eval, defers, values, built };
             return Ok(Some(Job::WantsValues(Box::new(query), calls)));
         };
         // Execution in steps can draw more values.

@@ -155,6 +155,7 @@ impl Shared {
         let database = query.eval.format.names.database();
         // A local plan was bound to this node's catalog, so only a remote one can be ahead.
         matches!(query.call, Call::Remote { .. })
+            && query.built.is_none()
             && catalog_version > self.catalog.snapshot().version()
             && self.planned(&query.call, own, database).is_err_and(|error| is_stale_schema(&error))
     }

@@ -9,8 +9,10 @@
 //! clock      gives snapshots their timestamps       remote    reads shards that are on other nodes
 //! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
 //! tables     locks tables in all their groups   load        parses and writes the chunks of a COPY
+//! backfill   fills the new storage of a schema change
 //! ```
 
+mod backfill;
 mod clock;
 mod fragments;
 mod load;
@@ -39,6 +41,7 @@ use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
 
+pub use self::backfill::{Backfill, Switch};
 use self::clock::{ClockRounds, Coverage};
 use self::fragments::{Fragments, TaskEvent};
 pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
@@ -124,6 +127,8 @@ pub enum Request {
     Tables(Caller, TableLocking),
     /// Runs one step of a bulk load. Ends as `Loaded`.
     Load(Box<Load>),
+    /// Fills the new storage of a schema change, and locks its tables. Ends as `Spanned`.
+    Backfill(Caller, Box<Backfill>),
 }
 
 /// The resources of the node that jobs use.
@@ -177,6 +182,8 @@ enum Wait {
     Replica(GroupId, LogIndex, Nanos),
     /// The log, which must cover the clock before that issues stamps.
     Stamps,
+    /// The end of a pause.
+    Until(Nanos),
 }
 
 /// The handle through which a job sends flows, starts workers and reports to its owner.
@@ -207,6 +214,7 @@ struct Queues {
     waiting: Map<u64, Wait>,
     stepped: Mailbox<(u64, Stepped)>,
     loaded: Mailbox<(u64, Result<load::Worked>)>,
+    backfilled: Mailbox<(u64, backfill::Worked)>,
     results: VecDeque<(Owner, FlowEvent)>,
     fragments: Fragments,
 }
@@ -339,6 +347,7 @@ enum Kind {
     Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
     Tables(TableLocking),
     Load(Box<Load>),
+    Backfill(Box<Backfill>),
 }
 
 /// An event for one job.
@@ -348,6 +357,7 @@ enum Event {
     Answer(GroupId, FlowEvent),
     Stepped(Stepped),
     Loaded(Result<load::Worked>),
+    Backfilled(backfill::Worked),
     Credit(usize),
     Task(TaskEvent),
     Failed(Error),
@@ -382,8 +392,18 @@ impl Kind {
                 if flows.is_waiting() { *joined = Some(result) } else { flows.end(result) }
             }
             (Self::Tables(it), Event::Start) => it.start(flows),
-            (Self::Tables(it), Event::Answer(of, result)) => return it.answered(of, result, flows),
-            (Self::Statement(_) | Self::Snapshot | Self::Each(..) | Self::Tables(_), _) => {}
+            (Self::Tables(it), Event::Answer(of, result)) => {
+                if let Some(kept) = it.answered(of, result, flows)? {
+                    flows.end(FlowEvent::Spanned(Box::new(Spanned { count: 1, kept })));
+                }
+            }
+            (Self::Backfill(it), Event::Start) => it.start(flows),
+            (Self::Backfill(it), Event::Resume) => it.end_step(flows),
+            (Self::Backfill(it), Event::Answer(of, result)) => {
+                return it.answered(of, result, flows);
+            }
+            (Self::Backfill(it), Event::Backfilled(worked)) => return it.worked(worked, flows),
+            (Self::Statement(_) | Self::Snapshot | Self::Each(..) | Self::Tables(_) | Self::Backfill(_), _) => {}
         }
         Ok(())
     }
@@ -437,6 +457,7 @@ impl Spans {
             waiting: Map::new(),
             stepped: runtime.mailbox(),
             loaded: runtime.mailbox(),
+            backfilled: runtime.mailbox(),
             results: VecDeque::new(),
             fragments: Fragments::new(runtime),
         };
@@ -460,6 +481,7 @@ impl Spans {
             Request::Snapshot => (Caller::default(), Kind::Snapshot),
             Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
             Request::Load(load) => (load.caller().clone(), Kind::Load(load)),
+            Request::Backfill(caller, backfill) => (caller, Kind::Backfill(backfill)),
             Request::Each(caller, requests) => {
                 assert!(!requests.is_empty(), "a job without requests would never end");
                 (caller, Kind::Each(requests, None))
@@ -522,10 +544,12 @@ impl Spans {
 
     /// Queues the events from workers, clock rounds and replicas.
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
-        let Queues { rounds, waiting, stepped, loaded, fragments, .. } = &mut self.queues;
+        let Queues { rounds, waiting, stepped, loaded, backfilled, fragments, .. } = &mut self.queues;
         self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
         self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
         self.events.extend(loaded.take().into_iter().map(|(id, it)| (id, Event::Loaded(it))));
+        let backfilled = backfilled.take().into_iter();
+        self.events.extend(backfilled.map(|(id, it)| (id, Event::Backfilled(it))));
 
         waiting.retain(|id, wait| {
             let event = match *wait {
@@ -547,6 +571,7 @@ impl Spans {
                     Event::Resume
                 }
                 Wait::Stamps if replication.tick_hlc().is_some() => Event::Resume,
+                Wait::Until(end) if now >= end => Event::Resume,
                 _ => return true,
             };
             self.events.push_back((*id, event));
@@ -564,7 +589,7 @@ impl Spans {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadlines = self.queues.waiting.values().filter_map(|wait| match wait {
             Wait::Clock(..) => Some(self.queues.rounds.resend_at()),
-            Wait::Replica(_, _, give_up) => Some(*give_up),
+            Wait::Replica(_, _, end) | Wait::Until(end) => Some(*end),
             Wait::Stamps => None,
         });
         deadlines.chain(self.queues.fragments.next_deadline()).min()
@@ -592,7 +617,9 @@ impl Spans {
     ) -> bool {
         let Some((id, event)) = self.events.pop_front() else { return false };
         let Some((kind, job)) = self.jobs.get_mut(&id) else { return true };
-        if let Event::Answer(group, _) = &event {
+        if let Event::Answer(group, result) = &event
+            && !matches!(result, FlowEvent::RowsRead(_) | FlowEvent::Queued(_))
+        {
             job.in_flight.remove(group);
         }
         let context = &mut Context { node, gateway, replication, now };
@@ -602,7 +629,11 @@ impl Spans {
             return true;
         };
         let (owner, txn) = (job.owner, job.caller.transaction.as_ref().map(|it| it.txn));
-        let first_flow = if let Kind::Statement(it) = kind { Some(it.first_flow()) } else { None };
+        let first_flow = match kind {
+            Kind::Statement(it) => Some(it.first_flow()),
+            Kind::Backfill(it) => Some(it.first_flow()),
+            Kind::Snapshot | Kind::Each(..) | Kind::Tables(_) => None,
+        };
         let context = gateway::Context { leaders: replication, now };
         // First, so that the session finds its overlays unshared.
         self.remove(id, gateway, context);

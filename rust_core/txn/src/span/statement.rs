@@ -306,6 +306,7 @@ impl Statement {
                 self.apply(applies, Then::WriteIntents, None, flows);
                 Ok(())
             }
+            Ok(Progress::Run(_)) => unreachable!("only leaders run builds"),
             Ok(Progress::Done(finished)) => {
                 flows.report_sequences(stepped.running.drawn());
                 drop(stepped.running);

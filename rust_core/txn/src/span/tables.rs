@@ -11,7 +11,7 @@ use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::Table;
 
 use super::Flows;
-use crate::gateway::{FlowEvent, Spanned};
+use crate::gateway::FlowEvent;
 use crate::leader::schema_key_in;
 use crate::leader::work::{Advisory, AdvisoryAsk, FlowId, Kept, TableLocks, TableStep, Work};
 
@@ -52,6 +52,12 @@ impl TableLocking {
         (keys.len() > 1).then_some(Self { keys, mode, stage, kept, closed_at: None })
     }
 
+    /// Starts again, after an attempt that was undone together with its gates.
+    pub(super) fn restart(&mut self, flows: &mut Flows<'_, '_>) {
+        (self.kept, self.closed_at) = (Vec::new(), None);
+        self.start(flows);
+    }
+
     pub(super) fn start(&mut self, flows: &mut Flows<'_, '_>) {
         self.send(Stage::Try(flows.next_flow()), flows);
     }
@@ -74,26 +80,24 @@ impl TableLocking {
         }
     }
 
-    /// Takes a leader's answer.
+    /// Takes a leader's answer. Once the tables are locked, returns the answers of all groups.
     pub(super) fn answered(
         &mut self,
         group: GroupId,
         result: FlowEvent,
         flows: &mut Flows<'_, '_>,
-    ) -> Result<()> {
+    ) -> Result<Option<Vec<(GroupId, Kept)>>> {
         match result {
             FlowEvent::Kept(kept) => self.kept.push((group, *kept)),
             FlowEvent::Failed(error) => return Err(error),
             _ => return Err(Error::internal("a leader has answered another request than a lock")),
         }
         if flows.is_waiting() {
-            return Ok(());
+            return Ok(None);
         }
         let kept = std::mem::take(&mut self.kept);
         match self.stage {
-            Stage::Try(_) if kept.iter().all(|(_, kept)| kept.count > 0) => {
-                flows.end(FlowEvent::Spanned(Box::new(Spanned { count: 1, kept })));
-            }
+            Stage::Try(_) if kept.iter().all(|(_, kept)| kept.count > 0) => return Ok(Some(kept)),
             Stage::Try(first_flow) => {
                 mark!("a_table_lock_waits_for_writers");
                 flows.undo(first_flow);
@@ -104,6 +108,6 @@ impl TableLocking {
             Stage::CloseOthers => self.send(Stage::Drain, flows),
             Stage::Drain => self.start(flows),
         }
-        Ok(())
+        Ok(None)
     }
 }

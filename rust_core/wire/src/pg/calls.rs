@@ -368,13 +368,10 @@ fn check_nested(statement: &Prepared) -> Result<()> {
                 statement.tag(0)
             )));
         }
-        Body::Schema(change) if change.is_alone() => {
-            let how = if change.is_of_cluster() { "" } else { " CONCURRENTLY" };
-            (
-                sqlstate::ACTIVE_SQL_TRANSACTION,
-                format!("{}{how} cannot be executed from a function", change.tag()),
-            )
-        }
+        Body::Schema(change) if change.is_alone() => (
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            format!("{} cannot be executed from a function", change.name_when_alone()),
+        ),
         Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (
             sqlstate::ACTIVE_SQL_TRANSACTION,
             format!("{} cannot be executed from a function", statement.tag(0)),

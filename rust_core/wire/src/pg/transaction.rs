@@ -221,8 +221,8 @@ impl PgSession {
             && change.is_alone()
             && self.transaction.block != Block::None
         {
-            let how = if change.is_of_cluster() { "" } else { " CONCURRENTLY" };
-            let message = format!("{}{how} cannot run inside a transaction block", change.tag());
+            let message =
+                format!("{} cannot run inside a transaction block", change.name_when_alone());
             return Some(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {

@@ -6,6 +6,7 @@ use phantom_replication::features::SHARDS;
 use phantom_replication::require_features;
 use phantom_sql::schema::{CallContext, SchemaChange};
 
+use super::backfill::Filling;
 use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
@@ -26,6 +27,7 @@ impl Sessions {
             .map_err(|refused| refused.to_client_error())?;
         let cluster = self.catalog_of_cluster(id);
         let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let filling = Filling::of(&self.catalog, services, session);
         let running = session.running.as_ref().expect("the caller looked it up");
         let resolved = call.resolve(CallContext {
             parameters: &running.parameters,
@@ -34,6 +36,7 @@ impl Sessions {
             shard_copies: session.pg.settings().shard_copies(),
             catalog,
             cluster: &cluster,
+            moves_online: &|tables| filling.moves_online(change, tables),
         })?;
         Ok(Some(SchemaChange::Distribution(Box::new(resolved))))
     }

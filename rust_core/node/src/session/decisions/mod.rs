@@ -7,6 +7,7 @@
 //! cursors changes that open cursors forbid
 //! ```
 
+mod backfill;
 pub(super) mod builds;
 mod calls;
 mod cursors;

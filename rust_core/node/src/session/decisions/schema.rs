@@ -5,6 +5,7 @@
 //! - A change that moves or drops a schema's contents locks the schema first, and only then lists them.
 //!   Creating a table takes a shared lock on its schema until the transaction ends. The same holds between
 //!   dropping a type and adding a column of that type.
+//! - New indexes and moved rows of large tables are filled first (`backfill`).
 //! - The descriptors are written under locks, on the condition that the objects are unchanged. Otherwise the
 //!   statement starts again.
 //! - The client learns of the commit only after this node has applied the new catalog. Other nodes catch up
@@ -24,7 +25,7 @@ use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_txn::catalog::OwnObjects;
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
-use phantom_txn::span::Request;
+use phantom_txn::span::{Backfill, Request, Switch};
 use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
@@ -33,6 +34,7 @@ use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
 use super::super::state::{Again, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
+use super::backfill::{Filling, changed_tables};
 use super::cursors::check_unused;
 use super::request::encode;
 use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
@@ -196,6 +198,7 @@ impl Sessions {
         notices: Vec<Error>,
     ) {
         let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let filling = Filling::of(&self.catalog, services, session);
         let Some(running) = session.running.as_mut() else { return };
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
@@ -211,7 +214,12 @@ impl Sessions {
         }
         change.notices = notices;
         session.has_changed_prefixes |= needs_barrier(&change.catalog, &objects);
-        change.rules = new_rules(&change.catalog, &objects);
+        let (fills, is_online) = match body {
+            Some(Body::Schema(bound)) => filling.fills(bound, &change.catalog, &objects),
+            _ => (Vec::new(), false),
+        };
+        let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
+        change.rules = new_rules(&change.catalog, &objects, &filled);
         session.new_indexes.extend(super::builds::new_indexes(&change.catalog, &objects));
         change.shard_puts = shard_puts(&change.catalog, &objects);
         let has_shards = !change.shard_puts.is_empty();
@@ -229,10 +237,20 @@ impl Sessions {
             Vec::new()
         };
         let locking = table_locking(&change.catalog, &objects, services.leaders.common_features());
+        let tables = changed_tables(&change.catalog, &objects);
         match puts((&change.catalog, change.database), objects, role) {
             Ok(puts) if puts.is_empty() => {
                 let end = change.end();
                 self.end_running(services, id, end);
+            }
+            Ok(puts) if !fills.is_empty() => {
+                change.puts = puts;
+                let (catalog, eval) = (Arc::clone(&change.catalog), session.pg.eval());
+                let job =
+                    Backfill::new(fills, Switch::new(tables, locking, is_online), catalog, eval);
+                self.begin_implicit_transaction(services, id);
+                let job = Request::Backfill(self.caller(services, id), Box::new(job));
+                self.submit_job(services, id, job, Stage::Submitted);
             }
             Ok(puts) => {
                 change.puts = [puts, known].concat();
@@ -476,15 +494,20 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
     })
 }
 
-/// The new indexes and foreign keys that must be enforced on existing rows, by table OID.
-fn new_rules(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Vec<(u32, Vec<u32>)> {
+/// The new foreign keys, and the new indexes that are not `filled`, by table OID. They must be enforced on
+/// existing rows.
+fn new_rules(
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+    filled: &Set<u32>,
+) -> Vec<(u32, Vec<u32>)> {
     let of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
         let is_new = |index: &&Index| old.indexes.iter().all(|old| old.oid != index.oid);
         let indexes = new
             .indexes
             .iter()
-            .filter(|it| it.method.has_entries())
+            .filter(|it| it.method.has_entries() && !filled.contains(&it.oid))
             .filter(is_new)
             .map(|index| index.oid);
         let held = |key: &ForeignKey| {

@@ -232,7 +232,7 @@ impl Transaction {
     }
 
     /// Whether it has written anything.
-    pub(super) fn has_written(&self) -> bool {
+    pub fn has_written(&self) -> bool {
         self.state.groups.values().any(gateway::Written::has_rows)
     }
 

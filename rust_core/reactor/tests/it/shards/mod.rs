@@ -1,7 +1,8 @@
 //! Distributed tables: the workloads of `statements` across shards, under the same random faults.
 //!
 //! ```text
-//! bank          two accounts in two shards, for budgets, commits, decisions and references
+//! backfills     ingested loads and online index builds
+//! bank          two accounts in two shards, for the other tests
 //! budgets       the messages, syncs and events that a transfer may cost
 //! commits       one commit across shards, stopped at each of its steps
 //! decisions     commits whose locks are released before they are resolved
@@ -10,6 +11,7 @@
 //! transactions  the coordinator and the deadlock detector of these tests
 //! ```
 
+mod backfills;
 mod bank;
 mod budgets;
 mod commits;

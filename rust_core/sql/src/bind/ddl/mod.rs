@@ -32,6 +32,7 @@ mod rewrite;
 mod role;
 mod routine;
 mod sequence;
+pub(super) mod stored;
 mod table;
 mod table_options;
 mod trigger;

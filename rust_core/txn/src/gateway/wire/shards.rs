@@ -14,6 +14,7 @@
 //!          [11, at, snapshot, [intent..], range, [range..], bytes]                   read of many spans
 //!          [12, the fields of an apply, [bytes, [[start, key length, row length, is unique]..]]]  with sorted rows
 //!          [20, after, range]                                                       newest
+//!          [30, run]                                                                run
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
 //!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
@@ -34,6 +35,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::Own;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
+use phantom_mvcc::run::Run;
 use phantom_query::bound::WhenTaken;
 use phantom_types::SequenceValues;
 
@@ -60,6 +62,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             if fence.tables.is_empty() { Ok(()) } else { write_tables(&fence.tables, out) }
         }
         ShardWork::Newest(after, range) => write_range(range, out.array(3)?.u8(20)?.u64(after.0)?),
+        ShardWork::Run(run) => out.array(2)?.u8(30)?.bytes(&run.0).map(drop),
         ShardWork::Read(read) => write_read(read, out),
         ShardWork::Changes(read, is_compressed) => {
             write_range(&read.range, out.array(2)?.u8(9)?.array(7)?)?;
@@ -106,6 +109,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             tables: if fields == 5 { read_tables(input)? } else { Vec::new() },
         })),
         (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
+        (30, 2) => ShardWork::Run(Run(input.bytes()?.into())),
         (8, 7) => read_read(input, false)?,
         (11, 7) => read_read(input, true)?,
         (9, 2) => read_changes(input)?,

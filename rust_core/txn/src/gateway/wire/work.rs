@@ -7,6 +7,7 @@ use minicbor::decode::Error as Wrong;
 use phantom_base::Term;
 use phantom_base::sync::Arc;
 use phantom_mvcc::Mode;
+use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
 use phantom_types::{Datum, format};
 
@@ -21,6 +22,9 @@ use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, 
 pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
     match work {
         Work::Query(query) => {
+            if let Some(table) = &query.built {
+                out.array(3)?.u8(30)?.bytes(&table.encode())?;
+            }
             out.array(6 + u64::from(!query.values.is_empty()))?.u8(0)?.bool(query.is_point)?;
             write_call(&query.call, has_tree, out)?;
             let has_hnsw = matches!(&query.call, Call::Local { planned, .. }
@@ -103,16 +107,13 @@ fn write_call(call: &Call, has_tree: bool, out: &mut Out<'_>) -> Written {
 pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 6 | 7) => {
-            let is_point = input.bool()?;
-            let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("a plan's hash"))?;
-            let hash = u128::from_be_bytes(hash);
-            let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
-            let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
-            let call = Call::Remote { hash, tree, parameters: list(input, value)? };
-            let query = Query::new(call, read_eval(input)?, is_point);
-            let values = if fields == 7 { list(input, read_values)? } else { Vec::new() };
-            Work::Query(Box::new(Query { values, ..query }))
+        (0, 6 | 7) => Work::Query(Box::new(read_query(input, fields)?)),
+        (30, 3) => {
+            let table =
+                Table::decode(input.bytes()?).map_err(|error| Wrong::message(&error.message))?;
+            expect_fields(input, 6)?;
+            input.u8()?;
+            Work::Query(Box::new(Query { built: Some(Arc::new(table)), ..read_query(input, 6)? }))
         }
         (1, 2) => Work::ReadRows(list(input, |input| {
             expect_fields(input, 2)?;
@@ -149,6 +150,18 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
         }
         (tag, _) => return Err(Wrong::message(format!("work {tag} of {fields} fields"))),
     })
+}
+
+fn read_query(input: &mut Decoder<'_>, fields: u64) -> Read<Query> {
+    let is_point = input.bool()?;
+    let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("a plan's hash"))?;
+    let hash = u128::from_be_bytes(hash);
+    let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
+    let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
+    let call = Call::Remote { hash, tree, parameters: list(input, value)? };
+    let query = Query::new(call, read_eval(input)?, is_point);
+    let values = if fields == 7 { list(input, read_values)? } else { Vec::new() };
+    Ok(Query { values, ..query })
 }
 
 pub fn write_tables(tables: &[BoundTable], out: &mut Out<'_>) -> Written {

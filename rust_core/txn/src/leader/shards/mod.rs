@@ -106,7 +106,7 @@ impl GroupLeader {
             | ShardWork::Changes(..) => {
                 self.return_to_gateway(context, request);
             }
-            ShardWork::Apply(..) => self.latch(context, request),
+            ShardWork::Apply(..) | ShardWork::Run(_) => self.latch(context, request),
             ShardWork::Draw(..) => self.draw_values(context, request),
             &ShardWork::Resolve(txn, how) => self.resolve(context, request, txn, how),
             ShardWork::Waits => self.end_with(context, request, ShardReply::Waits(self.waits())),

@@ -36,6 +36,9 @@ impl GroupLeader {
             self.repeat(context, request);
             return;
         }
+        if let Some(run) = job.run.clone() {
+            return self.write_run(context, request, &run, None);
+        }
         let planned = job.planned.clone();
         let is_part = job.parked.is_some();
         let written = found.get(..compared(&finished.writes).count()).unwrap_or_default();
@@ -77,7 +80,8 @@ impl GroupLeader {
             || job.enforces();
         let (count, side_effects) = (finished.count, finished.side_effects.clone());
         let answer = Answer { rows, count, kept: Vec::new(), locks_rows, side_effects };
-        self.write(context, request, &planned.tables, &finished.writes, answer);
+        let tables = if job.is_build { &[][..] } else { &planned.tables };
+        self.write(context, request, tables, &finished.writes, answer);
     }
 
     /// Whether a statement that searched for child rows cannot have missed any: either nothing was proposed

@@ -7,8 +7,10 @@
 //! ```text
 //! running  a query on its worker     checked  validation of its writes, and restarts
 //! pinned   a query in a shard        tally    the progress of a bulk statement
+//! build    a query that fills a new index with runs
 //! ```
 
+mod build;
 mod checked;
 mod pinned;
 mod running;
@@ -20,6 +22,7 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
 use phantom_exec::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
+use phantom_mvcc::run::Run;
 use phantom_mvcc::{Mode, Reader, Reads, View};
 use phantom_query::bound::Command;
 use phantom_query::catalog::Table;
@@ -37,6 +40,7 @@ use super::work::{KeyRange, Reply, Rows};
 use super::{Context, GroupLeader, RequestId};
 use running::PART_BYTES;
 
+pub use build::{encode_run, run_bytes};
 pub use checked::REPEATS_MAX;
 pub use pinned::{has_left_its_shard, leaves_its_shard};
 pub use running::{Progress, Running, Stepped};
@@ -71,6 +75,10 @@ pub struct StepsJob {
     values_factor: u64,
     /// Set if the query runs in a shard.
     pin: Option<pinned::Pin>,
+    /// Whether it builds indexes whose descriptor is not written yet.
+    is_build: bool,
+    /// The run that such a build is writing.
+    run: Option<Run>,
 }
 
 /// Keys that are locked, and the term in which they are.
@@ -110,6 +118,8 @@ impl StepsJob {
             tables_since: None,
             values_factor: 1,
             pin: None,
+            is_build: false,
+            run: None,
         }
     }
 
@@ -143,6 +153,11 @@ impl StepsJob {
     /// The tables that the plan is bound to.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.planned.tables
+    }
+
+    /// The tables whose schema keys must still have the versions that it was bound to.
+    pub fn checked_tables(&self) -> &[Arc<Table>] {
+        if self.is_build { &[] } else { self.tables() }
     }
 
     /// The query's plan.
@@ -257,7 +272,9 @@ impl GroupLeader {
         (view, check): (View, StorageCheck),
         at: Timestamp,
     ) {
-        if self.steps_job(request).enforces() && !self.has_schema(request) {
+        let job = self.steps_job(request);
+        let is_build = job.is_build;
+        if job.enforces() && !is_build && !self.has_schema(request) {
             self.fail(context, request, lost_locks());
             return;
         }
@@ -313,6 +330,7 @@ impl GroupLeader {
             budget,
             intents_from_bytes: context.shared.intents_from_bytes,
             part_bytes: PART_BYTES,
+            is_build,
             is_local,
             is_pinned,
             is_cancelled,
@@ -336,7 +354,7 @@ impl GroupLeader {
     /// Resumes a query after a part of its writes has been stored.
     pub(super) fn part_written(&mut self, context: &mut Context<'_>, request: RequestId) {
         let job = self.steps_job(request);
-        job.finished = None;
+        (job.finished, job.run) = (None, None);
         let rows = job.held.iter().map(Rows::size_bytes).sum();
         match self.get(request).held.resize(rows) {
             Ok(()) => self.next_step(context, request),
@@ -392,21 +410,11 @@ impl GroupLeader {
                 self.step_rows(context, request, rows);
             }
             Ok(Progress::Writes(writes)) => {
-                let (locks, unused, side_effects) =
-                    (Vec::new(), Vec::new(), SideEffects::default());
-                self.steps_job(request).parked = Some(stepped.running);
-                self.has_writes(
-                    context,
-                    request,
-                    Finished {
-                        count: 0,
-                        writes,
-                        locks,
-                        looked_for_children: false,
-                        unused,
-                        side_effects,
-                    },
-                );
+                self.has_part(context, request, stepped.running, writes)
+            }
+            Ok(Progress::Run(run)) => {
+                self.steps_job(request).run = Some(run);
+                self.has_part(context, request, stepped.running, Vec::new());
             }
             Ok(Progress::Done(finished)) => {
                 // From here on, the request accounts for the memory that the query held.
@@ -454,6 +462,21 @@ impl GroupLeader {
         {
             context.reply(self.get(request).origin, Reply::Progress(counts));
         }
+    }
+
+    /// Parks a query until a part of its writes is stored.
+    fn has_part(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        running: Box<Running>,
+        writes: Vec<RowWrite>,
+    ) {
+        self.steps_job(request).parked = Some(running);
+        let (locks, unused, side_effects) = Default::default();
+        let part =
+            Finished { count: 0, writes, locks, looked_for_children: false, unused, side_effects };
+        self.has_writes(context, request, part);
     }
 
     fn step_rows(&mut self, context: &mut Context<'_>, request: RequestId, rows: Vec<Rows>) {

@@ -7,7 +7,9 @@ use phantom_exec::{
     Exchange, Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget, Storage,
 };
 use phantom_mvcc::Reader;
+use phantom_mvcc::run::Run;
 
+use super::build::{encode_run, run_bytes};
 use super::pinned::check_parents;
 use super::tally::Tally;
 use crate::heavy::Ticket;
@@ -51,6 +53,8 @@ pub struct Running {
     pub(super) intents_from_bytes: usize,
     /// The size of those parts.
     pub(super) part_bytes: usize,
+    /// Whether it hands index entries over as runs.
+    pub(super) is_build: bool,
     pub(super) is_local: bool,
     /// Whether it runs in a shard, where no leader compares its parents in reference tables.
     pub(super) is_pinned: bool,
@@ -93,6 +97,8 @@ pub enum Progress {
     Rows(Vec<Rows>),
     /// A part of the query's writes.
     Writes(Vec<RowWrite>),
+    /// A part of the entries of a build.
+    Run(Run),
     /// The query has finished.
     Done(Finished),
 }
@@ -118,6 +124,7 @@ impl Running {
             budget: StepBudget::WORKER,
             intents_from_bytes,
             part_bytes: intents_from_bytes,
+            is_build: false,
             is_local: true,
             is_pinned: false,
             is_cancelled,
@@ -174,7 +181,10 @@ impl Running {
             check.run(&snapshot)?;
         }
         if let Some(input) = self.input.take() {
-            self.fragment = Some(Box::new(Fragment::new(*input)?));
+            let fragment = self.fragment.insert(Box::new(Fragment::new(*input)?));
+            if self.is_build {
+                fragment.write_runs(run_bytes(self.intents_from_bytes));
+            }
         }
         if let Some(part) = self.next_part() {
             return Ok(Some(part));
@@ -185,6 +195,9 @@ impl Running {
             return Ok(Some(Progress::Rows(Vec::new())));
         };
         let step = fragment.step(&*self.storage, budget)?;
+        if let Some(run) = fragment.take_run() {
+            return Ok(Some(Progress::Run(encode_run(run))));
+        }
         Ok(match step {
             Step::Batch(batch) => {
                 let is_small = batch.rows() < PEEK_ROWS as usize && batch.size_bytes() < PEEK_BYTES;

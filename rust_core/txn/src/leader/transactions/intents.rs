@@ -16,13 +16,16 @@ use phantom_base::{Set, Timestamp, mutant};
 use phantom_exec::{RowWrite, concurrent_update};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::run::Run;
 use phantom_mvcc::{Asked, Fate, Mode, Own};
 use phantom_query::bound::WhenTaken;
+use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::locks::not_available;
 use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::admit::misrouted;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
 use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, ShardWork, Verdict};
@@ -105,27 +108,12 @@ impl GroupLeader {
         request: RequestId,
         tables: &[BoundTable],
         writes: impl Iterator<Item = KeyedWrite<'a>>,
-        then: Option<Answer>,
+        mut then: Option<Answer>,
     ) {
-        if !self.is_in_its_term(request) {
-            return self.outlived(context, request);
-        }
-        if let Err(error) = self.check_schema(context.shared, request, tables) {
-            return self.prove(context, request, true, Err(error));
-        }
-        // While parts are prepared, use an even timestamp: they commit at odd ones.
-        let at = if self.shards.prepared.is_empty() {
-            context.replica.tick()
-        } else {
-            context.tick_with_parity(0)
-        };
-        let Some(at) = at else {
-            return self.await_stamp(context, request, then);
-        };
-        phantom_base::mark!("a_transaction_writes_intents");
+        let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
         let group = self.group;
         let active = self.get(request);
-        let (txn, owner) = (active.scope.txn, active.scope.owner);
+        let txn = active.scope.txn;
         // A row buffered at the gateway would hide an intent, so writes over such rows are buffered too.
         let (at_home, new): (Vec<_>, Vec<_>) =
             writes.partition(|(key, ..)| active.overlay.get(key).is_some());
@@ -147,7 +135,66 @@ impl GroupLeader {
             }
         });
         entry.is_removal = is_removal;
-        let bytes = entry.body_bytes();
+        self.propose_intents(context, request, (at, entry), (keys, then));
+    }
+
+    /// Like `write_intents`, for a run. No other transaction knows its storage, so it needs no latches.
+    pub(in crate::leader) fn write_run(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        run: &Run,
+        mut then: Option<Answer>,
+    ) {
+        let is_own = |it: RelationId| it.set == self.set() && it.number >= FIRST_USER_OID;
+        if !run.relation().is_some_and(is_own) {
+            return self.fail(context, request, misrouted());
+        }
+        let Some(at) = self.stamp_intents(context, request, &[], &mut then) else { return };
+        phantom_base::mark!("a_run_is_proposed");
+        let entry = NewEntry::run(self.get(request).scope.txn, at, run);
+        self.propose_intents(context, request, (at, entry), (Vec::new(), then));
+    }
+
+    /// The timestamp for a request's next intents. If there is none, the request has ended or waits.
+    fn stamp_intents(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[BoundTable],
+        then: &mut Option<Answer>,
+    ) -> Option<Timestamp> {
+        if !self.is_in_its_term(request) {
+            self.outlived(context, request);
+            return None;
+        }
+        if let Err(error) = self.check_schema(context.shared, request, tables) {
+            self.prove(context, request, true, Err(error));
+            return None;
+        }
+        // While parts are prepared, use an even timestamp: they commit at odd ones.
+        let at = if self.shards.prepared.is_empty() {
+            context.replica.tick()
+        } else {
+            context.tick_with_parity(0)
+        };
+        if at.is_none() {
+            self.await_stamp(context, request, then.take());
+        }
+        at
+    }
+
+    fn propose_intents(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        (at, entry): (Timestamp, NewEntry),
+        (mut keys, then): (Vec<Vec<u8>>, Option<Answer>),
+    ) {
+        phantom_base::mark!("a_transaction_writes_intents");
+        let group = self.group;
+        let active = self.get(request);
+        let (owner, bytes) = (active.scope.owner, entry.body_bytes());
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
             return self.fail(context, request, error);

@@ -16,6 +16,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos, NodeId, Term, Timestamp};
 use phantom_exec::StepBudget;
 use phantom_mvcc::{Mode, Overlay};
+use phantom_query::catalog::Table;
 use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, SequenceValues};
@@ -274,12 +275,14 @@ pub struct Query {
     pub defers: bool,
     /// The values of sequences that the gateway has drawn for it. A shard's leader has no others.
     pub values: Vec<SequenceValues>,
+    /// Set if the query builds indexes of this descriptor, which is not written yet.
+    pub built: Option<Arc<Table>>,
 }
 
 impl Query {
     /// A query for which no values are drawn yet.
     pub fn new(call: Call, eval: EvalContext, is_point: bool) -> Self {
-        Self { is_point, call, eval, defers: false, values: Vec::new() }
+        Self { is_point, call, eval, defers: false, values: Vec::new(), built: None }
     }
 }
 
@@ -334,6 +337,7 @@ impl Work {
                 call @ Call::Remote { .. } => COPIES * call.size_bytes(),
             },
             Self::Shard(ShardWork::Apply(apply, _)) => apply.size_bytes(),
+            Self::Shard(ShardWork::Run(run)) => run.0.len(),
             Self::ReadRows(_)
             | Self::WriteRows(_)
             | Self::Commit(_)

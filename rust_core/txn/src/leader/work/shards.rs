@@ -3,6 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
+use phantom_mvcc::run::Run;
 use phantom_mvcc::{COVERED, Mode, Own};
 use phantom_query::bound::WhenTaken;
 use phantom_replication::entry::{BoundTable, TxnId};
@@ -25,6 +26,8 @@ pub enum ShardWork {
     /// Locks and compares the rows that a statement has computed at its gateway. The flag says
     /// whether it waits for locks.
     Apply(Arc<Apply>, bool),
+    /// Writes a run as intents, in storage that only its transaction knows.
+    Run(Run),
     /// Takes values of sequences, by OID and count, after returning unused ones.
     Draw(Vec<(u32, u64)>, Vec<SequenceValues>),
     /// Validates a transaction's part and logs it as prepared.

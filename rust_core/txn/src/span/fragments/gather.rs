@@ -442,7 +442,7 @@ impl Gather {
                 self.resume(number, flows);
             }
             Ok(Progress::Done(_)) => self.end_task(number, None, flows),
-            Ok(Progress::Writes(_)) => {
+            Ok(Progress::Writes(_) | Progress::Run(_)) => {
                 self.end_task(number, Some(Error::internal("a fragment writes")), flows);
             }
             Err(error) => self.end_task(number, Some(error), flows),

@@ -76,7 +76,10 @@ impl Altered {
                         "ALTER TABLE altered ADD COLUMN c{number} int8 NOT NULL DEFAULT {DEFAULT}"
                     ),
                     (Part::Column, Some(old)) => format!("ALTER TABLE altered DROP COLUMN c{old}"),
-                    (Part::Index, None) => format!("CREATE INDEX altered_{number} ON altered (a)"),
+                    (Part::Index, None) => {
+                        let how = if number % 2 == 0 { " CONCURRENTLY" } else { "" };
+                        format!("CREATE INDEX{how} altered_{number} ON altered (a)")
+                    }
                     (Part::Index, Some(old)) => format!("DROP INDEX altered_{old}"),
                 };
                 let comes = there.is_none().then_some(number);

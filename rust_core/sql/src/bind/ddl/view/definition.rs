@@ -11,13 +11,12 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Draws, EvalContext, Meter, quoted, with_routine_names};
+use phantom_types::{quoted, with_routine_names};
 
 use super::notes::Notes;
 use super::print::Printer;
-use crate::bind::{Binder, Context};
+use crate::bind::ddl::stored::with_binder;
 use crate::parse;
-use crate::settings::{Settings, version_text};
 
 /// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
 pub fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
@@ -50,21 +49,11 @@ fn bind(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Result<(Node, Vec<Strin
     let text = view.view.as_ref().map_or("", |view| view.text.as_str());
     let query =
         parse::parse(text)?.pop().ok_or_else(|| Error::internal("a view has no query"))?.node;
-    let settings = Settings::new("");
-    let eval = EvalContext {
-        transaction_time: 0,
-        statement_time: 0,
-        format: Arc::clone(settings.format()),
-        database: Arc::clone(settings.database()),
-        server_version: version_text(),
-        meter: Meter::folding(),
-        draws: Draws::default(),
-    };
-    let mut binder =
-        Binder::new("", &[], Context { catalog, settings: &settings, role: "", eval: &eval })?;
-    binder.notes = Some(RefCell::default());
-    binder.views.push(Arc::clone(view));
-    let columns = binder.for_printing(|binder| binder.inner_select(&query, true))?.columns;
-    let notes = binder.notes.take().unwrap_or_default().into_inner();
+    let (columns, notes) = with_binder(catalog, |binder| {
+        binder.notes = Some(RefCell::default());
+        binder.views.push(Arc::clone(view));
+        let columns = binder.for_printing(|binder| binder.inner_select(&query, true))?.columns;
+        Ok((columns, binder.notes.take().unwrap_or_default().into_inner()))
+    })?;
     Ok((query, columns.into_iter().map(|column| column.name).collect(), notes))
 }

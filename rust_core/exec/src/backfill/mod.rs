@@ -1,0 +1,154 @@
+//! Fills new storage from a table's rows: a new index, or the table under another distribution.
+//!
+//! Nobody else can see that storage yet, so it is written without reading or locking it. The first
+//! fill yields *runs*, each with sorted rows of one relation in one shard.
+//!
+//! ```text
+//! sorter   sorts keys, and spills them if necessary     entries   sorted index entries as runs
+//! copy     a snapshot's rows as runs                    catch_up  later changes as writes
+//! ```
+
+mod catch_up;
+mod copy;
+mod entries;
+mod sorter;
+
+use std::borrow::Cow;
+
+use phantom_base::sorted::SortedWriter;
+use phantom_base::sync::Arc;
+use phantom_base::{Result, Set};
+use phantom_query::bound::IndexFormulas;
+use phantom_query::catalog::{Index, Table, layout_of};
+use phantom_types::Datum;
+use phantom_types::codec::row::RowLayout;
+
+pub use catch_up::CatchUp;
+pub use copy::{Copied, RowCopy};
+use entries::duplicated;
+pub(crate) use entries::{Drained, SortedEntries};
+
+use crate::entries::Indexes;
+
+/// The bytes that a replica needs for a row of a run, apart from its key and its value.
+const ROW_OVERHEAD_BYTES: usize = 32;
+
+/// The storage to fill for one table.
+#[derive(Clone, Debug)]
+pub struct Fill {
+    /// The table as it is.
+    pub source: Arc<Table>,
+    /// The table as it will be. If its storage differs, the rows move there.
+    pub target: Arc<Table>,
+    /// The OIDs of the target's indexes to fill.
+    pub indexes: Vec<u32>,
+    /// Their expressions and predicates.
+    pub formulas: Vec<IndexFormulas>,
+}
+
+impl Fill {
+    /// Whether the rows move to new storage.
+    pub fn moves_rows(&self) -> bool {
+        self.source.storage_id != self.target.storage_id
+    }
+
+    /// The indexes to fill.
+    pub fn filled_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.target.indexes.iter().filter(|index| self.indexes.contains(&index.oid))
+    }
+}
+
+/// Rows of one relation in one set, in key order.
+#[derive(Debug)]
+pub struct SortedRun {
+    /// The table, or the relation of an index.
+    pub relation: Arc<Table>,
+    /// The set.
+    pub set: u32,
+    /// The keys with their rows, as a `SortedWriter` encodes them.
+    pub pairs: Vec<u8>,
+}
+
+/// Collects the rows of one run.
+#[derive(Default)]
+struct RunWriter {
+    pairs: SortedWriter,
+    /// The size of the rows once a replica has expanded them.
+    expanded_bytes: usize,
+}
+
+impl RunWriter {
+    fn is_empty(&self) -> bool {
+        self.expanded_bytes == 0
+    }
+
+    /// Adds a row, unless the run has some and would then exceed `limit_bytes`.
+    #[inline]
+    fn try_push(&mut self, key: &[u8], value: &[u8], limit_bytes: usize) -> bool {
+        let bytes = self.expanded_bytes + ROW_OVERHEAD_BYTES + key.len() + value.len();
+        let fits = self.is_empty() || bytes <= limit_bytes;
+        if fits {
+            self.expanded_bytes = bytes;
+            self.pairs.push(key, value);
+        }
+        fits
+    }
+
+    fn take(&mut self, relation: &Arc<Table>, set: u32) -> SortedRun {
+        self.expanded_bytes = 0;
+        SortedRun { relation: Arc::clone(relation), set, pairs: self.pairs.take() }
+    }
+}
+
+/// Derives a source row's key in the target, and the values that some indexes read.
+struct RowMapping {
+    fill: Fill,
+    layout: RowLayout,
+    /// The positions of the columns that are decoded.
+    columns: Set<usize>,
+}
+
+impl RowMapping {
+    fn new(fill: Fill, indexes: &Indexes) -> Self {
+        let sharding = fill.target.sharding().filter(|_| fill.target.primary_key.is_empty());
+        let read = indexes.iter().flat_map(|kept| kept.index.reads());
+        let read = read.chain(sharding.map(|it| it.column));
+        let columns = read.map(|attnum| usize::from(attnum) - 1).collect();
+        Self { layout: layout_of(&fill.target), fill, columns }
+    }
+
+    /// A row's values. Those that nothing reads are NULL, and without any the list is empty.
+    fn values(&self, row: &[u8]) -> Result<Vec<Datum>> {
+        if self.columns.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (row, defaults) = (self.layout.open(row)?, self.layout.defaults());
+        let mut values = vec![Datum::Null; defaults.len()];
+        for at in self.columns.iter().copied() {
+            values[at] = row.column(at)?.unwrap_or_else(|| defaults[at].clone());
+        }
+        Ok(values)
+    }
+
+    /// A row's key in the target. Only a hidden row id changes, because it ends with hash bits.
+    fn key<'k>(&self, key: &'k [u8], values: &[Datum]) -> Cow<'k, [u8]> {
+        let Fill { source, target, .. } = &self.fill;
+        if !target.primary_key.is_empty() {
+            return key.into();
+        }
+        let id = key.split_last_chunk::<2>().filter(|_| source.is_distributed());
+        target.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), values).into()
+    }
+}
+
+/// The part under which a `Sorter` keeps a key: its shard, then the position of its relation.
+#[inline]
+fn part_of(relation: &Table, position: usize, key: &[u8]) -> u32 {
+    (relation.set_of(key) - relation.sets().start) << 16 | position as u32
+}
+
+/// The shard and the position that make up a part.
+#[inline]
+fn split_part(part: u32) -> (u32, usize) {
+    (part >> 16 & 0x7FFF, (part & 0xFFFF) as usize)
+}
