@@ -67,6 +67,32 @@ def test_halfvec_and_ivfflat_are_searched_by_an_index(db, kind, clause):
     assert ids(db, "SELECT pg_get_indexdef('near'::regclass)")[0].endswith(f"USING {clause}")
 
 
+@pytest.mark.parametrize(
+    ("key", "operator_class", "distance"),
+    [
+        ("((v)::halfvec(8))", "halfvec_l2_ops", "<-> '[1,1,1,1,1,1,1,1]'"),
+        ("((binary_quantize(v))::bit(8))", "bit_hamming_ops", "<~> '11111111'"),
+        ("((binary_quantize(h))::bit(8))", "bit_hamming_ops", "<~> '11111111'"),
+        ("b", "bit_hamming_ops", "<~> '11111111'"),
+    ],
+)
+def test_bits_and_converted_vectors_are_searched_by_an_index(db, key, operator_class, distance):
+    db.execute("CREATE TABLE items (id int PRIMARY KEY, v vector(8), h halfvec(8), b bit(8))")
+    with db.cursor().copy("COPY items FROM STDIN") as copy:
+        for n in range(256):
+            signs = text([1 if it == "1" else -n - 1 for it in f"{n:08b}"])
+            copy.write_row((n, signs, signs, f"{n:08b}"))
+    clause = f"USING hnsw ({key} {operator_class})"
+    db.execute(f"CREATE INDEX near ON items {clause}")
+    query = f"SELECT {key} {distance} FROM items ORDER BY 1 LIMIT 12"
+    assert (searches(db, query), ids(db, query)) == (["hnsw"], scanned(db, query))
+    assert searches(db, "SELECT id FROM items ORDER BY v <-> '[1,1,1,1,1,1,1,1]' LIMIT 1") == []
+    assert ids(db, "SELECT pg_get_indexdef('near'::regclass)")[0].endswith(clause)
+    db.execute("SET search_path = ''")
+    [dumped] = ids(db, "SELECT pg_get_indexdef('public.near'::regclass)")
+    db.execute(f"DROP INDEX public.near; {dumped}")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("operator", ["<->", "<=>"])
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from xml.etree import ElementTree as ET
 
 import psycopg
 
-SUITES = ("asyncpg", "peewee", "pg8000", "psycopg", "psycopg2", "sqlmodel")
+SUITES = ("asyncpg", "django", "peewee", "pg8000", "psycopg", "psycopg2", "sqlalchemy", "sqlmodel")
 #: The suites name this database, and leave the rest of the address to the drivers' defaults.
 DATABASE = "pgvector_python_test"
 #: The distribution lacks the file from which the suites import `numpy`.

@@ -31,10 +31,17 @@ impl<'a> Nearest<'a> {
             return None;
         }
         table.indexes.iter().enumerate().find_map(|(at, index)| {
-            index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
-            let column = Part::Column(index.columns().next()?);
+            let hnsw = index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
+            let attnum = index.columns().next()?;
+            let (column, dimensions) = (Part::Column(attnum), table.column(attnum)?.typmod);
+            let is_key = |side: &Expr| match hnsw.converted(side) {
+                Some((of, length)) if hnsw.is_converted => {
+                    length == dimensions && column.is(of, relation)
+                }
+                _ => !hnsw.is_converted && column.is(side, relation),
+            };
             let mut sides = [(left, right), (right, left)].into_iter();
-            let (_, vector) = sides.find(|(side, _)| column.is(side, relation))?;
+            let (_, vector) = sides.find(|(side, _)| is_key(side))?;
             is_fixed(vector).then_some(Self { index: at, distance, vector })
         })
     }

@@ -17,10 +17,10 @@ mod search;
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::Datum;
+use phantom_types::TypeId;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::vector::distance::{Metric, normalized};
-use phantom_types::vector::half;
+use phantom_types::vector::{converted, elements};
 
 pub use self::build::Build;
 use self::graph::Shape;
@@ -39,6 +39,8 @@ pub struct Options {
     pub column: usize,
     /// The dimensions of that column.
     pub dimensions: usize,
+    /// The type to which the column's values are converted first, if any.
+    pub conversion: Option<TypeId>,
     /// The distance.
     pub metric: Metric,
     /// `m`
@@ -152,11 +154,11 @@ impl Format for Vectors {
     fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
         let column = self.options.column;
         let value = self.layout.open(row)?.column(column)?;
-        match value.as_ref().unwrap_or(&self.layout.defaults()[column]) {
-            Datum::Vector(vector) => self.push(builder, Some(vector)),
-            Datum::Packed(_, packed) => self.push(builder, Some(&half::unpack(packed))),
-            _ => self.push(builder, None),
+        let mut vector = elements(value.as_ref().unwrap_or(&self.layout.defaults()[column]));
+        if let Some(to) = self.options.conversion {
+            vector = vector.map(|all| all.iter().map(|it| converted(*it, to)).collect());
         }
+        self.push(builder, vector.as_deref())
     }
 
     fn work(&self, builder: &mut Builder) -> Result<bool> {

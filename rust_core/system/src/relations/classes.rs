@@ -201,7 +201,7 @@ impl ShownIndex<'_> {
         if let Some(hnsw) = self.method.hnsw() {
             return format!(
                 "CREATE INDEX {index} ON {schema}{name} {}",
-                hnsw_clause(hnsw, &keys, self.qualifier)
+                hnsw_clause(hnsw, &keys, self.keys[0].1.typmod, self.qualifier)
             );
         }
         let clauses =

@@ -59,7 +59,8 @@ pub(super) fn hnsw_method(hnsw: Hnsw) -> u32 {
 
 /// The OID of a vector index's operator class, and of its family.
 pub(super) fn hnsw_class(hnsw: Hnsw) -> u32 {
-    (if hnsw.is_ivfflat { 9450 } else { 9462 }) + 3 * u32::from(hnsw.is_half) + hnsw.metric as u32
+    let of_type = 3 * u32::from(hnsw.ty == TypeId::HALFVEC) + 6 * u32::from(hnsw.ty == TypeId::BIT);
+    (if hnsw.is_ivfflat { 9450 } else { 9462 }) + of_type + hnsw.metric as u32
 }
 
 /// Adds the operator classes of `hnsw` and `ivfflat` to `pg_opclass`.
@@ -70,19 +71,26 @@ pub(super) fn add_hnsw_classes(rows: &mut Rows) -> Result<()> {
             ("opcmethod", hnsw_method(class).into()),
             ("opcname", class.operator_class().as_str().into()),
             ("opcfamily", hnsw_class(class).into()),
-            ("opcintype", class.column_type().into()),
+            ("opcintype", class.ty.into()),
             ("opcdefault", false.into()),
         ])
     })
 }
 
 /// The definition of an `hnsw` index, from USING on. `qualifier` precedes its operator class.
-pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, qualifier: &str) -> String {
+pub(super) fn hnsw_clause(hnsw: Hnsw, column: &str, dimensions: i32, qualifier: &str) -> String {
+    let key = if !hnsw.is_converted {
+        column.to_owned()
+    } else if hnsw.ty == TypeId::BIT {
+        format!("(({qualifier}binary_quantize({column}))::bit({dimensions}))")
+    } else {
+        format!("(({column})::{qualifier}halfvec({dimensions}))")
+    };
     let options: Vec<String> =
         hnsw.options().map(|(name, value)| format!("{name}='{value}'")).collect();
     let with =
         if options.is_empty() { String::new() } else { format!(" WITH ({})", options.join(", ")) };
-    format!("USING {} ({column} {qualifier}{}){with}", hnsw.method(), hnsw.operator_class())
+    format!("USING {} ({key} {qualifier}{}){with}", hnsw.method(), hnsw.operator_class())
 }
 
 /// Adds the extension's types to `pg_depend`, so that `pg_dump` does not dump their definitions.

@@ -101,6 +101,7 @@ fn format_of(table: &Table, index: &catalog::Index) -> Option<Vectors> {
     let options = Options {
         column: usize::from(attnum).checked_sub(1)?,
         dimensions: table.column(attnum)?.typmod.try_into().ok()?,
+        conversion: hnsw.is_converted.then_some(hnsw.ty),
         metric: hnsw.metric,
         links: hnsw.links().into(),
         build_candidates: hnsw.build_candidates().into(),

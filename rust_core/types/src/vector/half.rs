@@ -55,6 +55,11 @@ pub fn unpack(packed: &[u8]) -> Arc<[f32]> {
     halves(packed).map(widen).collect()
 }
 
+/// The nearest number of half precision, or the value itself if it is too large for one.
+pub(super) fn rounded(value: f32) -> f32 {
+    narrow(value).map_or(value, widen)
+}
+
 /// Rounds finite elements. Fails with 22003 if one is too large.
 pub(crate) fn pack(elements: &[f32]) -> Result<Datum> {
     let mut packed = Vec::with_capacity(2 * elements.len());

@@ -12,7 +12,8 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::Table;
-use phantom_types::{BATCH_ROWS, Datum};
+use phantom_types::BATCH_ROWS;
+use phantom_types::vector::elements;
 
 use super::entries::Entries;
 use crate::memory::Reservation;
@@ -103,13 +104,13 @@ impl NearestScan {
     fn advance(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
         match &mut self.phase {
             Phase::Vector(input) => match input.step(cx)? {
-                Progress::Batch(batch) => match batch.columns().first().map(|it| it.datum(0)) {
-                    Some(Datum::Vector(vector)) => self.vector = vector,
-                    Some(Datum::Packed(_, packed)) => {
-                        self.vector = phantom_types::vector::half::unpack(&packed);
+                Progress::Batch(batch) => {
+                    if let Some(found) =
+                        batch.columns().first().and_then(|it| elements(&it.datum(0)))
+                    {
+                        self.vector = found;
                     }
-                    _ => {}
-                },
+                }
                 Progress::Yield => {}
                 Progress::Done => self.phase = Phase::Bounds,
             },

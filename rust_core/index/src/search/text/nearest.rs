@@ -48,7 +48,8 @@ impl VectorField {
             Similarity::Cosine => Metric::Cosine,
             Similarity::DotProduct | Similarity::MaxInnerProduct => Metric::InnerProduct,
         };
-        let options = Options { column: 0, dimensions, metric, links, build_candidates };
+        let options =
+            Options { column: 0, dimensions, conversion: None, metric, links, build_candidates };
         is_valid.then_some(options).ok_or_else(|| bad_request("invalid options of a vector field"))
     }
 

@@ -418,7 +418,7 @@ fn search_types(table: &phantom_query::catalog::Table) -> u64 {
             .columns
             .iter()
             .any(|it| it.ty.has_vectors() && it.ty.element().unwrap_or(it.ty).is_packed())
-        || table.indexes.iter().any(|index| index.method.hnsw().is_some_and(|it| it.is_ivfflat));
+        || table.indexes.iter().any(|index| index.method.hnsw().is_some_and(|it| !it.is_plain()));
     if has_new { phantom_replication::features::SEARCH_TYPES } else { 0 }
 }
 

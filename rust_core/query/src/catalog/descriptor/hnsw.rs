@@ -1,30 +1,45 @@
 //! The options of an index `USING hnsw`, or `USING ivfflat`, which builds the same with the default options.
 //!
 //! Such an index has no entries. Each replica derives it from its rows (`docs/internals/vectors.md`).
+//!
+//! The Hamming distance of bits is the squared Euclidean distance of their zeros and ones, so it has that metric.
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::TypeId;
+use phantom_types::catalog::{CastHow, cast};
 use phantom_types::vector::distance::Metric;
+use phantom_types::{Datum, TypeId};
 
 use super::{Column, Table};
+use crate::bound::{Expr, ExprKind};
 
 /// The most dimensions of an indexed column. pgvector stops at 2,000, to fit its pages.
 const DIMENSIONS_MAX: i32 = 4_096;
 
 /// Flags beside the number of the metric, in a descriptor.
+const IS_BIT: u8 = 4;
+const IS_CONVERTED: u8 = 8;
 const IS_HALF: u8 = 16;
 const IS_IVFFLAT: u8 = 32;
+const FLAGS: u8 = IS_BIT | IS_CONVERTED | IS_HALF | IS_IVFFLAT;
+
+/// The OID of `hamming_distance`.
+const HAMMING_DISTANCE: u32 = 9540;
+/// The OIDs of the cast from `vector` to `halfvec`, and of `binary_quantize` for both types.
+const CONVERSIONS: [u32; 3] = [9496, 9542, 9543];
 
 /// The options of an `hnsw` index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hnsw {
     /// The distance of its operator class.
     pub metric: Metric,
-    /// Whether that class is for `halfvec`.
-    pub is_half: bool,
+    /// The type of that class: `vector`, `halfvec` or `bit`.
+    pub ty: TypeId,
+    /// Whether its key is `column::halfvec(n)` or `binary_quantize(column)::bit(n)`, with the
+    /// column's own dimensions.
+    pub is_converted: bool,
     /// Whether it was created `USING ivfflat`.
     pub is_ivfflat: bool,
     /// `m`, or the `lists` of `ivfflat`, if it was given.
@@ -39,31 +54,52 @@ impl Hnsw {
         if self.is_ivfflat { "ivfflat" } else { "hnsw" }
     }
 
-    /// The type of its column.
-    pub fn column_type(self) -> TypeId {
-        if self.is_half { TypeId::HALFVEC } else { TypeId::VECTOR }
+    /// Whether it is `USING hnsw` on a column of type `vector`, which every release with vectors reads.
+    pub fn is_plain(self) -> bool {
+        self.ty == TypeId::VECTOR && !self.is_ivfflat
+    }
+
+    /// If an expression has the form of a converted key, its operand and its number of dimensions.
+    pub fn converted(self, expr: &Expr) -> Option<(&Expr, i32)> {
+        let ExprKind::Call(fit, arguments) = &expr.kind else { return None };
+        let [value, length, ..] = arguments.as_slice() else { return None };
+        let ExprKind::Call(conversion, operands) = &value.kind else { return None };
+        let ExprKind::Const(Datum::Int4(length)) = &length.kind else { return None };
+        let is_fit = matches!(cast(self.ty, self.ty)?.how, CastHow::Function(oid) if oid == *fit);
+        (is_fit && CONVERSIONS.contains(conversion)).then_some((operands.first()?, *length))
     }
 
     /// The name of its operator class.
     pub fn operator_class(self) -> String {
-        self.metric.operator_class().replace("vector", self.column_type().sql_name())
+        if self.ty == TypeId::BIT {
+            return "bit_hamming_ops".to_owned();
+        }
+        self.metric.operator_class().replace("vector", self.ty.sql_name())
     }
 
     /// The OID of the procedure of the operator that it orders by.
     pub fn procedure(self) -> u32 {
-        if self.is_half { self.metric.half_procedure() } else { self.metric.procedure() }
+        match self.ty {
+            TypeId::BIT => HAMMING_DISTANCE,
+            TypeId::HALFVEC => self.metric.half_procedure(),
+            _ => self.metric.procedure(),
+        }
     }
 
     /// Each operator class of an access method, with the default options.
     pub fn classes(is_ivfflat: bool) -> impl Iterator<Item = Self> {
-        let class = move |is_half, metric| Self {
+        let class = move |ty, metric| Self {
             metric,
-            is_half,
+            ty,
+            is_converted: false,
             is_ivfflat,
             m: None,
             ef_construction: None,
         };
-        [false, true].into_iter().flat_map(move |is_half| Metric::ALL.map(|it| class(is_half, it)))
+        [TypeId::VECTOR, TypeId::HALFVEC]
+            .into_iter()
+            .flat_map(move |ty| Metric::ALL.map(|it| class(ty, it)))
+            .chain([class(TypeId::BIT, Metric::L2)])
     }
 
     /// The number of links of a node in each upper layer.
@@ -90,7 +126,12 @@ impl Hnsw {
     /// # Errors
     /// `42804`, `22023` or `54000`, in pgvector's words.
     pub fn check_column(self, column: &Column) -> Result<()> {
-        if column.ty != self.column_type() {
+        let fits = if self.is_converted {
+            column.ty != self.ty && [TypeId::VECTOR, TypeId::HALFVEC].contains(&column.ty)
+        } else {
+            column.ty == self.ty
+        };
+        if !fits {
             let (class, ty) = (self.operator_class(), column.ty.sql_name());
             let message = format!("operator class \"{class}\" does not accept data type {ty}");
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
@@ -117,7 +158,10 @@ impl Hnsw {
         self,
         out: &mut Encoder<W>,
     ) -> std::result::Result<(), EncodeError<W::Error>> {
-        let flags = u8::from(self.is_half) * IS_HALF + u8::from(self.is_ivfflat) * IS_IVFFLAT;
+        let flags = u8::from(self.ty == TypeId::BIT) * IS_BIT
+            + u8::from(self.is_converted) * IS_CONVERTED
+            + u8::from(self.ty == TypeId::HALFVEC) * IS_HALF
+            + u8::from(self.is_ivfflat) * IS_IVFFLAT;
         out.encode((self.metric as u8 | flags, self.m, self.ef_construction)).map(drop)
     }
 
@@ -126,10 +170,15 @@ impl Hnsw {
         let fields: Option<(u8, _, _)> = input.decode()?;
         let Some((number, m, ef_construction)) = fields else { return Ok(None) };
         let metric = Metric::ALL
-            .get(usize::from(number & !(IS_HALF | IS_IVFFLAT)))
+            .get(usize::from(number & !FLAGS))
             .ok_or_else(|| DecodeError::message("unknown metric"))?;
-        let (is_half, is_ivfflat) = (number & IS_HALF != 0, number & IS_IVFFLAT != 0);
-        Ok(Some(Self { metric: *metric, is_half, is_ivfflat, m, ef_construction }))
+        let ty = match number & (IS_BIT | IS_HALF) {
+            0 => TypeId::VECTOR,
+            IS_HALF => TypeId::HALFVEC,
+            _ => TypeId::BIT,
+        };
+        let (is_converted, is_ivfflat) = (number & IS_CONVERTED != 0, number & IS_IVFFLAT != 0);
+        Ok(Some(Self { metric: *metric, ty, is_converted, is_ivfflat, m, ef_construction }))
     }
 }
 

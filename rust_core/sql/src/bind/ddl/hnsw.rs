@@ -5,18 +5,20 @@ use std::ops::RangeInclusive;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::ExprKind;
 use phantom_query::catalog::{Hnsw, Method};
 
+use super::index::{EXPRESSIONS, known};
 use crate::bind::{Binder, inner, strings_of};
-use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange};
+use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-/// The only key of the index, which is a plain column.
-fn column_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
+/// The only key of the index.
+fn key_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
     let method = &create.access_method;
     let lacks = |what: &str| {
         let message = format!("access method \"{method}\" does not support {what}");
@@ -39,16 +41,13 @@ fn column_of(create: &protobuf::IndexStmt) -> Result<&protobuf::IndexElem> {
             "a partial index USING {method}"
         ))
         .with_hint("Index the whole column: a query with a filter still returns all its rows.")),
-        () if key.expr.is_some() => {
-            Err(Error::unsupported(format!("an index USING {method} over an expression"))
-                .with_hint("Index a column of type vector(n)."))
-        }
         () => Ok(key),
     }
 }
 
 fn class_of(key: &protobuf::IndexElem, method: &str) -> Result<Hnsw> {
-    let hint = "Use vector_l2_ops, vector_ip_ops or vector_cosine_ops, or the same for halfvec.";
+    let hint = "Use vector_l2_ops, vector_ip_ops or vector_cosine_ops, the same for halfvec, \
+                or bit_hamming_ops.";
     let words = strings_of(&key.opclass);
     let name = match words[..] {
         [] if method == "ivfflat" => "vector_l2_ops".to_owned(),
@@ -63,7 +62,7 @@ fn class_of(key: &protobuf::IndexElem, method: &str) -> Result<Hnsw> {
     let own = name.strip_prefix("ru").unwrap_or(&name);
     Hnsw::classes(method == "ivfflat").find(|class| class.operator_class() == own).ok_or_else(
         || {
-            let absent = ["vector_l1_ops", "halfvec_l1_ops", "sparsevec_", "bit_"];
+            let absent = ["vector_l1_ops", "halfvec_l1_ops", "sparsevec_", "bit_jaccard_ops"];
             if absent.iter().any(|start| name.starts_with(start)) {
                 return Error::unsupported(format!("operator class {name}")).with_hint(hint);
             }
@@ -115,22 +114,46 @@ fn options_of(mut hnsw: Hnsw, options: &[protobuf::Node]) -> Result<Hnsw> {
 }
 
 impl Binder<'_> {
+    /// The column of a key that is an expression, and whether the expression converts it.
+    fn converted_column(
+        &mut self,
+        name: &TableName,
+        node: &Node,
+        hnsw: Hnsw,
+    ) -> Result<(String, bool)> {
+        let table = self.context.catalog.table(&name.0, &name.1).cloned();
+        let table = known(table.as_ref(), name)?;
+        self.is_single_use = true;
+        let expr = self.index_formula(table, node, EXPRESSIONS)?.expr;
+        let converted = hnsw.converted(&expr);
+        let column = match converted.map_or(&expr, |(of, _)| of).kind {
+            ExprKind::Column { attnum, .. } => table.column(attnum),
+            _ => None,
+        };
+        let column = column.filter(|it| converted.is_none_or(|(_, length)| length == it.typmod));
+        let column = column.ok_or_else(|| {
+            let hint = "Index a column of type vector(n), its cast to halfvec(n), or \
+                        binary_quantize(column)::bit(n).";
+            Error::unsupported(format!("an index USING {} over this expression", hnsw.method()))
+                .with_hint(hint)
+        })?;
+        Ok((column.name.clone(), converted.is_some()))
+    }
+
     /// The column's type is checked with the new descriptor (`Table::check_methods`).
     pub(super) fn create_hnsw(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
         let table =
             self.changed_name(create.relation.as_ref().expect("CREATE INDEX names a table"))?;
-        let key = column_of(create)?;
+        let key = key_of(create)?;
+        let hnsw = options_of(class_of(key, &create.access_method)?, &create.options)?;
+        let (column, is_converted) = match inner(key.expr.as_deref()) {
+            Some(node) => self.converted_column(&table, node, hnsw)?,
+            None => (key.name.clone(), false),
+        };
         let index = NewIndex {
             name: create.idxname.clone(),
-            keys: vec![NewIndexKey {
-                column: key.name.clone(),
-                descending: false,
-                nulls_first: false,
-            }],
-            method: Method::Hnsw(options_of(
-                class_of(key, &create.access_method)?,
-                &create.options,
-            )?),
+            keys: vec![NewIndexKey { column, descending: false, nulls_first: false }],
+            method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
             ..NewIndex::default()
         };
         let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);

@@ -316,7 +316,10 @@ fn included(node: &protobuf::Node) -> Result<String> {
     Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message))
 }
 
-fn known<'t>(table: Option<&'t Arc<Table>>, (_, name): &TableName) -> Result<&'t Arc<Table>> {
+pub(super) fn known<'t>(
+    table: Option<&'t Arc<Table>>,
+    (_, name): &TableName,
+) -> Result<&'t Arc<Table>> {
     let message = || format!("relation \"{name}\" does not exist");
     table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_TABLE, message()))
 }
