@@ -67,6 +67,11 @@ impl Batch {
         self.bytes
     }
 
+    /// Makes room for this many more bytes of operations.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes);
+    }
+
     /// Adds a put.
     pub fn put(&mut self, keyspace: Keyspace, key: &[u8], value: &[u8]) -> &mut Self {
         self.push(OpKind::Put, keyspace, key, None, value)

@@ -403,7 +403,14 @@ impl Kind {
                 return it.answered(of, result, flows);
             }
             (Self::Backfill(it), Event::Backfilled(worked)) => return it.worked(worked, flows),
-            (Self::Statement(_) | Self::Snapshot | Self::Each(..) | Self::Tables(_) | Self::Backfill(_), _) => {}
+            (
+                Self::Statement(_)
+                | Self::Snapshot
+                | Self::Each(..)
+                | Self::Tables(_)
+                | Self::Backfill(_),
+                _,
+            ) => {}
         }
         Ok(())
     }
@@ -544,7 +551,8 @@ impl Spans {
 
     /// Queues the events from workers, clock rounds and replicas.
     pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
-        let Queues { rounds, waiting, stepped, loaded, backfilled, fragments, .. } = &mut self.queues;
+        let Queues { rounds, waiting, stepped, loaded, backfilled, fragments, .. } =
+            &mut self.queues;
         self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
         self.events.extend(stepped.take().into_iter().map(|(id, it)| (id, Event::Stepped(it))));
         self.events.extend(loaded.take().into_iter().map(|(id, it)| (id, Event::Loaded(it))));
@@ -632,7 +640,7 @@ impl Spans {
         let first_flow = match kind {
             Kind::Statement(it) => Some(it.first_flow()),
             Kind::Backfill(it) => Some(it.first_flow()),
-            Kind::Snapshot | Kind::Each(..) | Kind::Tables(_) => None,
+            Kind::Snapshot | Kind::Each(..) | Kind::Tables(_) | Kind::Load(_) => None,
         };
         let context = gateway::Context { leaders: replication, now };
         // First, so that the session finds its overlays unshared.

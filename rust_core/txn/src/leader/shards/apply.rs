@@ -77,8 +77,7 @@ impl GroupLeader {
         let count = Verdict::Applied as u64;
         let mut answer = Answer { count, locks_rows: apply.needs_locks, ..Answer::default() };
         if let Some(rows) = &apply.inserts {
-            let writes = rows.iter().map(|new| (new.key.to_vec(), Some(new.row), new.seen()));
-            return self.write_intents(context, request, &apply.tables, writes, Some(answer));
+            return self.write_new_rows(context, request, &apply.tables, rows, Some(answer));
         }
         let writes = apply.writes.iter();
         match apply.then {

@@ -17,7 +17,7 @@ use phantom_exec::{RowWrite, concurrent_update};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{Asked, Fate, Mode, Own};
+use phantom_mvcc::{Asked, Fate, Mode, Own, SortedKeys};
 use phantom_query::bound::WhenTaken;
 use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
@@ -28,7 +28,7 @@ use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::admit::misrouted;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
 use crate::leader::turns::cancelled;
-use crate::leader::work::{Fragment, ShardWork, Verdict};
+use crate::leader::work::{Fragment, NewRow, ShardWork, SortedRows, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
 
 /// Abandoned intents, by the progress of their abort.
@@ -136,6 +136,31 @@ impl GroupLeader {
         });
         entry.is_removal = is_removal;
         self.propose_intents(context, request, (at, entry), (keys, then));
+    }
+
+    /// Like `write_intents`, for the rows of a load. They have no row locks to release afterwards.
+    pub(in crate::leader) fn write_new_rows(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        tables: &[BoundTable],
+        rows: &SortedRows,
+        mut then: Option<Answer>,
+    ) {
+        if self.get(request).overlay.iter().any(|(key, _)| rows.contains(key)) {
+            let writes = rows.iter().map(|new| (new.key.to_vec(), Some(new.row), new.seen()));
+            return self.write_intents(context, request, tables, writes, then);
+        }
+        let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
+        let (group, flags) = (self.group, value_of(&[]));
+        let entry = NewEntry::intents(self.get(request).scope.txn, tables, |ops| {
+            Fate::Pending.write(group, at, ops);
+            ops.reserve(rows.iter().map(NewRow::entry_bytes).sum());
+            for new in rows.iter() {
+                ops.put_parts_at(Keyspace(DATA), [new.key, &[]], at.0, [&flags, new.row]);
+            }
+        });
+        self.propose_intents(context, request, (at, entry), (Vec::new(), then));
     }
 
     /// Like `write_intents`, for a run. No other transaction knows its storage, so it needs no latches.
