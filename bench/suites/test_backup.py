@@ -61,7 +61,7 @@ def measure(command: list, node_pid: int) -> tuple[float, float, float]:
 
 
 def test_full_backup(benchmark, tmp_path):
-    target, ours, theirs = tmp_path / "backup", [], []
+    target, ours, theirs, restores = tmp_path / "backup", [], [], []
     with (
         running_cluster(tmp_path, nodes=1) as cluster,
         postgres(**DURABLE, max_wal_size="256MB") as port,
@@ -81,18 +81,23 @@ def test_full_backup(benchmark, tmp_path):
                 results.append(measure(command, node.pid))
 
         benchmark.pedantic(both, rounds=ROUNDS)
-        restore = measure([*PROGRAM, "restore", target, "--data", tmp_path / "new"], node.pid)
-    ours_s, theirs_s = (statistics.median(it[0] for it in results) for results in (ours, theirs))
+        for _ in range(ROUNDS):
+            shutil.rmtree(new := tmp_path / "new", ignore_errors=True)
+            restores.append(measure([*PROGRAM, "restore", target, "--data", new], node.pid))
+    ours_s, theirs_s, restore_s = (
+        statistics.median(it[0] for it in results) for results in (ours, theirs, restores)
+    )
     figures = {
         "backup s": ours_s,
         "pg_basebackup s": theirs_s,
         "backup / pg_basebackup": ours_s / theirs_s,
         "peak MiB of the command": max(it[1] for it in ours),
         "growth MiB of the node": max(it[2] for it in ours),
-        "restore s": restore[0],
-        "peak MiB of the restore": restore[1],
+        "restore s": restore_s,
+        "peak MiB of the restore": max(it[1] for it in restores),
     }
     benchmark.extra_info |= {what: round(value, 2) for what, value in figures.items()}
     print("", *(f"  {what}: {value:.2f}" for what, value in figures.items()), sep="\n")
     print(f"  rounds: {[round(it[0], 2) for it in ours]} and {[round(it[0], 2) for it in theirs]}")
     print(verdict("backup", "time against pg_basebackup", ours_s / theirs_s))
+    print(verdict("backup", "restore against its backup", restore_s / ours_s))

@@ -45,6 +45,7 @@ pytestmark = pytest.mark.timeout(900)
 SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 IS_TINY = os.environ.get("PHANTOMDB_BENCH_TINY") == "1"
 SCALE = 1 if IS_TINY else 10
+INDEXED_ROWS = 2_000 if IS_TINY else 1_000_000
 FLIGHTS_MAX = 2_000 if IS_TINY else None
 SHARDS, IDLE_SHARDS = 32, 128
 LOCAL, DISTRIBUTED = "local", "distributed"
@@ -236,6 +237,32 @@ def test_copy(benchmark, peer, cluster):
     took = time_in_turns(benchmark, f"COPY of {count:,} flights", cases)
     report(benchmark, "copy", "local / postgres", took[LOCAL] / took[PEER])
     report(benchmark, "copy", "distributed / postgres", took[DISTRIBUTED] / took[PEER])
+
+
+def test_index_builds(benchmark, peer, cluster):
+    endpoints = through(peer, cluster, leader=True)
+    rows = (
+        f"SELECT n, n::int8 * 7919 % 100003, md5(n::text) FROM generate_series(1, {INDEXED_ROWS}) n"
+    )
+    for endpoint in endpoints.values():
+        create(
+            endpoint, "events", "id int PRIMARY KEY, account int, token text", by="id", rows=rows
+        )
+        with connect(endpoint) as db:
+            db.execute("VACUUM ANALYZE events")
+
+    def build_ms(endpoint: Endpoint) -> float:
+        with connect(endpoint) as db:
+            db.execute("DROP INDEX IF EXISTS by_account, by_token")
+            began = time.perf_counter()
+            db.execute("CREATE INDEX by_account ON events (account)")
+            db.execute("CREATE INDEX by_token ON events (token)")
+            return (time.perf_counter() - began) * 1e3
+
+    cases = {name: partial(build_ms, endpoint) for name, endpoint in endpoints.items()}
+    took = time_in_turns(benchmark, f"two indexes on {INDEXED_ROWS:,} rows", cases)
+    report(benchmark, "index builds", "local / postgres", took[LOCAL] / took[PEER])
+    report(benchmark, "index builds", "distributed / postgres", took[DISTRIBUTED] / took[PEER])
 
 
 def test_group_by(benchmark, peer, cluster):

@@ -15,7 +15,7 @@ import pathlib, sys
 from phantomdb import core
 from phantomdb.cli import main
 if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
-    core.FEATURES &= ~(67108864 | 1 << 38 | 15 << 54)
+    core.FEATURES &= ~(67108864 | 3 << 38 | 15 << 54)
 main()
 """
 
@@ -47,3 +47,18 @@ def test_copy_inserts_batches_while_a_node_lacks_bulk_loads(tmp_path):
         assert settled(lambda: copy_in(db, lines(range(MANY)))) == MANY
         assert metric(cluster.nodes[0], "phantomdb_leader_requests_total") >= before + MANY // 500
         assert totals(db) == totals_of(range(MANY))
+
+
+@pytest.mark.slow
+def test_builds_and_moves_write_no_runs_while_a_node_lacks_them(tmp_path):
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        settled(lambda: create(db, "local"))
+        settled(lambda: copy_in(db, lines(range(MANY))))
+        # A run would be refused with 0A000.
+        settled(lambda: db.execute("CREATE UNIQUE INDEX CONCURRENTLY ON t (code)"))
+        call = "create_distributed_table_concurrently('t', 'id', shard_count => 2)"
+        settled(lambda: db.execute(f"SELECT {call}"))
+        assert totals(db) == totals_of(range(MANY))
+        assert db.execute("SELECT id FROM t WHERE code = 7").fetchall() == [(7,)]

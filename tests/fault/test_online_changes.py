@@ -1,0 +1,134 @@
+"""Online index builds and changes of distribution, under transfers and kills."""
+
+import random
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from threading import Event
+
+import psycopg
+import pytest
+from kit.bank import REFUSALS, wait_resolved
+from kit.cluster import running_cluster, session, wait_until
+from kit.gauges import metric
+from kit.ledger import TRANSIENT
+from kit.loading import copy_in
+from kit.spread import start_shard_groups, wait_spread
+from kit.steady import settled
+
+BALANCE = 100
+CHANGES = [
+    "SELECT create_distributed_table_concurrently('accounts', 'id', shard_count => 8)",
+    "SELECT alter_distributed_table('accounts', shard_count => 32)",
+    "CREATE INDEX CONCURRENTLY by_balance ON accounts (balance)",
+]
+TOTALS = "SELECT count(*), sum(balance) FROM accounts"
+
+
+def open_accounts(cluster, rows):
+    start_shard_groups(cluster, 40)
+    with session(cluster.nodes[0]) as db:
+        db.execute("CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL, note text)")
+        data = (f"{n}\t{BALANCE}\taccount {n}\n" for n in range(rows))
+        copy_in(db, data, "COPY accounts FROM STDIN")
+
+
+def assert_whole(node, rows):
+    """Check the sum, and that the index finds the same changed accounts as a scan."""
+    with session(node) as db:
+        assert settled(lambda: db.execute(TOTALS).fetchone()) == (rows, rows * BALANCE)
+        select = "SELECT id, balance FROM accounts WHERE {} ORDER BY id"
+        for condition in f"< {BALANCE}", f"> {BALANCE}":
+            by_index, by_scan = (
+                select.format(f"{it} {condition}") for it in ("balance", "balance + 0")
+            )
+            assert "by_balance" in str(db.execute(f"EXPLAIN {by_index}").fetchall())
+            assert db.execute(by_index).fetchall() == db.execute(by_scan).fetchall() != []
+
+
+@contextmanager
+def transfers(nodes, rows, tolerated=frozenset()):
+    """Transfer through each node, and check sums through the first. Yields each transfer's seconds."""
+    stop, times = Event(), []
+
+    def transfer(db, draw):
+        began = time.monotonic()
+        with db.transaction():
+            for account, change in zip(sorted(draw.sample(range(rows), 2)), (-7, 7), strict=True):
+                db.execute(f"UPDATE accounts SET balance = balance + {change} WHERE id = {account}")
+        times.append(time.monotonic() - began)
+
+    def check_sum(db, _):
+        assert db.execute(TOTALS).fetchone() == (rows, rows * BALANCE)
+
+    def repeat(node, action, pause_s):
+        draw = random.Random(node.name)
+        with session(node) as db:
+            while not stop.wait(pause_s):
+                try:
+                    action(db, draw)
+                except psycopg.Error as error:
+                    if error.sqlstate not in tolerated:
+                        raise
+
+    with ThreadPoolExecutor(len(nodes) + 1) as pool:
+        clients = [pool.submit(repeat, node, transfer, 0.01) for node in nodes]
+        clients.append(pool.submit(repeat, nodes[0], check_sum, 0.5))
+        try:
+            yield times
+        finally:
+            stop.set()
+        for client in clients:
+            client.result()
+
+
+@pytest.mark.timed
+@pytest.mark.timeout(600)
+def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_second(tmp_path):
+    rows = 1_000_000
+    with running_cluster(tmp_path) as cluster:
+        open_accounts(cluster, rows)
+        with transfers(cluster.nodes, rows) as times, session(cluster.nodes[1]) as db:
+            for change in CHANGES:
+                began, count = time.monotonic(), len(times)
+                db.execute(change)
+                beside = times[count:]
+                print(f"{time.monotonic() - began:.1f} s, {len(beside)} transfers", end="")
+                print(f" of at most {max(beside):.2f} s: {change}")
+                time.sleep(0.5)
+        assert max(times) < 1
+        for node in cluster.nodes:
+            assert_whole(node, rows)
+
+
+@pytest.mark.timeout(900)
+def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp_path):
+    rows, ingested = 300_000, "phantomdb_ingested_bytes_total"
+    with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(1) as pool:
+        open_accounts(cluster, rows)
+        survivor, *victims = cluster.nodes
+        with transfers([survivor], rows, TRANSIENT | REFUSALS):
+            # The first victim only holds replicas and leads shards. The second also runs the change.
+            for change, victim in zip(CHANGES, [*victims, victims[0]], strict=True):
+                before = metric(victim, "phantomdb_open_intents"), metric(victim, ingested)
+                with session(victims[1]) as db:
+                    running = pool.submit(db.execute, change)
+
+                    def has_begun(victim=victim, before=before, running=running):
+                        now = metric(victim, "phantomdb_open_intents"), metric(victim, ingested)
+                        return now[0] > before[0] or now[1] > before[1] or running.done()
+
+                    wait_until(victim, "the change has written rows", has_begun)
+                    victim.kill()
+                    error = running.exception()
+                victim.start()
+                victim.wait_ready()
+                wait_spread(cluster)
+                assert error is not None, "the kill came too late"
+                assert error.sqlstate in TRANSIENT | REFUSALS
+                with session(victim) as db:
+                    assert settled(lambda db=db: db.execute(TOTALS).fetchone())[0] == rows
+                    settled(lambda db=db, change=change: db.execute(change))
+        wait_resolved(cluster.nodes)
+        for node in cluster.nodes:
+            assert_whole(node, rows)
