@@ -2,7 +2,7 @@
 
 import random
 import threading
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import psycopg
@@ -79,6 +79,13 @@ def contents(db):
 
 def counts(cluster, name):
     return [metric(node, f"phantomdb_{name}") for node in cluster.nodes]
+
+
+def wait_for_switch(cluster, database):
+    """Wait until a move has copied its rows, and waits for its lock."""
+    waiting = "SELECT FROM phantom_stat_progress WHERE phase = 'waiting for writers before switch'"
+    with database.connect() as db:
+        wait_until(cluster.nodes[1], "the move waits", lambda: db.execute(waiting).rowcount)
 
 
 @contextmanager
@@ -161,7 +168,7 @@ def test_moves_keep_rows_and_indexes_whole_under_writes(database, db):
             db.execute(f"INSERT INTO t VALUES (0, 0, 'Name{ROWS}')")
 
 
-def test_a_table_without_a_key_moves_with_added_and_dropped_columns(database):
+def test_a_table_without_a_key_moves_with_added_and_dropped_columns(cluster, database):
     with database.connect() as db, database.connect() as writer, ThreadPoolExecutor(1) as pool:
         db.execute(
             "CREATE TABLE log AS SELECT k, k AS gone, k % 9 AS v FROM generate_series(1, 9000) k"
@@ -177,7 +184,7 @@ def test_a_table_without_a_key_moves_with_added_and_dropped_columns(database):
                 writer.execute("UPDATE log SET k = k + 9000, v = (v + 1) % 9 WHERE k % 9000 < 90")
                 expected = sorted(writer.execute("SELECT * FROM log"))
                 moving = pool.submit(db.execute, f"SELECT {call}")
-                assert not wait([moving], timeout=0.3).done
+                wait_for_switch(cluster, database)
             moving.result()
             assert sorted(db.execute("SELECT * FROM log")) == expected
             found = db.execute("SELECT * FROM log WHERE v = 3 AND added = 5")
@@ -217,13 +224,13 @@ def test_a_move_is_undone_with_its_transaction(db):
     assert db.execute("SELECT count(*) FROM citus_tables").fetchall() == [(0,)]
 
 
-def test_an_online_change_starts_again_if_the_table_is_altered_meanwhile(database, db):
+def test_an_online_change_starts_again_if_the_table_is_altered_meanwhile(cluster, database, db):
     with database.connect() as other, ThreadPoolExecutor(1) as pool:
         with other.transaction():
             other.execute("ALTER TABLE t ADD extra int DEFAULT 1")
             other.execute("UPDATE t SET extra = 2 WHERE k = 1")
             moving = pool.submit(db.execute, f"SELECT {MOVES[0]}")
-            assert not wait([moving], timeout=0.3).done
+            wait_for_switch(cluster, database)
         moving.result()
     assert db.execute("SELECT sum(extra) FROM t").fetchall() == [(ROWS + 1,)]
 

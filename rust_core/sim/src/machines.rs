@@ -73,8 +73,11 @@ impl<P> Machine<P> {
         now < self.hangs_until || (1..self.sync_ns).contains(&pending_ns)
     }
 
-    /// Whether the disk has returned an injected error, or is or was full.
+    /// Whether the disk has stopped, has returned an injected error, or is or was full.
     pub(crate) fn has_bad_disk(&self) -> bool {
+        if self.fs.is_crashed() {
+            return true;
+        }
         let has_failed = self.fs.faults_fired().iter().any(|fired| *fired > 0);
         let free = self.fs.space().expect("a simulated disk reports its space").free;
         // It may have been full a while ago: the log continues in the space that it has reserved.

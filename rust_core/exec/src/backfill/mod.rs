@@ -65,6 +65,8 @@ pub struct SortedRun {
     pub relation: Arc<Table>,
     /// The set.
     pub set: u32,
+    /// The number of rows.
+    pub rows: u64,
     /// The keys with their rows, as a `SortedWriter` encodes them.
     pub pairs: Vec<u8>,
 }
@@ -73,13 +75,14 @@ pub struct SortedRun {
 #[derive(Default)]
 struct RunWriter {
     pairs: SortedWriter,
+    rows: u64,
     /// The size of the rows once a replica has expanded them.
     expanded_bytes: usize,
 }
 
 impl RunWriter {
     fn is_empty(&self) -> bool {
-        self.expanded_bytes == 0
+        self.rows == 0
     }
 
     /// Adds a row, unless the run has some and would then exceed `limit_bytes`.
@@ -88,15 +91,15 @@ impl RunWriter {
         let bytes = self.expanded_bytes + ROW_OVERHEAD_BYTES + key.len() + value.len();
         let fits = self.is_empty() || bytes <= limit_bytes;
         if fits {
-            self.expanded_bytes = bytes;
+            (self.rows, self.expanded_bytes) = (self.rows + 1, bytes);
             self.pairs.push(key, value);
         }
         fits
     }
 
     fn take(&mut self, relation: &Arc<Table>, set: u32) -> SortedRun {
-        self.expanded_bytes = 0;
-        SortedRun { relation: Arc::clone(relation), set, pairs: self.pairs.take() }
+        let Self { mut pairs, rows, .. } = std::mem::take(self);
+        SortedRun { relation: Arc::clone(relation), set, rows, pairs: pairs.take() }
     }
 }
 

@@ -1,12 +1,14 @@
 //! Recognises the statements that are long operations, and lists the sessions that run one.
 
 use phantom_base::sync::Arc;
+use phantom_exec::Fill;
 use phantom_query::bound::Command as Bound;
-use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_query::catalog::{CatalogSnapshot, Index, Table};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::Planned;
 use phantom_system::progress::{Command, Operation, Phase, Progress};
 use phantom_txn::catalog::Catalog;
+use phantom_txn::gateway::FillPhase;
 
 use super::roles::rights::role_of;
 use super::state::Session;
@@ -41,8 +43,40 @@ pub fn of_enforcement(
     };
     let mut progress = Progress::new(command, (table.oid, &table.name), phase);
     progress.rows_estimate = estimate(table, catalog);
-    progress.has_many_entries = built.len() > 1 || built.iter().any(|it| !it.method.is_ordered());
+    progress.has_many_entries = has_many_entries(&built);
     Some(progress)
+}
+
+/// The progress of a backfill at the start of a phase. `before` is that of its statement so far.
+pub fn of_fill(
+    phase: FillPhase,
+    fill: &Fill,
+    before: Option<&Progress>,
+    catalog: &Catalog,
+) -> Progress {
+    let command = match before.map(|it| it.command) {
+        _ if fill.moves_rows() => Command::Redistribute,
+        Some(command @ Command::CreateIndexConcurrently) => command,
+        _ => Command::CreateIndex,
+    };
+    let shown = match (phase, command) {
+        (FillPhase::Copying, Command::Redistribute) => Phase::Copying,
+        (FillPhase::Copying | FillPhase::Building, _) => Phase::ScanningForIndex,
+        (FillPhase::CatchingUp, _) => Phase::CatchingUp,
+        (FillPhase::Locking, Command::CreateIndex) => Phase::WaitingForWriters,
+        (FillPhase::Locking, _) => Phase::WaitingToSwitch,
+    };
+    let mut progress = Progress::new(command, (fill.source.oid, &fill.source.name), shown);
+    if matches!(phase, FillPhase::Copying | FillPhase::Building) {
+        progress.rows_estimate = estimate(&fill.source, catalog);
+    }
+    progress.has_many_entries = phase == FillPhase::Building
+        && has_many_entries(&fill.filled_indexes().collect::<Vec<_>>());
+    progress
+}
+
+fn has_many_entries(built: &[&Index]) -> bool {
+    built.len() > 1 || built.iter().any(|it| !it.method.is_ordered())
 }
 
 /// The progress of the step of a schema change that copies a table's rows.

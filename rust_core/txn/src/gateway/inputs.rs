@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp};
+use phantom_exec::Fill;
 use phantom_mvcc::{Mode, Overlay, Reading};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
@@ -202,6 +203,8 @@ pub enum FlowEvent {
     RowsRead(u64),
     /// The progress of a bulk statement.
     Progress(RowCounts),
+    /// A backfill has begun a phase of this fill. The counts of `Progress` start again.
+    Filling(FillPhase, Box<Fill>),
     /// Whether the statement now waits for admission (`heavy`).
     Queued(bool),
     /// Rows of system relations.
@@ -278,4 +281,17 @@ pub struct Context<'a> {
     pub leaders: &'a dyn Leaders,
     /// Monotonic time.
     pub now: Nanos,
+}
+
+/// A phase of a backfill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FillPhase {
+    /// The gateway reads a snapshot of the table.
+    Copying,
+    /// The shards build their indexes.
+    Building,
+    /// The gateway applies the changes since the last snapshot.
+    CatchingUp,
+    /// The job waits for the table's writers.
+    Locking,
 }

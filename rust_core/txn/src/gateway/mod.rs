@@ -44,8 +44,8 @@ pub use self::flows::Delivery;
 use self::flows::Flow;
 use self::holders::Holder;
 pub use self::inputs::{
-    Context, Effect, FlowEvent, Input, Leaders, Owner, Part, Spanned, Start, TaskId, Transaction,
-    Written,
+    Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, Part, Spanned, Start, TaskId,
+    Transaction, Written,
 };
 pub use self::leaving::SILENCE_NS;
 pub use self::parts::{MESSAGE_BYTES_MAX, Parts};

@@ -253,6 +253,7 @@ fn show_event(event: FlowEvent) -> String {
         FlowEvent::SystemRows(rows) => format!("{} spans", rows.len()),
         FlowEvent::Sequences(sequences) => format!("{} sequences", sequences.drawn.len()),
         FlowEvent::Queued(is_queued) => format!("queued: {is_queued}"),
+        FlowEvent::Filling(phase, _) => format!("{phase:?}"),
         FlowEvent::Progress(it) => format!("{} rows scanned, {} written", it.scanned, it.written),
         FlowEvent::RowsRead(count) => format!("{count} rows read"),
         FlowEvent::Finished(count, commit) => format!("finished {count} at {}", commit.0),

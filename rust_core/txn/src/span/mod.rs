@@ -531,7 +531,8 @@ impl Spans {
 
     /// Handles the result of a job's flow.
     pub fn answered(&mut self, id: u64, group: GroupId, result: FlowEvent) {
-        if matches!(result, FlowEvent::Progress(_)) {
+        if matches!(result, FlowEvent::Progress(_) | FlowEvent::RowsRead(_) | FlowEvent::Queued(_))
+        {
             // The flow goes on.
             self.queues.results.extend(self.jobs.get(&id).map(|(_, job)| (job.owner, result)));
         } else {
@@ -625,9 +626,7 @@ impl Spans {
     ) -> bool {
         let Some((id, event)) = self.events.pop_front() else { return false };
         let Some((kind, job)) = self.jobs.get_mut(&id) else { return true };
-        if let Event::Answer(group, result) = &event
-            && !matches!(result, FlowEvent::RowsRead(_) | FlowEvent::Queued(_))
-        {
+        if let Event::Answer(group, _) = &event {
             job.in_flight.remove(group);
         }
         let context = &mut Context { node, gateway, replication, now };

@@ -51,6 +51,12 @@ impl Sessions {
             FlowEvent::Rows(rows) => running.output.batches.push_back(rows),
             FlowEvent::Queued(it) => return session.timing.note_queued(services.now, it),
             FlowEvent::RowsRead(count) => return session.timing.note_rows_read(count),
+            FlowEvent::Filling(phase, fill) => {
+                let before = running.progress.as_deref();
+                let shown = crate::session::progress::of_fill(phase, &fill, before, &self.catalog);
+                running.progress = Some(Box::new(shown));
+                return;
+            }
             FlowEvent::Progress(counts) => {
                 if let Some(progress) = &mut running.progress {
                     progress.set_rows(counts.group, counts.scanned, counts.written);

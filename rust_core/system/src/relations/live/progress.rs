@@ -56,7 +56,7 @@ impl Command {
     }
 }
 
-/// A phase of an operation. Those of an index build have PostgreSQL's names.
+/// A phase of an operation. Those that PostgreSQL has too have its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// An index build waits for its table's lock.
@@ -71,6 +71,10 @@ pub enum Phase {
     Scanning,
     /// Rows are copied.
     Copying,
+    /// An online change applies the writes that have run beside it.
+    CatchingUp,
+    /// An online change waits for its table's lock.
+    WaitingToSwitch,
 }
 
 impl Phase {
@@ -82,6 +86,8 @@ impl Phase {
             Self::BuildingIndex => "building index",
             Self::Scanning => "scanning table",
             Self::Copying => "copying rows",
+            Self::CatchingUp => "catching up",
+            Self::WaitingToSwitch => "waiting for writers before switch",
         }
     }
 }
@@ -125,7 +131,7 @@ impl Progress {
     /// Sets the totals of one part, such as a shard. A part that starts again counts from zero.
     pub fn set_rows(&mut self, part: u64, scanned: u64, written: u64) {
         let (_, written_before) = self.parts.insert(part, (scanned, written)).unwrap_or_default();
-        // A large build alternates between the two, once for each sorted run.
+        // The shards of a table are in different phases, so the last report decides.
         if matches!(self.phase, Phase::ScanningForIndex | Phase::LoadingIndex) {
             let is_loading = written > written_before;
             self.phase = if is_loading { Phase::LoadingIndex } else { Phase::ScanningForIndex };

@@ -82,7 +82,7 @@ impl Stepped {
     /// The counts so far of a bulk statement that goes on. `group` names the part that it is.
     pub fn counts(&self, group: GroupId) -> Option<RowCounts> {
         let goes_on = match &self.result {
-            Ok(Progress::Writes(_)) => true,
+            Ok(Progress::Writes(_) | Progress::Run(_)) => true,
             Ok(Progress::Rows(rows)) => rows.is_empty(),
             Ok(Progress::Done(_)) | Err(_) => false,
         };
@@ -196,6 +196,7 @@ impl Running {
         };
         let step = fragment.step(&*self.storage, budget)?;
         if let Some(run) = fragment.take_run() {
+            self.tally.iter_mut().for_each(|tally| tally.written += run.rows);
             return Ok(Some(Progress::Run(encode_run(run))));
         }
         Ok(match step {

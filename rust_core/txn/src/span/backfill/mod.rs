@@ -41,9 +41,11 @@ use self::pass::Pass;
 pub use self::switch::Switch;
 use self::switch::Switching;
 use super::{Flows, Wait};
-use crate::gateway::{FlowEvent, Spanned};
+use crate::gateway::{FillPhase, FlowEvent, Spanned};
 use crate::leader::run_bytes;
-use crate::leader::work::{Call, FlowId, Kept, Level, Query, ShardReply, ShardWork, Verdict, Work};
+use crate::leader::work::{
+    Call, FlowId, Kept, Level, Query, RowCounts, ShardReply, ShardWork, Verdict, Work,
+};
 
 /// An online job locks its tables once a round of catching up has found no more changes than this,
 const CHANGES_FEW: u64 = 1_000;
@@ -174,12 +176,24 @@ impl Backfill {
                 }
             };
             if has_begun {
-                return;
+                return self.report(step, flows);
             }
             self.steps.pop_front();
         }
         let kept = std::mem::take(&mut self.kept).into_iter().collect();
         flows.end(FlowEvent::Spanned(Box::new(Spanned { count: 0, kept })));
+    }
+
+    /// Reports a step that has begun to the session.
+    fn report(&self, step: Step, flows: &mut Flows<'_, '_>) {
+        let (phase, fill) = match step {
+            Step::Bind(_) | Step::Stamp | Step::Judge => return,
+            Step::Copy(fill) => (FillPhase::Copying, fill),
+            Step::Build(fill) => (FillPhase::Building, fill),
+            Step::CatchUp(fill) => (FillPhase::CatchingUp, fill),
+            Step::Lock => (FillPhase::Locking, 0),
+        };
+        flows.notify(FlowEvent::Filling(phase, Box::new(self.fills[fill].clone())));
     }
 
     fn add_round(&mut self) {
@@ -301,10 +315,6 @@ impl Backfill {
         match (self.steps.front().copied(), event) {
             (Some(Step::Lock), event) => return self.on_lock_answer(group, event, flows),
             (_, FlowEvent::Failed(error)) => return Err(error),
-            (_, event @ (FlowEvent::RowsRead(_) | FlowEvent::Queued(_))) => {
-                flows.notify(event);
-                return Ok(());
-            }
             (Some(Step::Stamp), FlowEvent::Shard(ShardReply::Newest(_, at))) => {
                 self.window.1 = self.window.1.max(at);
                 if !flows.is_waiting() {
@@ -404,6 +414,12 @@ impl Backfill {
             (Worked::Bound(bound), Some(Step::Bind(fill))) => self.fills[*fill] = bound?,
             (Worked::Bound(_), _) => unreachable!("a step waits for its worker"),
             (Worked::Passed(pass, requests), _) => {
+                let rows = pass.rows();
+                flows.notify(FlowEvent::Progress(RowCounts {
+                    group: 0,
+                    scanned: rows,
+                    written: rows,
+                }));
                 self.pass = Some(pass);
                 for (group, request) in requests? {
                     self.outbox.push(group, request);
