@@ -114,7 +114,8 @@ fn rows_ingested_into_a_gap_between_deleted_keys_are_found() {
 
 #[test]
 fn a_table_avoids_the_output_of_a_running_compaction() {
-    let options = EngineOptions { ingest_bytes: 200, prefix_bytes: 1, table_bytes: 9_000, ..tiny() };
+    let options =
+        EngineOptions { ingest_bytes: 200, prefix_bytes: 1, table_bytes: 9_000, ..tiny() };
     let engine = oracle::open(&SimFs::new(1), options).unwrap();
     for first in (0..8).map(|n| n * 100) {
         ingest(&engine, &puts(b'a', first..first + 16, 1));
