@@ -9,7 +9,6 @@ use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
 };
 
-use crate::backfill::SortedRun;
 use crate::build::{Builder, Inputs};
 use crate::explain::Analyzed;
 use crate::memory::{Memory, Reservation};
@@ -17,6 +16,7 @@ use crate::op::{Chunk, LockedRows};
 use crate::operator::{Operator, Progress, StepContext, Writer};
 use crate::program::Failures;
 use crate::row_store::value_bytes;
+use crate::run::SortedRun;
 use crate::storage::{LockedRow, RowWrite, Storage};
 use crate::system_rows::SystemRows;
 

@@ -34,13 +34,14 @@ mod program;
 mod referring;
 mod report;
 mod row_store;
+mod run;
 mod spill;
 mod storage;
 mod system_rows;
 #[cfg(test)]
 mod testing;
 
-pub use backfill::{CatchUp, Copied, Fill, RowCopy, SortedRun};
+pub use backfill::{CatchUp, Copied, Fill, RowCopy};
 pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;
 pub use foreign::Concerns;
@@ -50,6 +51,7 @@ pub use keys::key_of;
 pub use op::{Chunk, ChunkRows};
 pub use path::{Place, Span};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
+pub use run::SortedRun;
 pub use storage::{
     Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, RowSource, RowWrite, ScannedRow,
     Seen, Storage, StoredRow, VectorSearch,

@@ -5,9 +5,9 @@ use phantom_base::{Map, Result, Set, Timestamp};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, EvalContext};
 
-use crate::backfill::SortedRun;
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
+use crate::run::SortedRun;
 use crate::storage::{RowWrite, Storage};
 
 /// The result of one step of an operator.

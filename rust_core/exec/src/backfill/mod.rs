@@ -29,6 +29,7 @@ use entries::duplicated;
 pub(crate) use entries::{Drained, SortedEntries};
 
 use crate::entries::Indexes;
+use crate::run::SortedRun;
 
 /// The bytes that a replica needs for a row of a run, apart from its key and its value.
 const ROW_OVERHEAD_BYTES: usize = 32;
@@ -56,19 +57,6 @@ impl Fill {
     pub fn filled_indexes(&self) -> impl Iterator<Item = &Index> {
         self.target.indexes.iter().filter(|index| self.indexes.contains(&index.oid))
     }
-}
-
-/// Rows of one relation in one set, in key order.
-#[derive(Debug)]
-pub struct SortedRun {
-    /// The table, or the relation of an index.
-    pub relation: Arc<Table>,
-    /// The set.
-    pub set: u32,
-    /// The number of rows.
-    pub rows: u64,
-    /// The keys with their rows, as a `SortedWriter` encodes them.
-    pub pairs: Vec<u8>,
 }
 
 /// Collects the rows of one run.

@@ -18,7 +18,6 @@ use phantom_base::{Map, Set};
 
 use super::filter::{Garbage, GcRule};
 use super::unwanted::{Purged, Unwanted};
-use crate::key;
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 
@@ -110,7 +109,6 @@ pub(crate) fn pick(
         let of = |gone| dropped(levels, keyspace, oldest, gone);
         of(&unwanted)
             .or_else(|| of(&expired))
-            .or_else(|| aborted(levels, keyspace, &rules))
             .or_else(|| superseded(levels, keyspace, oldest, &rules))
             .or_else(|| hiding(levels, keyspace, oldest, &rules))
             .or_else(|| small_neighbours(levels, keyspace, targets.table_bytes, &rules))
@@ -138,19 +136,6 @@ fn choose(levels: &Levels, keyspace: usize, from: usize) -> Option<Choice> {
     };
     let table = levels.tables(from).iter().min_by_key(cost)?;
     Some(down(levels, keyspace, from, from_ref(table)))
-}
-
-/// Picks a table below level 0 that begins and ends with void versions, as one of an aborted load does.
-fn aborted(levels: &Levels, keyspace: usize, rules: &[GcRule]) -> Option<Choice> {
-    let rules: Vec<&GcRule> = rules.iter().filter(|rule| !rule.void.is_empty()).collect();
-    let is_void = |key: &[u8]| {
-        let (logical, at) = key::split(key);
-        rules.iter().any(|rule| rule.covers(logical) && rule.void.binary_search(&at).is_ok())
-    };
-    let (level, table) = levels.all().find(|(level, table)| {
-        *level > 0 && is_void(&table.properties.smallest) && is_void(&table.properties.largest)
-    })?;
-    Some(alone(keyspace, level, table, false))
 }
 
 /// Picks small neighbours below level 0, to join them. While there are few tables it waits until

@@ -88,7 +88,7 @@ fn an_older_snapshot_sees_no_ingested_row_even_after_compactions() {
         found.is_none() && scan(&engine, &before, Sight::up_to(ALL)).is_empty()
     };
     assert!(sees_nothing());
-    // This rewrites the table, since it begins and ends with void versions.
+    // This rewrites the table, since its newest versions are void.
     let mut ops = puts(b'b', 1..100, 1);
     ops.put_at(DATA, &key(b'b', 0), 2, b"").put_at(DATA, &key(b'b', 100), 2, b"");
     ingest(&engine, &ops);

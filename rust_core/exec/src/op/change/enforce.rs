@@ -9,11 +9,12 @@ use phantom_base::{Error, Result};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_types::{Batch, Datum, ValueRef};
 
-use crate::backfill::{Drained, SortedEntries, SortedRun};
+use crate::backfill::{Drained, SortedEntries};
 use crate::entries::{Indexes, names_no_row};
 use crate::foreign::{ParentKey, missing_parent, mixed_nulls};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::run::SortedRun;
 use crate::storage::{RowWrite, Seen};
 
 /// The size of the entries that one step turns into single writes.
