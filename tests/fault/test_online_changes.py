@@ -48,7 +48,7 @@ def assert_whole(node, rows):
 
 @contextmanager
 def transfers(nodes, rows, tolerated=frozenset()):
-    """Transfer through each node, and check sums through the first. Yields each transfer's seconds."""
+    """Transfer through each node, and sum through the first. Yields each transfer's seconds."""
     stop, times = Event(), []
 
     def transfer(db, draw):
@@ -84,7 +84,9 @@ def transfers(nodes, rows, tolerated=frozenset()):
 
 @pytest.mark.timed
 @pytest.mark.timeout(600)
-def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_second(tmp_path):
+def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_second(
+    tmp_path, record_property
+):
     rows = 1_000_000
     with running_cluster(tmp_path) as cluster:
         open_accounts(cluster, rows)
@@ -92,9 +94,8 @@ def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_s
             for change in CHANGES:
                 began, count = time.monotonic(), len(times)
                 db.execute(change)
-                beside = times[count:]
-                print(f"{time.monotonic() - began:.1f} s, {len(beside)} transfers", end="")
-                print(f" of at most {max(beside):.2f} s: {change}")
+                took, longest = time.monotonic() - began, max(times[count:])
+                record_property(change, f"{took:.1f} s; the longest transfer {longest:.2f} s")
                 time.sleep(0.5)
         assert max(times) < 1
         for node in cluster.nodes:
@@ -108,7 +109,7 @@ def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp
         open_accounts(cluster, rows)
         survivor, *victims = cluster.nodes
         with transfers([survivor], rows, TRANSIENT | REFUSALS):
-            # The first victim only holds replicas and leads shards. The second also runs the change.
+            # The first victim only holds and leads shards. The second also runs the change.
             for change, victim in zip(CHANGES, [*victims, victims[0]], strict=True):
                 before = metric(victim, "phantomdb_open_intents"), metric(victim, ingested)
                 with session(victims[1]) as db:

@@ -1,4 +1,4 @@
-"""Index builds and changes of distribution on large tables: their results, and writers beside them."""
+"""Index builds and changes of distribution on large tables, alone and beside writers."""
 
 import random
 import threading

@@ -62,6 +62,7 @@ pub use functions::names::system::size_pretty;
 pub use kernel::{Argument, Kernel};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;
+pub use packed::vector_elements;
 pub use packed_rows::pack_rows;
 pub use phantom_text::config::{CONFIGS as TEXT_CONFIGS, Config as TextConfig};
 pub use quoting::{always_quoted, quoted};

@@ -1,6 +1,6 @@
 //! Recognises `ORDER BY column <-> vector LIMIT k` on a column with an `hnsw` index.
 
-use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::bound::{Expr, ExprKind, Query, converted_vector};
 use phantom_query::catalog::Table;
 use phantom_types::vector::SearchSettings;
 
@@ -34,7 +34,7 @@ impl<'a> Nearest<'a> {
             let hnsw = index.method.hnsw().filter(|hnsw| hnsw.procedure() == *procedure)?;
             let attnum = index.columns().next()?;
             let (column, dimensions) = (Part::Column(attnum), table.column(attnum)?.typmod);
-            let is_key = |side: &Expr| match hnsw.converted(side) {
+            let is_key = |side: &Expr| match converted_vector(side, hnsw.ty) {
                 Some((of, length)) if hnsw.is_converted => {
                     length == dimensions && column.is(of, relation)
                 }

@@ -17,10 +17,10 @@ mod search;
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::TypeId;
 use phantom_types::codec::row::RowLayout;
+use phantom_types::vector::converted;
 use phantom_types::vector::distance::{Metric, normalized};
-use phantom_types::vector::{converted, elements};
+use phantom_types::{TypeId, vector_elements};
 
 pub use self::build::Build;
 use self::graph::Shape;
@@ -154,7 +154,7 @@ impl Format for Vectors {
     fn add(&self, builder: &mut Builder, row: &[u8]) -> Result<()> {
         let column = self.options.column;
         let value = self.layout.open(row)?.column(column)?;
-        let mut vector = elements(value.as_ref().unwrap_or(&self.layout.defaults()[column]));
+        let mut vector = vector_elements(value.as_ref().unwrap_or(&self.layout.defaults()[column]));
         if let Some(to) = self.options.conversion {
             vector = vector.map(|all| all.iter().map(|it| converted(*it, to)).collect());
         }

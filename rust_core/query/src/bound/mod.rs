@@ -18,6 +18,7 @@ mod policy;
 mod pure;
 mod release;
 mod shown;
+mod vector_key;
 mod walk;
 mod window;
 mod writes;
@@ -31,6 +32,7 @@ pub use nested::{
 pub use phantom_agg::Phase;
 pub use pure::{Pure, PureOp};
 pub use shown::{Names, is_call, shown};
+pub use vector_key::converted_vector;
 pub use window::{Frame, FrameEnd, Window, WindowCall};
 
 use phantom_types::{Datum, TypeId};

@@ -13,6 +13,8 @@ pub(crate) mod address;
 pub(crate) mod bits;
 pub(crate) mod hstore;
 
+use std::sync::Arc;
+
 use phantom_base::Result;
 use phantom_text::query::{self, Query};
 use phantom_text::vector::{self as lexemes, Vector};
@@ -38,6 +40,16 @@ impl phantom_text::Budget for Meter {
 pub(crate) fn bytes_of(value: &Datum) -> &[u8] {
     let Datum::Packed(_, bytes) = value else { panic!("{value:?} is not packed") };
     bytes
+}
+
+/// The elements of a `vector` or a `halfvec`, or the zeros and ones of a `bit`; `None` for NULL.
+pub fn vector_elements(value: &Datum) -> Option<Arc<[f32]>> {
+    match value {
+        Datum::Vector(vector) => Some(Arc::clone(vector)),
+        Datum::Packed(ty, packed) if *ty == TypeId::HALFVEC => Some(half::unpack(packed)),
+        Datum::Packed(_, packed) => Some(bits::unpack(packed).map(f32::from).collect()),
+        _ => None,
+    }
 }
 
 /// The version of `jsonpath` in its binary form.

@@ -16,8 +16,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::packed::bits;
-use crate::{Datum, TypeId};
+use crate::TypeId;
 
 /// The most dimensions of a vector.
 pub const DIMENSIONS_MAX: usize = crate::type_id::VECTOR_DIMENSIONS_MAX;
@@ -39,16 +38,6 @@ pub struct SearchSettings {
 impl Default for SearchSettings {
     fn default() -> Self {
         Self { ef_search: 40, max_scan_tuples: 20_000, uses_index: true }
-    }
-}
-
-/// The elements of a `vector` or a `halfvec`, or the zeros and ones of a `bit`; `None` for NULL.
-pub fn elements(value: &Datum) -> Option<Arc<[f32]>> {
-    match value {
-        Datum::Vector(vector) => Some(Arc::clone(vector)),
-        Datum::Packed(ty, packed) if *ty == TypeId::HALFVEC => Some(half::unpack(packed)),
-        Datum::Packed(_, packed) => Some(bits::unpack(packed).map(f32::from).collect()),
-        _ => None,
     }
 }
 

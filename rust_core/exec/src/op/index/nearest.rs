@@ -12,8 +12,7 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::Table;
-use phantom_types::BATCH_ROWS;
-use phantom_types::vector::elements;
+use phantom_types::{BATCH_ROWS, vector_elements};
 
 use super::entries::Entries;
 use crate::memory::Reservation;
@@ -106,7 +105,7 @@ impl NearestScan {
             Phase::Vector(input) => match input.step(cx)? {
                 Progress::Batch(batch) => {
                     if let Some(found) =
-                        batch.columns().first().and_then(|it| elements(&it.datum(0)))
+                        batch.columns().first().and_then(|it| vector_elements(&it.datum(0)))
                     {
                         self.vector = found;
                     }

@@ -8,12 +8,10 @@ use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_types::catalog::{CastHow, cast};
+use phantom_types::TypeId;
 use phantom_types::vector::distance::Metric;
-use phantom_types::{Datum, TypeId};
 
 use super::{Column, Table};
-use crate::bound::{Expr, ExprKind};
 
 /// The most dimensions of an indexed column. pgvector stops at 2,000, to fit its pages.
 const DIMENSIONS_MAX: i32 = 4_096;
@@ -27,8 +25,6 @@ const FLAGS: u8 = IS_BIT | IS_CONVERTED | IS_HALF | IS_IVFFLAT;
 
 /// The OID of `hamming_distance`.
 const HAMMING_DISTANCE: u32 = 9540;
-/// The OIDs of the cast from `vector` to `halfvec`, and of `binary_quantize` for both types.
-const CONVERSIONS: [u32; 3] = [9496, 9542, 9543];
 
 /// The options of an `hnsw` index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,16 +53,6 @@ impl Hnsw {
     /// Whether it is `USING hnsw` on a column of type `vector`, which every release with vectors reads.
     pub fn is_plain(self) -> bool {
         self.ty == TypeId::VECTOR && !self.is_ivfflat
-    }
-
-    /// If an expression has the form of a converted key, its operand and its number of dimensions.
-    pub fn converted(self, expr: &Expr) -> Option<(&Expr, i32)> {
-        let ExprKind::Call(fit, arguments) = &expr.kind else { return None };
-        let [value, length, ..] = arguments.as_slice() else { return None };
-        let ExprKind::Call(conversion, operands) = &value.kind else { return None };
-        let ExprKind::Const(Datum::Int4(length)) = &length.kind else { return None };
-        let is_fit = matches!(cast(self.ty, self.ty)?.how, CastHow::Function(oid) if oid == *fit);
-        (is_fit && CONVERSIONS.contains(conversion)).then_some((operands.first()?, *length))
     }
 
     /// The name of its operator class.

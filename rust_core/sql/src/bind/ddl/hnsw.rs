@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DefElem, SortByDir, SortByNulls};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::ExprKind;
+use phantom_query::bound::{ExprKind, converted_vector};
 use phantom_query::catalog::{Hnsw, Method};
 
 use super::index::{EXPRESSIONS, known};
@@ -125,7 +125,7 @@ impl Binder<'_> {
         let table = known(table.as_ref(), name)?;
         self.is_single_use = true;
         let expr = self.index_formula(table, node, EXPRESSIONS)?.expr;
-        let converted = hnsw.converted(&expr);
+        let converted = converted_vector(&expr, hnsw.ty);
         let column = match converted.map_or(&expr, |(of, _)| of).kind {
             ExprKind::Column { attnum, .. } => table.column(attnum),
             _ => None,
