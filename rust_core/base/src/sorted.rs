@@ -94,7 +94,9 @@ impl SortedReader {
 mod tests {
     use super::*;
 
-    fn read(bytes: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Truncated> {
+    type Pair = (Vec<u8>, Vec<u8>);
+
+    fn read(bytes: &[u8]) -> Result<Vec<Pair>, Truncated> {
         let (mut reader, mut pairs) = (SortedReader::new(bytes.to_vec()), Vec::new());
         while reader.advance()? {
             pairs.push((reader.key().to_vec(), reader.value().to_vec()));

@@ -294,13 +294,12 @@ pub(super) fn query_job(
         return Err(Error::internal("a query is run as a point plan that it has not"));
     }
     let eval = EvalContext { meter: Meter::brief(), ..eval };
-    let touched = Touched::default();
     let mut job = PointJob {
         planned,
         parameters,
         eval,
         hidden_keys,
-        touched,
+        touched: Touched::default(),
         is_local,
         defers,
         effort: Effort::Little,

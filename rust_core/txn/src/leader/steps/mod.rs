@@ -410,7 +410,7 @@ impl GroupLeader {
                 self.step_rows(context, request, rows);
             }
             Ok(Progress::Writes(writes)) => {
-                self.has_part(context, request, stepped.running, writes)
+                self.has_part(context, request, stepped.running, writes);
             }
             Ok(Progress::Run(run)) => {
                 self.steps_job(request).run = Some(run);

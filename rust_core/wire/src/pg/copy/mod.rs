@@ -147,7 +147,7 @@ impl PgSession {
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
             let prefix =
                 if copy.form.format == CopyFormat::Binary { writer::BINARY_HEAD } else { &[] };
-            let (quoted, progress) = (Vec::new(), progress::begin(&copy));
+            let (quoted, progress) = (Vec::new(), progress::begin(&copy).into());
             let outgoing = Outgoing { copy, after, quoted, statement: None, prefix, progress };
             self.ask(request, Activity::CopyingOut(outgoing));
             return;
@@ -162,7 +162,7 @@ impl PgSession {
         self.sendable = self.out.len();
         let input = Input { encoding: self.copy_encoding(&copy), copy };
         self.incoming = Some(Box::new(Incoming {
-            progress: progress::begin(&input.copy),
+            progress: progress::begin(&input.copy).into(),
             reader: input.reader(),
             load: Load::new(input.clone()),
             input,

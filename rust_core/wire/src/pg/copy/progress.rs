@@ -8,12 +8,12 @@ use super::super::activity::Activity;
 use super::super::session::PgSession;
 
 /// The progress with which a COPY starts.
-pub(super) fn begin(copy: &Copy) -> Box<Progress> {
+pub(super) fn begin(copy: &Copy) -> Progress {
     let (command, relation) = match &copy.with {
         CopyWith::Table { name: (_, name), need, .. } => (Command::CopyFrom, (need.of, &**name)),
         CopyWith::Query(_) => (Command::CopyTo, (0, "")),
     };
-    Box::new(Progress::new(command, relation, Phase::Copying))
+    Progress::new(command, relation, Phase::Copying)
 }
 
 /// Names the table of a COPY TO, if its query reads only one.
