@@ -19,7 +19,7 @@ from kit.targets import verdict
 ROWS = int(os.environ.get("PHANTOM_DOCUMENTS", "200000"))
 QUERIES = int(os.environ.get("PHANTOM_DOCUMENT_QUERIES", "200"))
 TOPICS = max(ROWS // 20, 1)
-ROUNDS = 3
+ROUNDS = 5
 PEER_SETTINGS = DURABLE | {"shared_buffers": "1GB", "maintenance_work_mem": "256MB"}
 LOAD = f"""
     CREATE EXTENSION pg_trgm;
@@ -44,6 +44,11 @@ def seconds(work, *arguments):
     return time.perf_counter() - began
 
 
+def build(db, name, key):
+    db.execute(f"DROP INDEX IF EXISTS by_{name}")
+    return seconds(db.execute, f"CREATE INDEX by_{name} ON documents USING gin ({key})")
+
+
 def ask(db, topics):
     """Run the unnamed statement for each topic, bypassing psycopg's own costs."""
     for topic in topics:
@@ -54,13 +59,14 @@ def compare(what, sides, key, condition):
     """Print the times of both sides, and return the ratios of the build and of the queries."""
     digests = (hashlib.md5(str(n % TOPICS).encode()).hexdigest() for n in range(QUERIES))
     topics = [f"x{digest[:9]}".encode() for digest in digests]
-    builds = [seconds(db.execute, f"CREATE INDEX ON documents USING gin ({key})") for db in sides]
+    rounds = [[build(db, what, key) for db in sides] for _ in range(ROUNDS)]
+    builds = [statistics.median(times) for times in zip(*rounds, strict=True)]
     for db in sides:
         db.execute("VACUUM ANALYZE")
         db.pgconn.prepare(b"", f"SELECT id FROM documents WHERE {condition}".encode())
     rounds = [[seconds(ask, db, topics) for db in sides] for _ in range(ROUNDS)]
     queries = [statistics.median(times) / QUERIES * 1e6 for times in zip(*rounds, strict=True)]
-    print(f"\n{what}: built in {builds[1]:.1f} s, PostgreSQL in {builds[0]:.1f} s;", end=" ")
+    print(f"\n{what}: built in {builds[1]:.2f} s, PostgreSQL in {builds[0]:.2f} s;", end=" ")
     print(f"a query takes {queries[1]:,.0f} us, PostgreSQL's {queries[0]:,.0f} us")
     return {f"{what} build": builds[1] / builds[0], f"{what} query": queries[1] / queries[0]}
 
