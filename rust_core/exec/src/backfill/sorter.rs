@@ -22,6 +22,8 @@ const CHUNK_BYTES: usize = 24 << 20;
 const KEPT_BYTES: usize = 96 << 20;
 /// The size of a block in bytes. The merge holds one of each pile.
 const BLOCK_BYTES: usize = 32 << 10;
+/// The number of sorted pairs that are brought into the cache together.
+const LOADED_AHEAD: usize = 64;
 
 /// The location of a pair in a chunk.
 struct Place {
@@ -173,6 +175,9 @@ impl Sorter {
         let room = (memory.bytes_before_spilling(&self.held) / 2).min(KEPT_BYTES);
         let (mut writer, mut blocks) = (SortedWriter::default(), VecDeque::new());
         for at in 0..self.places.len() {
+            if at % LOADED_AHEAD == 0 {
+                self.load_ahead(at);
+            }
             let (key, value) = self.places[at].pair(&self.bytes);
             writer.push(key, value);
             if writer.size_bytes() >= BLOCK_BYTES || at + 1 == self.places.len() {
@@ -187,6 +192,15 @@ impl Sorter {
             self.piles.push(pile);
         }
         Ok(())
+    }
+
+    /// Reads the ends of the next pairs, so that their cache misses overlap.
+    fn load_ahead(&self, first: usize) {
+        let ends = self.places[first..].iter().take(LOADED_AHEAD).map(|place| {
+            let (key, value) = place.pair(&self.bytes);
+            key.first().unwrap_or(&0) ^ value.last().unwrap_or(&0)
+        });
+        std::hint::black_box(ends.fold(0, |all, end| all ^ end));
     }
 
     fn store(

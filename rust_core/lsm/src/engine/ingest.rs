@@ -59,7 +59,7 @@ impl Engine {
             inner.log.commit(needs, Level::Durable)?;
         }
         let mut made = Vec::new();
-        let Ok(tables) = inner.write_ingested(k, &mut ingested, &mut made) else {
+        let Ok(tables) = inner.write_ingested(k, &ingested, &mut made) else {
             // A flush reports the error if it persists.
             mark!("ingestion_fell_back_to_the_memtable");
             inner.undo(&made);
@@ -80,14 +80,15 @@ impl Engine {
         self.inner.options.ingest_bytes
     }
 
-    /// Whether a group of puts is large, and no stored key lies within its range.
-    fn is_worth_a_table(&self, keyspace: usize, puts: &[Put<'_>]) -> Result<bool> {
+    /// Whether a group of puts is large, and no stored key lies within its range. Sorts a large one.
+    fn is_worth_a_table(&self, keyspace: usize, puts: &mut [Put<'_>]) -> Result<bool> {
         let bytes: usize = puts.iter().map(|(key, value)| key.len() + value.len()).sum();
-        let keys = || puts.iter().map(|(key, _)| key::split(key).0);
         if bytes < self.ingest_bytes() {
             return Ok(false);
         }
-        let Some((first, last)) = keys().min().zip(keys().max()) else { return Ok(false) };
+        puts.sort_unstable_by(|a, b| key::order(a.0, b.0));
+        let Some((first, last)) = puts.first().zip(puts.last()) else { return Ok(false) };
+        let (first, last) = (key::split(first.0).0, key::split(last.0).0);
         let sources = self.uncached_sources(&self.snapshot(), keyspace, (first, last), None);
         let mut stored = Merge::new(sources, Direction::Forward);
         stored.seek(Some((first, u64::MAX)))?;
@@ -103,38 +104,39 @@ impl Inner {
         batches: &[&'a [u8]],
     ) -> (Map<&'a [u8], Vec<Put<'a>>>, Batch) {
         let (mut groups, mut rest) = (Map::<_, Vec<_>>::new(), Batch::new());
+        let mut puts = Vec::new();
         for op in batches.iter().flat_map(|batch| Ops::new(batch)) {
             let Op { kind, keyspace, key, value } = op.expect("the batch was checked");
             match kind {
-                OpKind::Put if keyspace == k => {
-                    let prefix = key::prefix(key::split(key).0, self.options.prefix_bytes);
-                    groups.entry(prefix).or_default().push((key, value));
-                }
+                OpKind::Put if keyspace == k => puts.push((key, value)),
                 OpKind::Put => _ = rest.put(keyspace, key, value),
                 OpKind::Delete => _ = rest.delete(keyspace, key),
             }
         }
+        let prefix = |put: &Put<'a>| key::prefix(key::split(put.0).0, self.options.prefix_bytes);
+        for stretch in puts.chunk_by(|a, b| prefix(a) == prefix(b)) {
+            groups.entry(prefix(&stretch[0])).or_default().extend_from_slice(stretch);
+        }
         (groups, rest)
     }
 
-    /// Sorts each group and writes it to a durable table. `made` receives the numbers of the files.
+    /// Writes each sorted group to a durable table. `made` receives the numbers of the files.
     fn write_ingested(
         &self,
         k: Keyspace,
-        groups: &mut [Vec<Put<'_>>],
+        groups: &[Vec<Put<'_>>],
         made: &mut Vec<u64>,
     ) -> Result<Vec<Table>> {
         let failed = |error: std::io::Error| Error::io("write a table", &error);
         let mut tables = Vec::new();
         for puts in groups {
-            puts.sort_unstable_by(|a, b| key::order(a.0, b.0));
             let file = self.next_file.fetch_add(1, Ordering::Relaxed);
             made.push(file);
             let (path, block_bytes) = (path_of(&self.tables_dir, file), self.options.block_bytes);
             let mut builder =
                 TableBuilder::create(&*self.fs, &path, file, (k.0, true), block_bytes)
                     .map_err(failed)?;
-            for (key, value) in &*puts {
+            for (key, value) in puts {
                 builder.add(key, key::tag(0, OpKind::Put), value).map_err(failed)?;
             }
             let size = builder.finish().map_err(failed)?.size;
