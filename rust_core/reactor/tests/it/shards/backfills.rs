@@ -163,5 +163,6 @@ fn an_online_build_fails_if_a_leader_has_lost_its_entries() {
     bank.move_leader(1, 0);
     assert_eq!(bank.run(&mut writer, "COMMIT"), None);
     assert_eq!(bank.answer(&mut builder).error.map(|(code, _)| code).as_deref(), Some("40001"));
-    assert_eq!(with_balance(&mut bank, 2, (1_000, 2_000)), Vec::from_iter(1_000..1_000 + ROWS));
+    let all: Vec<i64> = (1_000..1_000 + ROWS).collect();
+    assert_eq!(with_balance(&mut bank, 2, (1_000, 2_000)), all);
 }
