@@ -24,7 +24,7 @@ use super::transactions::schema::SchemaLocks;
 use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Prepare, Query, RowPut, RowSpan, Rows, ShardReply,
-    ShardWork, SystemRows, TableLocks, Work,
+    ShardWork, SortedRows, SystemRows, TableLocks, Work,
 };
 
 /// The initial flow control window: bytes of rows that a flow may send before its gateway consumes
@@ -339,9 +339,9 @@ pub enum Stage {
     Working,
     /// Waiting for the gateway to consume rows, or for admission as a heavy query.
     Credit,
-    /// Waiting for an entry with intents for these sorted keys. Holds the answer if the entry is
+    /// Waiting for an entry with intents for these rows. Holds the answer if the entry is
     /// the last.
-    Writing(Vec<Vec<u8>>, Option<Answer>),
+    Writing(Written, Option<Answer>),
     /// Waiting for the proposed entry. Holds the answer and the commit timestamp.
     Proposed(Answer, Timestamp),
     /// Waiting for a barrier to confirm that this node led when it read. Holds the result to send
@@ -386,6 +386,14 @@ pub enum Task {
     Read(Box<OpenRead>),
     /// Read a page of changes.
     Changes(Box<OpenChanges>),
+}
+
+/// The rows of an entry with intents.
+pub enum Written {
+    /// Their sorted keys.
+    Keys(Vec<Vec<u8>>),
+    /// Those of a bulk load.
+    Load(Arc<SortedRows>),
 }
 
 /// Keys to look up.

@@ -304,8 +304,8 @@ impl GroupLeader {
         let stage = std::mem::replace(&mut self.get(request).stage, Stage::Working);
         let (answer, commit) = match stage {
             Stage::Proposed(answer, commit) => (answer, commit),
-            Stage::Writing(keys, then) => {
-                return self.intents_written(context, request, (keys, then), outcome);
+            Stage::Writing(written, then) => {
+                return self.intents_written(context, request, (written, then), outcome);
             }
             _ => panic!("a proposal ended that was not in flight"),
         };

@@ -24,7 +24,7 @@ use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::locks::not_available;
-use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::active::{Answer, Job, Stage, Written};
 use crate::leader::admit::misrouted;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
 use crate::leader::turns::cancelled;
@@ -135,16 +135,17 @@ impl GroupLeader {
             }
         });
         entry.is_removal = is_removal;
-        self.propose_intents(context, request, (at, entry), (keys, then));
+        keys.sort_unstable();
+        self.propose_intents(context, request, (at, entry), (Written::Keys(keys), then));
     }
 
-    /// Like `write_intents`, for the rows of a load. They have no row locks to release afterwards.
+    /// Like `write_intents`, for the rows of a load. Their keys are not copied.
     pub(in crate::leader) fn write_new_rows(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         tables: &[BoundTable],
-        rows: &SortedRows,
+        rows: &Arc<SortedRows>,
         mut then: Option<Answer>,
     ) {
         if self.get(request).overlay.iter().any(|(key, _)| rows.contains(key)) {
@@ -160,7 +161,12 @@ impl GroupLeader {
                 ops.put_parts_at(Keyspace(DATA), [new.key, &[]], at.0, [&flags, new.row]);
             }
         });
-        self.propose_intents(context, request, (at, entry), (Vec::new(), then));
+        self.propose_intents(
+            context,
+            request,
+            (at, entry),
+            (Written::Load(Arc::clone(rows)), then),
+        );
     }
 
     /// Like `write_intents`, for a run. No other transaction knows its storage, so it needs no latches.
@@ -178,7 +184,7 @@ impl GroupLeader {
         let Some(at) = self.stamp_intents(context, request, &[], &mut then) else { return };
         phantom_base::mark!("a_run_is_proposed");
         let entry = NewEntry::run(self.get(request).scope.txn, at, run);
-        self.propose_intents(context, request, (at, entry), (Vec::new(), then));
+        self.propose_intents(context, request, (at, entry), (Written::Keys(Vec::new()), then));
     }
 
     /// The timestamp for a request's next intents. If there is none, the request has ended or waits.
@@ -214,7 +220,7 @@ impl GroupLeader {
         context: &mut Context<'_>,
         request: RequestId,
         (at, entry): (Timestamp, NewEntry),
-        (mut keys, then): (Vec<Vec<u8>>, Option<Answer>),
+        (written, then): (Written, Option<Answer>),
     ) {
         phantom_base::mark!("a_transaction_writes_intents");
         let group = self.group;
@@ -224,9 +230,8 @@ impl GroupLeader {
         if let Err(error) = held {
             return self.fail(context, request, error);
         }
-        keys.sort_unstable();
         active.intents.push(at);
-        active.stage = Stage::Writing(keys, then);
+        active.stage = Stage::Writing(written, then);
         context.shared.horizon.set_fate(group, at, Fate::Pending);
         let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
         assert_eq!(locked, Asked::Held, "nobody knows of intents before they are written");
@@ -238,7 +243,7 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        (keys, then): (Vec<Vec<u8>>, Option<Answer>),
+        (written, then): (Written, Option<Answer>),
         outcome: Outcome,
     ) {
         if outcome != Outcome::Committed || !self.is_in_its_term(request) {
@@ -250,7 +255,12 @@ impl GroupLeader {
             return self.fail(context, request, cancelled());
         }
         let (owner, mark) = (active.scope.owner, active.scope.mark);
-        self.freed.extend(self.admissions.release(owner, mark, &keys));
+        self.freed.extend(match written {
+            Written::Keys(keys) => self.admissions.release(owner, mark, &keys),
+            Written::Load(rows) => self
+                .admissions
+                .narrow(owner, mark, |key| (!rows.contains(key)).then_some(Mode::Update)),
+        });
         match then {
             Some(answer) => self.answer(context, request, Ok(answer), Timestamp::MIN),
             None => self.part_written(context, request),
