@@ -153,8 +153,10 @@ def test_sizes_grow_with_what_is_stored(node: NodeProcess) -> None:
             db.execute("CREATE INDEX sized_v ON sized (v)")
             # An estimate, which may count a part of a block that other tables fill.
             assert value(db, "SELECT pg_table_size('sized')") < 65_536
+            # Sizes are those on disk, so the rows must not compress.
             db.execute(
-                "INSERT INTO sized SELECT g, repeat('x', 1000) FROM generate_series(1, 2000) g"
+                """INSERT INTO sized SELECT g, string_agg(md5(g || ' ' || n), '')
+                   FROM generate_series(1, 2000) g, generate_series(1, 31) n GROUP BY g"""
             )
             sizes = """SELECT pg_table_size('sized'), pg_indexes_size('sized'),
                               pg_total_relation_size('sized')"""

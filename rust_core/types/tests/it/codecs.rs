@@ -109,7 +109,7 @@ fn value(ty: TypeId) -> BoxedStrategy<Datum> {
             })
             .boxed(),
         TypeId::REGTYPE => prop::sample::select(TypeId::ALL.to_vec())
-            .prop_map(|ty| Datum::Registered(TypeId::REGTYPE, ty.0))
+            .prop_map(|ty| Datum::Registered(TypeId::REGTYPE, ty.shown_oid()))
             .boxed(),
         // OIDs that have no name, since function names need not be unique.
         TypeId::REGPROC
