@@ -139,7 +139,8 @@ def test_every_node_sees_a_build_that_runs_on_another(shared_cluster, shards):
             db.execute(f"SELECT create_distributed_table('{table}', 'k', shard_count => {shards})")
             db.execute(f"ANALYZE {table}")
         with cancelled_afterwards(gateway, f"CREATE INDEX ON {table} ({table}(k))") as pid:
-            row = wait_shown(gateway, "pg_stat_progress_create_index", pid, "tuples_done > 0")
+            all_have_reported = f"tuples_done >= {REPORTED_EACH * max(shards, 1)}"
+            row = wait_shown(gateway, "pg_stat_progress_create_index", pid, all_have_reported)
             listed = {it["pid"]: it["progress"] for it in get(leader, "/v1/sessions")["sessions"]}
             page = fetch(leader, "/ui/sessions")[1]
         assert row["phase"] == listed[pid]["phase"] == "building index: scanning table"

@@ -130,10 +130,10 @@ impl Progress {
 
     /// Sets the totals of one part, such as a shard. A part that starts again counts from zero.
     pub fn set_rows(&mut self, part: u64, scanned: u64, written: u64) {
-        let (_, written_before) = self.parts.insert(part, (scanned, written)).unwrap_or_default();
-        // The shards of a table are in different phases, so the last report decides.
+        self.parts.insert(part, (scanned, written));
+        // The shards of a table are in different phases, so the slowest decides.
         if matches!(self.phase, Phase::ScanningForIndex | Phase::LoadingIndex) {
-            let is_loading = written > written_before;
+            let is_loading = self.parts.values().all(|(_, written)| *written > 0);
             self.phase = if is_loading { Phase::LoadingIndex } else { Phase::ScanningForIndex };
         }
     }
@@ -238,7 +238,9 @@ mod tests {
         it.set_rows(3, 40, 0);
         it.set_rows(4, 70, 0);
         assert_eq!((it.phase, it.rows()), (Phase::ScanningForIndex, (110, 110)));
-        it.set_rows(4, 70, 30);
+        it.set_rows(4, 70, 20);
+        assert_eq!(it.phase, Phase::ScanningForIndex, "one part still scans");
+        it.set_rows(3, 40, 10);
         assert_eq!((it.phase, it.rows()), (Phase::LoadingIndex, (30, 110)));
         it.has_many_entries = true;
         assert_eq!(it.rows(), (30, 0));
