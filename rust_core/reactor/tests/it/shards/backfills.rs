@@ -129,6 +129,21 @@ fn an_online_build_has_the_writes_that_commit_while_it_waits_for_its_lock() {
 }
 
 #[test]
+fn an_online_unique_build_frees_the_values_that_are_given_up_meanwhile() {
+    let mut bank = open();
+    let distinct = bank.add(0, 1);
+    bank.session(GATEWAY, &format!("{distinct}; {}", load()));
+    let write = "UPDATE accounts SET v = 5 WHERE id = 1001; DELETE FROM accounts WHERE id = 1002";
+    let build = "CREATE UNIQUE INDEX CONCURRENTLY accounts_v ON accounts (v)";
+    let (mut builder, mut writer) = build_beside(&mut bank, build, write);
+    assert_eq!(bank.run(&mut writer, "COMMIT"), None);
+    assert_eq!(bank.answer(&mut builder).error, None);
+    let insert = "INSERT INTO accounts VALUES (2001, 1001), (2002, 1002)";
+    assert_eq!(bank.run(&mut writer, insert), None);
+    assert_eq!(with_balance(&mut bank, 2, (1_000, 1_003)), [1_000, 2_001, 2_002, 1_003]);
+}
+
+#[test]
 fn an_online_build_gives_way_to_writers_while_a_transaction_stays_open() {
     let mut bank = open();
     let write = bank.add(0, 1);
