@@ -32,7 +32,7 @@ pub enum Absence {
 /// The progress of a check.
 pub struct AbsenceCheck {
     rows: Arc<SortedRows>,
-    /// Those of the keys that have writes in memory, which a scan of storage would miss.
+    /// The keys that have writes in memory, which a scan of storage would miss.
     unstored: Vec<Vec<u8>>,
     /// The position of the first key that is not checked yet.
     next: usize,

@@ -390,9 +390,9 @@ pub enum Task {
 
 /// The rows of an entry with intents.
 pub enum Written {
-    /// Their sorted keys.
+    /// The sorted keys of ordinary writes.
     Keys(Vec<Vec<u8>>),
-    /// Those of a bulk load.
+    /// The new rows of a bulk load.
     Load(Arc<SortedRows>),
 }
 

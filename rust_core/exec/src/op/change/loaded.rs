@@ -48,7 +48,7 @@ impl LoadedRows {
     /// The next row, with a value for each column of the table.
     ///
     /// # Errors
-    /// Those of the chunk's parser, and of casts and defaults.
+    /// Errors from the chunk's parser, and from casts and defaults.
     pub fn next_row(&mut self, eval: &EvalContext) -> Result<Option<Vec<Datum>>> {
         let held = eval.meter.held();
         self.current.clear();

@@ -60,7 +60,7 @@ pub struct Load {
     input: Share,
     /// The sequence values of the chunks.
     values: Vec<SequenceValues>,
-    /// Those of the earlier round, until it is written.
+    /// The sequence values of the earlier round, until it is written.
     earlier_values: Vec<SequenceValues>,
     parsing: Option<Parsing>,
     parsed: Option<Round>,
