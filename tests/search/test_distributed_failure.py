@@ -5,19 +5,22 @@ The index `single` has one copy of each shard, so that shards vanish. The others
 
 import itertools
 import json
+import re
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 from kit.cluster import SYSTEM_GROUP, leader_of, running_cluster, wait_until
-from kit.far import Between, far_places
+from kit.far import Between, far_places, near_places
 from kit.search import (
     client_of,
     corpus,
     ids,
     load,
+    ok,
     replicas_by_node,
     search_metric,
     send,
@@ -207,6 +210,40 @@ class TestNetworkPartition:
             replies = [search(node, "copied")[1] | {"took": 0} for node in nodes]
             assert replies == [replies[0]] * 5
             assert replies[0]["hits"]["hits"][0]["_source"] == {"n": -1}
+
+    def test_a_node_that_missed_the_swap_of_an_alias_never_uses_the_former_index(self, tmp_path):
+        with near_places(3) as places, ExitStack() as stack, ThreadPoolExecutor(5) as pool:
+            inside, _, outside = nodes = [far_node(tmp_path, at, places) for at in range(3)]
+            for node in nodes:
+                node.start("--insecure")
+                stack.callback(node.stop)
+            for node in nodes:
+                node.wait_ready()
+            for index in "old", "new":
+                ok(inside, "PUT", f"/{index}/_doc/{index}", {"n": 1})
+            ok(inside, "PUT", "/old/_alias/live")
+            assert ids(ok(outside, "GET", "/live/_search")) == ["old"]
+            actions = [{"remove": {"index": "*", "alias": "live"}}]
+            swap = {"actions": [*actions, {"add": {"index": "new", "alias": "live"}}]}
+            requests = [
+                ("PUT", "/live/_doc/later", {"n": 2}),
+                ("GET", "/live/_doc/new"),
+                ("POST", "/_mget", {"docs": [{"_index": "live", "_id": "new"}]}),
+                ("GET", "/live/_search"),
+            ]
+            with ExitStack() as cut:
+                for place in places[:2]:
+                    cut.enter_context(place.cut_from(places[2:]))
+                wait_until(
+                    inside,
+                    "it swaps",
+                    lambda: send(inside.search, "POST", "/_aliases", swap)[0] == 200,
+                )
+                sent = [pool.submit(send, outside.search, *it) for it in requests]
+                # Longer than a node waits for a catalog that it can do without.
+                time.sleep(2)
+            for status, reply in (it.result() for it in sent):
+                assert status == 503 or set(re.findall(r"'_index': '(\w+)'", str(reply))) == {"new"}
 
 
 def far_node(directory, at, places):

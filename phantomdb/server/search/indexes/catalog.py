@@ -1,11 +1,12 @@
 """A node's view of the indexes: the distributed tables of schema `es` that have a mapping.
 
 A search of known indexes reads the cached view, because a shard refuses a request for an outdated
-version of its table. Everything else calls `refresh`, which prefers an old view to no answer.
+version of its table. No shard would notice an outdated alias, so a request that names one must
+`confirm` the view. Everything else calls `refresh`, which prefers an old view to no answer.
 """
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -32,6 +33,9 @@ SCHEMA = "es"
 _DATABASE = "postgres"
 #: How long `refresh` waits for the catalog's leader.
 _BARRIER_S = 1.0
+#: How long `confirm` does: as long as a statement waits for a leader.
+_CONFIRM_S = 10.0
+_RETRY_S = 0.05
 
 
 def table_name(name: str) -> str:
@@ -103,6 +107,29 @@ class Catalog:
         if self._node.group(ROWS_GROUP).leader:
             with trio.move_on_after(_BARRIER_S), suppress(PhantomError):
                 await self._node.barrier(ROWS_GROUP)
+        await self._reload_if_changed()
+
+    async def confirm(self) -> None:
+        """Include every committed change. Raises a 503 if the catalog's leader does not answer."""
+        with trio.move_on_after(_CONFIRM_S) as waiting:
+            while True:
+                with suppress(PhantomError):
+                    await self._node.barrier(ROWS_GROUP)
+                    break
+                await trio.sleep(_RETRY_S)
+        if waiting.cancelled_caught:
+            reason = "this node cannot reach the catalog's leader, so its aliases may be outdated"
+            raise SearchError(503, "master_not_discovered_exception", reason)
+        await self._reload_if_changed()
+
+    async def refresh_for(self, names: Iterable[str]) -> None:
+        """Call `confirm` if one of the names may be an alias, and `refresh` otherwise."""
+        if all(it in self.indexes or it == "_all" or "*" in it for it in names):
+            await self.refresh()
+        else:
+            await self.confirm()
+
+    async def _reload_if_changed(self) -> None:
         if self._node.stats()["catalog_version"] != self._version:
             await self.reload()
 
@@ -161,14 +188,15 @@ class Catalog:
         skips_missing: bool = False,
         states: Collection[str] = ("open",),
         routings: frozenset[str] = frozenset(),
+        may_be_stale: bool = False,
     ) -> list[Index]:
         """Return the indexes that names, aliases and patterns select. `-pattern` removes some.
 
         Patterns select only indexes in the `states` of `expand_wildcards`. `routings`, and
-        those of the aliases, select shards.
+        those of the aliases, select shards. Unless `may_be_stale`, it raises as `confirm` does.
         """
         if not all(it in self.indexes for it in patterns):
-            await self.refresh()
+            await self.refresh_for(() if may_be_stale else patterns)
         found: dict[str, list[Json]] = {}
         for given in patterns:
             pattern = "*" if given == "_all" else given

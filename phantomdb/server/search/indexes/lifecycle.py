@@ -63,7 +63,7 @@ class Lifecycle:
         """
         check_name("index", name)
         definition = (await self.templates.load()).define(name, parts)
-        await self._catalog.refresh()
+        await self._catalog.confirm()
         if name in self._catalog.aliases:
             raise bad_name("index", name, "already exists as alias")
         aliases.check((others := self._definitions()) | {name: definition}, others)
@@ -150,7 +150,7 @@ class Lifecycle:
         """Apply a plan to the newest definitions, all of it or nothing."""
         async with self._changing:
             for attempt in range(ATTEMPTS + 1):
-                await self._catalog.refresh()
+                await self._catalog.confirm()
                 old = self._definitions()
                 changes = {
                     self._catalog.get(name): it

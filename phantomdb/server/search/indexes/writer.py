@@ -50,7 +50,10 @@ class Writer:
 
     async def run(self, writes: Sequence[Write]) -> None:
         """Give each write that has no error yet its result or its error."""
-        await self.catalog.refresh()
+        try:
+            await self.catalog.refresh_for({it.index for it in writes if it.error is None})
+        except SearchError as error:
+            _fail([it for it in writes if it.error is None], error)
         pacer = Pacer()
         by_index: defaultdict[str, list[Write]] = defaultdict(list)
         for at, write in enumerate(writes):

@@ -112,6 +112,7 @@ class Call:
             skips_missing=skips_missing,
             states=_STATES if "all" in states else states,
             routings=routing.read_list(self.parameters.get("routing", "")),
+            may_be_stale="max_staleness" in self.parameters,
         )
         if not found and not self.flag("allow_no_indices", default=True):
             raise no_index(named)

@@ -261,7 +261,7 @@ async def _get(call: Call) -> Json:
         except PhantomError as error:
             if error.sqlstate != OUTDATED:  # An alias may have taken the name.
                 raise
-    await catalog.refresh()
+    await catalog.refresh_for([call.index])
     return await read()
 
 
@@ -291,6 +291,8 @@ async def _read_mget(call: Call, pacer: Pacer) -> list[_Wanted]:
     if not docs:
         raise invalid("no documents to get")
     default = SourceFilter.read({}, call.parameters)
+    names = (it.get("_index", call.index) for it in docs if isinstance(it, dict))
+    await call.services.catalog.refresh_for(it for it in names if isinstance(it, str))
     wanted = []
     for given in docs:
         doc = values.members(given, "docs", ("_index", "_id", "_source", "routing"))
@@ -310,7 +312,6 @@ async def _read_mget(call: Call, pacer: Pacer) -> list[_Wanted]:
 
 async def _mget(call: Call) -> Json:
     catalog = call.services.catalog
-    await catalog.refresh()
     pacer = Pacer()
     wanted = await _read_mget(call, pacer)
     by_shard: defaultdict[tuple[str, int], set[str]] = defaultdict(set)
