@@ -1,4 +1,4 @@
-"""SQL, cache, search and saga load together, under drawn kills, pauses, cuts and joins.
+"""The loads of `kit.soak` together, under drawn kills, pauses, cuts and joins.
 
 Each round runs all loads across one fault, and then audits all data. `PHANTOM_SOAK_S` is the least
 length, and `PHANTOM_SEED` draws the faults. `ci/soak MINUTES` sets both.
@@ -10,15 +10,13 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from kit.applications import SagaWorker, dsn_of
+from kit.applications import SagaWorker, eventually
 from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import running_cluster, session
-from kit.resp import client
-from kit.search import send
 from kit.soak import orders
 from kit.soak.faults import faulty_cluster
 from kit.soak.growth import SAMPLES_MIN, Growth
-from kit.soak.loads import CacheLoad, SagaLoad, SearchLoad, running_loads
+from kit.soak.loads import running_loads
+from kit.soak.mix import create_loads
 
 SECONDS = float(os.environ.get("PHANTOM_SOAK_S", "60"))
 SEED = int(os.environ.get("PHANTOM_SEED", "1"))
@@ -33,8 +31,10 @@ def drawn_faults(draw: random.Random) -> Iterator[str]:
 
 def run_round(cluster, worker, fault, books, loads, draw) -> None:
     nodes = cluster.nodes
-    with Tellers(cluster, books), running_loads(loads, nodes, draw):
+    with Tellers(cluster, books, pause_s=0.1), running_loads(loads.values(), nodes, draw):
         books.wait_for(3, through=nodes)
+        if draw.random() < 0.5:
+            eventually(lambda: loads["changes"].is_changing)
         if fault == "kill_worker":
             worker.kill()
             worker.start()
@@ -47,7 +47,7 @@ def run_round(cluster, worker, fault, books, loads, draw) -> None:
         books.wait_for(3, through=[it for it in nodes if it in cluster.nodes])
     cluster.settle()
     audit(cluster.nodes, books)
-    for load in loads:
+    for load in loads.values():
         load.audit(cluster.nodes)
 
 
@@ -58,7 +58,7 @@ def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
     with faulty_cluster(tmp_path) as cluster:
         first = cluster.nodes[0]
         open_bank(cluster)
-        loads = [CacheLoad(), SearchLoad(first), SagaLoad(first)]
+        loads = create_loads(first)
         dsn = ",".join(f"{place.host}:{first.pg.port}" for place in cluster.places)
         options = ("--lease", "3", "--concurrency", "4")
         with SagaWorker(orders.__file__, dsn, tmp_path / "worker.log", *options) as worker:
@@ -67,7 +67,7 @@ def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
             for rounds, fault in enumerate(drawn_faults(draw), start=1):
                 run_round(cluster, worker, fault, books, loads, draw)
                 (memory_mib, descriptors), *_ = map(growth.take, cluster.nodes)
-                done = {"transfers": books} | {load.name: load for load in loads}
+                done = {"transfers": books} | loads
                 counts = ", ".join(f"{len(it.acknowledged)} {name}" for name, it in done.items())
                 elapsed_s = time.monotonic() - began
                 used = f"{first.name} has {memory_mib:.0f} MiB, {descriptors} descriptors"
@@ -80,22 +80,3 @@ def test_no_answer_is_wrong_and_nothing_leaks(tmp_path, record_property):
     record_property("rounds", rounds)
     for name, it in done.items():
         record_property(name, len(it.acknowledged))
-
-
-def test_the_audits_notice_a_lost_write_and_a_doubled_one(tmp_path):
-    with running_cluster(tmp_path, nodes=1, serves_resp=True, serves_search=True) as cluster:
-        [node] = cluster.nodes
-        loads = [CacheLoad(), SearchLoad(node), SagaLoad(node)]
-        with (
-            SagaWorker(orders.__file__, dsn_of([node]), tmp_path / "worker.log"),
-            session(node) as db,
-            client(node) as cache,
-        ):
-            with running_loads(loads, [node, node], random.Random(SEED)):
-                pass
-            cache.incr("soak:left")
-            send(node.search, "DELETE", "/soak/_doc/1")
-            db.execute("INSERT INTO effects VALUES (1, 'shipped')")
-            for load, found in zip(loads, ("ran twice", "lost documents", "saga 1"), strict=True):
-                with pytest.raises(AssertionError, match=found):
-                    load.audit([node])

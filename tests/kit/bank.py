@@ -56,12 +56,13 @@ def changes(number: int) -> list[tuple[int, int]]:
 class Tellers(Clients):
     """Writers and readers through all nodes, while the block runs."""
 
-    def __init__(self, cluster: Cluster, books: Books) -> None:
+    def __init__(self, cluster: Cluster, books: Books, *, pause_s: float = 0.0) -> None:
+        """A pause before each transfer and each read leaves processors to other clients."""
         super().__init__(cluster, books, tolerated=TRANSIENT | REFUSALS)
-        self._books = books
+        self._books, self._pause_s = books, pause_s
 
     def _write(self, node: NodeProcess, db: psycopg.Connection) -> None:
-        while not self._stop.is_set():
+        while not self._stop.wait(self._pause_s):
             number = self._books.next_row()
             level = "READ COMMITTED" if number % 4 else "REPEATABLE READ"
             try:
@@ -82,7 +83,7 @@ class Tellers(Clients):
         db.execute("COMMIT")
 
     def _read(self, node: NodeProcess, db: psycopg.Connection) -> None:
-        while not self._stop.wait(TRY_AGAIN_S):
+        while not self._stop.wait(TRY_AGAIN_S + self._pause_s):
             newest = self._books.newest
             [(total, found)] = db.execute(_SUM, (newest,))
             if newest and not found:

@@ -5,11 +5,14 @@ node is never ended, so that one process lives long enough to show a leak.
 """
 
 import random
+import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from itertools import count
 from pathlib import Path
 
+from kit.applications import eventually
 from kit.cluster import WAIT_S, wait_ready
 from kit.far import FarPlace, near_places
 from kit.members import wait_members, wait_voters
@@ -23,6 +26,36 @@ from phantomdb.tools.processes import COMMAND, NodeProcess
 #: Small, so that caches are full early and later growth stands out.
 _MEMORY_BYTES = 32 << 20
 _PEER_PORT = 7400
+#: Sessions run on several threads, so that the soak also finds races between those.
+NODE_COMMAND = ("env", "PHANTOMDB_SESSION_THREADS=2", *COMMAND)
+
+
+def _has_route(source: FarPlace, target: FarPlace) -> bool:
+    """Return whether one place can open a connection to the peer port of another."""
+    connect = f"exec 3<>/dev/tcp/{target.host}/{_PEER_PORT}"
+    probe = source.command("timeout", "0.5", "bash", "-c", connect)
+    return subprocess.run(probe, check=False, capture_output=True).returncode == 0
+
+
+@contextmanager
+def _cut(place: FarPlace, others: Sequence[FarPlace], draw: random.Random) -> Iterator[None]:
+    """Drop the packets from a place to others, or those back, or both.
+
+    Each of these stalls TCP, which is checked. If one way stays open, some last messages arrive.
+    """
+    drops_out, drops_in = draw.choice([(True, True), (True, False), (False, True)])
+    with ExitStack() as stack:
+        for other in others:
+            if drops_out:
+                stack.enter_context(place.cut_from([other]))
+            if drops_in:
+                stack.enter_context(other.cut_from([place]))
+        for other in others:
+            assert not _has_route(place, other), f"{place} still reaches {other}"
+            assert not _has_route(other, place), f"{other} still reaches {place}"
+        yield
+    for other in others:
+        eventually(partial(_has_route, other, place))
 
 
 class FaultyCluster:
@@ -50,7 +83,7 @@ class FaultyCluster:
             **{listener: Address(place.host, port) for listener, port in ports.items()},
             join=join,
             clock=RealWorld.make().clock,
-            command=place.command(*COMMAND, "--insecure"),
+            command=place.command(*NODE_COMMAND, "--insecure"),
             memory_bytes=_MEMORY_BYTES,
         )
         node.start()
@@ -86,14 +119,14 @@ class FaultyCluster:
         """Cut a node off from all others. Its clients still reach it."""
         victim = draw.choice(self.nodes)
         others = [place for node, place in self._place_of.items() if node is not victim]
-        with self._place_of[victim].cut_from(others):
+        with _cut(self._place_of[victim], others, draw):
             yield [victim]
 
     @contextmanager
     def cut_one_link(self, draw: random.Random) -> Iterator[Sequence[NodeProcess]]:
         """Cut two nodes apart. A third relays their link, so all must make progress."""
         one, other = draw.sample(self.nodes, 2)
-        with self._place_of[one].cut_from([self._place_of[other]]):
+        with _cut(self._place_of[one], [self._place_of[other]], draw):
             yield []
 
     @contextmanager
