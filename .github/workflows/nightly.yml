@@ -29,7 +29,7 @@ jobs:
         with:
           go-version-file: tests/clients/go/go.mod
           cache: false
-      - if: matrix.part == 'conformance'
+      - if: matrix.part == 'conformance' || matrix.part == 'slow' || matrix.part == 'fault'
         uses: actions/setup-node@v4
         with:
           node-version: 20
