@@ -15,6 +15,7 @@ from kit.certified import made_certificates
 from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, session, wait_until
 from kit.far import near_places
 from kit.gauges import metric
+from kit.runbooks import command_of, quoted_in
 from kit.spread import distribute
 from kit.steady import LEADER_CHANGED
 
@@ -23,6 +24,7 @@ from phantomdb.client import view
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import COMMAND, NodeProcess
 
+RUNBOOK = "Two nodes cannot reach each other"
 SERVES_WITHIN_S = 10
 DOCUMENTS = 12
 
@@ -103,14 +105,14 @@ def impaired(node):
 def wait_for_relay(nodes, a, b):
     """Return the node that relays a link, once all nodes report it and no other link."""
     ends = tuple(sorted((a.name, b.name)))
-    expected = {(view.Link(ends, "routed", it.name),): it for it in nodes}
+    expected = {(view.Link(ends, quoted_in(RUNBOOK, "routed"), it.name),): it for it in nodes}
     wait_until(a, "all show the detour", lambda: all(impaired(it) in expected for it in nodes))
     return expected[impaired(a)]
 
 
 def check_reports(a, b, relay):
     words = f"link between {' and '.join(sorted((a.name, b.name)))} is routed through {relay.name}"
-    command = [*COMMAND[:-1], "status", "--address", str(relay.admin)]
+    command = [*COMMAND[:-1], *command_of(RUNBOOK, "status", address=relay.admin)]
     status = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert (status.returncode, words in status.stdout) == (1, True), status.stdout
     assert words in console.fetch(b, "/ui")[1]
@@ -158,7 +160,8 @@ def test_without_a_route_the_error_and_the_status_name_the_nodes(tmp_path):
             db.execute("CREATE TABLE notes (id int PRIMARY KEY)")
             with cut(place_of, (a, b), (a, c)):
                 wait_until(a, "n1 is cut off", lambda: not view.is_ready(a.admin, LOOK_S))
-                with pytest.raises(psycopg.Error, match="this node cannot reach n2, n3"):
+                words = quoted_in(RUNBOOK, "this node cannot reach").replace("NAME", "n2, n3")
+                with pytest.raises(psycopg.Error, match=words):
                     db.execute("SELECT * FROM notes WHERE id = 1")
                 assert {"n2 is silent", "n3 is silent"} <= {*view.ask(a.admin, LOOK_S).problems()}
 
@@ -171,3 +174,4 @@ def test_a_node_that_restarts_during_a_cut_finds_the_detour(tmp_path):
             b.start()
             b.wait_ready()
             assert wait_for_relay([a, b, c], a, b) is c
+            check_reports(a, b, c)
