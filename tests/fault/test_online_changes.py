@@ -46,6 +46,13 @@ def assert_whole(node, rows):
             assert db.execute(by_index).fetchall() == db.execute(by_scan).fetchall() != []
 
 
+def wait_for_switch(gateway):
+    """Wait until a change has filled its new storage, and lacks only the table's lock."""
+    query = "SELECT FROM phantom_stat_progress WHERE phase = 'waiting for writers before switch'"
+    with session(gateway) as db:
+        wait_until(gateway, "the change waits for writers", lambda: db.execute(query).rowcount > 0)
+
+
 @contextmanager
 def transfers(nodes, rows, tolerated=frozenset()):
     """Transfer through each node, and sum through the first. Yields each transfer's seconds."""
@@ -104,28 +111,27 @@ def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_s
 
 @pytest.mark.timeout(900)
 def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp_path):
-    rows, ingested = 300_000, "phantomdb_ingested_bytes_total"
+    rows = 300_000
     with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(1) as pool:
         open_accounts(cluster, rows)
         survivor, *victims = cluster.nodes
         with transfers([survivor], rows, TRANSIENT | REFUSALS):
             # The first victim only holds and leads shards. The second also runs the change.
             for change, victim in zip(CHANGES, [*victims, victims[0]], strict=True):
-                before = metric(victim, "phantomdb_open_intents"), metric(victim, ingested)
-                with session(victims[1]) as db:
+                with session(victims[1]) as db, session(survivor) as writer:
+                    # A change rightly survives the loss of a leader that it has not written to
+                    # yet, or a kill during its commit. This writer holds it in between.
+                    writer.execute("BEGIN; INSERT INTO accounts VALUES (-1, 0)")
                     running = pool.submit(db.execute, change)
-
-                    def has_begun(victim=victim, before=before, running=running):
-                        now = metric(victim, "phantomdb_open_intents"), metric(victim, ingested)
-                        return now[0] > before[0] or now[1] > before[1] or running.done()
-
-                    wait_until(victim, "the change has written rows", has_begun)
+                    wait_for_switch(victims[1])
+                    assert metric(victim, "phantomdb_open_intents") > 0
                     victim.kill()
+                    writer.execute("ROLLBACK")
                     error = running.exception()
                 victim.start()
                 victim.wait_ready()
                 wait_spread(cluster)
-                assert error is not None, "the kill came too late"
+                assert error is not None, "the change has committed without its intents"
                 assert error.sqlstate in TRANSIENT | REFUSALS
                 with session(victim) as db:
                     assert settled(lambda db=db: db.execute(TOTALS).fetchone())[0] == rows
