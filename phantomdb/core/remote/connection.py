@@ -6,6 +6,7 @@ the core's state block, on a second socket; a thread of the core answers them at
 
 import struct
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any, Protocol
 
 import cbor2
@@ -17,6 +18,12 @@ _ARRAY = struct.Struct(">BI")
 _ARRAY_OF_32_BITS = 0x9A
 #: The types of a group, and of a table's OID and version.
 _SHARD = struct.Struct("QII")
+#: Nearly every request has the commands `sql` and `reply`, so they are packed without an encoder:
+#: an array's head with the name, then a number of eight bytes, and the head of a byte string.
+_SQL, _REPLY = b"\x83\x63sql", b"\x84\x65reply"
+_NUMBER_AND_LENGTH = struct.Struct(">BQBI")
+_U64, _BYTES = 0x1B, 0x5A
+_encode_mode = lru_cache(256)(cbor2.dumps)
 
 
 class FrameSocket(Protocol):
@@ -52,7 +59,9 @@ class CoreConnection:
 
     def _post(self, *command: object) -> None:
         # Encoded now, so that an invalid argument fails its caller and not the whole batch.
-        encoded = cbor2.dumps(command)
+        self._queue(cbor2.dumps(command))
+
+    def _queue(self, encoded: bytes) -> None:
         self._queued.append(encoded)
         self._queued_bytes += len(encoded)
         if self._queued_bytes > _QUEUED_BYTES_MAX:
@@ -77,7 +86,7 @@ class CoreConnection:
 
     def sql(self, token: int, command: bytes) -> None:
         """Open, use or close an internal session."""
-        self._post("sql", token, command)
+        self._queue(_SQL + _NUMBER_AND_LENGTH.pack(_U64, token, _BYTES, len(command)) + command)
 
     def search(self, token: int, group: int, table: tuple[int, int], request: bytes) -> None:
         """Search a local shard replica."""
@@ -121,7 +130,8 @@ class CoreConnection:
 
     def reply(self, conn: int, data: bytes, mode: tuple[str | None, int, int, bool]) -> None:
         """Answer a batch of Redis commands, and set the connection's mode."""
-        self._post("reply", conn, data, mode)
+        head = _NUMBER_AND_LENGTH.pack(_U64, conn, _BYTES, len(data))
+        self._queue(b"".join((_REPLY, head, data, _encode_mode(mode))))
 
     def send(self, conn: int, data: bytes) -> None:
         """Send some replies of a batch before its end."""

@@ -3,10 +3,12 @@
 import socket
 import sys
 
+import cbor2
 import pytest
 
 from phantomdb.base.budget import Budget, OverBudget, Spending
 from phantomdb.core.events import HttpRequest
+from phantomdb.core.remote import CoreConnection
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.console.pages import PAGES
 from phantomdb.server.console.service import PAGE_NAMES
@@ -120,6 +122,33 @@ def test_frames_survive_any_split_and_precede_the_end():
             assert first + frames.poll() == [b"abc", b"", b"d"]
             with pytest.raises(EOFError):
                 frames.poll()
+
+
+def test_the_rest_of_a_frame_is_no_frame_even_if_it_looks_like_one():
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        frames, inner = Frames(ours), b"\0\0\0\1x"
+        theirs.sendall(b"\0\0\0\5")
+        assert frames.poll() == []
+        theirs.sendall(inner)
+        assert frames.poll() == [inner]
+
+
+@pytest.mark.parametrize(
+    ("number", "data"), [(0, b""), (2**64 - 1, b"x" * 70_000)], ids=["least", "large"]
+)
+def test_packed_commands_are_cbor(number, data):
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        connection = CoreConnection(Frames(ours), Frames(ours))
+        connection.sql(number, data)
+        connection.reply(number, data, (None, 3, 2, True))
+        connection.flush()
+        [frame] = Frames(theirs).poll()
+    assert cbor2.loads(frame) == [
+        ["sql", number, data],
+        ["reply", number, data, [None, 3, 2, True]],
+    ]
 
 
 def test_counters_go_on_after_a_restart_and_gauges_do_not():

@@ -70,8 +70,8 @@ class Frames:
     def call(self, *parts: bytes) -> bytes:
         """Send one frame, and block until the answer has come. Raises `EOFError`."""
         self.send(*parts)
-        while not (frames := self._complete()):
-            self._read(0)
+        while not (frames := self._complete(self._read(0))):
+            pass
         [answer] = frames
         return answer
 
@@ -84,25 +84,29 @@ class Frames:
         """Return the frames that have arrived. Raises `EOFError` after the last."""
         for _ in range(_READS_MAX):
             try:
-                is_full = self._read(socket.MSG_DONTWAIT)
+                data = self._read(socket.MSG_DONTWAIT)
             except BlockingIOError:
                 break
-            if (frames := self._complete()) or not is_full:
+            if (frames := self._complete(data)) or len(data) < _READ_BYTES:
                 return frames
         return []
 
-    def _read(self, flags: int) -> bool:
-        """Read once, and return whether more may be waiting."""
+    def _read(self, flags: int) -> bytes:
         try:
             data = self._socket.recv(_READ_BYTES, flags)
         except ConnectionError:
             raise EOFError from None
         if not data:
             raise EOFError
-        self._input += data
-        return len(data) == _READ_BYTES
+        return data
 
-    def _complete(self) -> list[bytes]:
+    def _complete(self, read: bytes) -> list[bytes]:
+        """Return the frames that new input completes, and keep the rest."""
+        # Most reads are exactly one frame, which need not pass through the buffer.
+        size = len(read) - _LENGTH.size
+        if size >= 0 and not self._input and _LENGTH.unpack_from(read)[0] == size:
+            return [read[_LENGTH.size :]]
+        self._input += read
         data, frames, at = self._input, [], 0
         while (start := at + _LENGTH.size) <= len(data):
             end = start + _LENGTH.unpack_from(data, at)[0]
