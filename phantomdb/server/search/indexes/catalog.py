@@ -6,6 +6,7 @@ version of its table. No shard would notice an outdated alias, so a request that
 """
 
 import logging
+import math
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -95,6 +96,7 @@ class Catalog:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._version = -1
+        self._answered_at = -math.inf
         self._loading = trio.Lock()
         self._by_descriptor: dict[bytes, Index | None] = {}
         #: By name, sorted.
@@ -104,9 +106,12 @@ class Catalog:
 
     async def refresh(self) -> None:
         """Include every committed change, or those applied here if the catalog has no leader."""
-        if self._node.group(ROWS_GROUP).leader:
+        # The status is a blocking call to the node, which a recent barrier makes needless.
+        is_led = trio.current_time() < self._answered_at + _BARRIER_S
+        if is_led or self._node.group(ROWS_GROUP).leader:
             with trio.move_on_after(_BARRIER_S), suppress(PhantomError):
                 await self._node.barrier(ROWS_GROUP)
+                self._answered_at = trio.current_time()
         await self._reload_if_changed()
 
     async def confirm(self) -> None:
