@@ -15,7 +15,7 @@ from kit.bank import Books, Tellers, audit, open_bank
 from kit.soak import orders
 from kit.soak.faults import faulty_cluster
 from kit.soak.growth import SAMPLES_MIN, Growth
-from kit.soak.loads import running_loads
+from kit.soak.loads import PATIENCE_S, running_loads
 from kit.soak.mix import create_loads
 
 SECONDS = float(os.environ.get("PHANTOM_SOAK_S", "60"))
@@ -34,7 +34,7 @@ def run_round(cluster, worker, fault, books, loads, draw) -> None:
     with Tellers(cluster, books, pause_s=0.1), running_loads(loads.values(), nodes, draw):
         books.wait_for(3, through=nodes)
         if draw.random() < 0.5:
-            eventually(lambda: loads["changes"].is_changing)
+            eventually(lambda: loads["changes"].is_changing, PATIENCE_S)
         if fault == "kill_worker":
             worker.kill()
             worker.start()

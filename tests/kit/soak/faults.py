@@ -139,7 +139,7 @@ class FaultyCluster:
             assert leaver.wait_stopped(4 * WAIT_S) == 0, f"{leaver.name} was not removed"
             del self._place_of[leaver]
         joiner = self._start([first.peer])
-        joiner.wait_ready()
+        joiner.wait_ready(4 * WAIT_S)
         yield [joiner]
         wait_moved(first, self.nodes)
 

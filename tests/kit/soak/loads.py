@@ -8,10 +8,13 @@ the whole state once the cluster is well.
 import random
 import threading
 from collections.abc import Collection, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 
 from kit.applications import eventually
+
+#: How long a load may go without an acknowledged step.
+PATIENCE_S = 180
 
 
 class Load:
@@ -56,7 +59,9 @@ def running_loads(loads: Collection[Load], nodes: Sequence, draw: random.Random)
     def wait_for_each() -> None:
         for load, run in zip(loads, runs, strict=True):
             count = len(load.acknowledged)
-            eventually(lambda it=load, n=count, run=run: run.done() or len(it.acknowledged) > n, 90)
+            eventually(
+                lambda it=load, n=count, run=run: run.done() or len(it.acknowledged) > n, PATIENCE_S
+            )
             if run.done():
                 run.result()
 
@@ -72,5 +77,7 @@ def running_loads(loads: Collection[Load], nodes: Sequence, draw: random.Random)
     finally:
         stop.set()
         threads.shutdown(wait=False)
+        # Also after a failure: a client that outlived the nodes' network would dial other hosts.
+        wait(runs, PATIENCE_S)
     for run in runs:
-        run.result(90)
+        run.result(0)

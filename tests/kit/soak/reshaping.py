@@ -81,6 +81,8 @@ class ReshapeLoad(SqlLoad):
 
     name = "changes"
     pause_s = 0.5
+    #: A move catches up ten times if each round finds a new batch, so it outlasts ten bulk loads.
+    statement_s = 150
 
     def __init__(self, node, shapes) -> None:
         super().__init__()

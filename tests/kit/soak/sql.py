@@ -5,7 +5,7 @@ from functools import partial
 
 import psycopg
 from kit.bank import REFUSALS
-from kit.cluster import session
+from kit.cluster import STATEMENT_S, session
 from kit.ledger import TRANSIENT
 from kit.soak.loads import Load
 from kit.steady import settled
@@ -50,6 +50,8 @@ def through_index(db, index: str, query: str):
 class SqlLoad(Load):
     """A load that keeps a session on each node, so that its cached plans outlive schema changes."""
 
+    statement_s = STATEMENT_S
+
     def run(self, nodes, draw, stop):
         self.draw, self._sessions = draw, {}
         try:
@@ -60,7 +62,7 @@ class SqlLoad(Load):
 
     def session(self, node):
         if node not in self._sessions or self._sessions[node].closed:
-            self._sessions[node] = session(node)
+            self._sessions[node] = session(node, statement_timeout_s=self.statement_s)
         return self._sessions[node]
 
     def is_fault(self, error):
