@@ -35,6 +35,9 @@ async function main() {
   await rows("SELECT graphile_worker.add_job('note', json_build_array(0), queue_name := 'serial', priority := 1)");
   await utils.addJob("note", [9], { jobKey: "removed", flags: ["large"] });
   await rows("SELECT graphile_worker.remove_job('removed')");
+  // A worker asks for its next job without awaiting the last one's completion, which unlocks the
+  // queue. A run is therefore sure to do only one of the queue's two jobs.
+  await runOnce(options);
   await runOnce(options);
   assert.deepEqual(done, [[0], [1, 2]]);
 
