@@ -34,6 +34,12 @@ LABELS_MAX = 16
 SLOW_STATEMENT_MS_DEFAULT = 500
 #: The default size of a node's share of `pg_stat_statements`: at most about 9 MiB.
 TRACKED_STATEMENTS_DEFAULT = 2_000
+#: The most session threads. Beyond a few dozen, the leaders' one thread limits a node anyway.
+SESSION_THREADS_MAX = 64
+#: With no more cores than this, a node needs all of them for its reactor and its workers.
+_SMALL_MACHINE_CORES = 4
+#: The most session threads that a node starts by default.
+_SESSION_THREADS_DEFAULT_MAX = 16
 #: How often, by default, tables are checked for stale statistics.
 AUTO_ANALYZE_S_DEFAULT = 10.0
 
@@ -187,9 +193,19 @@ class NodeSettings:
     replaces: bool = False
     #: How many different statements are counted for `pg_stat_statements`; 0 counts none.
     tracked_statements: int = TRACKED_STATEMENTS_DEFAULT
+    #: The threads that serve SQL and Redis clients; `None` chooses by the number of cores.
+    session_threads: int | None = None
 
     #: The maximum length of a DNS label.
     NAME_MAX: ClassVar[int] = 63
+
+    def session_threads_on(self, cores: int) -> int:
+        """Return the number of session threads on a machine with this many usable cores."""
+        if self.session_threads is not None:
+            return self.session_threads
+        if cores <= _SMALL_MACHINE_CORES:
+            return 0
+        return min(cores // 2, _SESSION_THREADS_DEFAULT_MAX)
 
     @classmethod
     def is_name(cls, text: str) -> bool:

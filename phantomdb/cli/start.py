@@ -15,6 +15,7 @@ from phantomdb.base.settings import (
     LABELS_MAX,
     LOG_BYTES_MIN,
     MEMORY_BYTES_MIN,
+    SESSION_THREADS_MAX,
     SLOW_STATEMENT_MS_DEFAULT,
     SQL_MEMORY_BYTES_MIN,
     TRACKED_STATEMENTS_DEFAULT,
@@ -242,6 +243,15 @@ def _join_entry(text: str) -> Address | Source:
     ),
 )
 @click.option(
+    "--session-threads",
+    type=click.IntRange(0, SESSION_THREADS_MAX),
+    default=None,
+    help=(
+        "Threads that serve SQL and Redis clients; with 0, the thread of the leaders does.  "
+        "[default: 0 up to four usable cores, else half of the cores, at most 16]"
+    ),
+)
+@click.option(
     "--log-retention",
     type=_Bytes(LOG_BYTES_MIN),
     default="1GiB",
@@ -418,6 +428,7 @@ def start(
     name: str | None,
     memory: int | None,
     sql_memory: int | None,
+    session_threads: int | None,
     log_retention: int,
     slow_statement_ms: int,
     tracked_statements: int,
@@ -489,6 +500,7 @@ def start(
         slow_statement_ms=slow_statement_ms,
         tracked_statements=tracked_statements,
         auto_analyze_s=auto_analyze_s,
+        session_threads=session_threads,
         log_bytes=log_retention,
         network=Network(network),
     )

@@ -118,13 +118,15 @@ class Node:
         slow_statement_ms: int = 0,
         log_bytes: int = LOG_BYTES_DEFAULT,
         tracked_statements: int = 0,
+        session_threads: int = 0,
     ) -> "Node":
         """Open a formed directory, replay its log, and attach the core to the reactor.
 
         `memory_bytes` is the storage engine's budget, and `sql_memory_bytes` is shared by all
         statements. A statement that takes `slow_statement_ms` or longer is reported as an event; 0
         turns that off. The log is kept for absent members up to `log_bytes`.
-        `pg_stat_statements` has room for `tracked_statements`.
+        `pg_stat_statements` has room for `tracked_statements`. Without `session_threads`, the
+        reactor's thread serves the clients.
 
         Raises `NotFormed`, `InUse` or `Corrupted`.
         """
@@ -140,6 +142,7 @@ class Node:
                     str(network),
                     log_bytes,
                     tracked_statements,
+                    session_threads,
                 ]
             )
             try:

@@ -238,6 +238,7 @@ class Launcher:
             sessions_max=self._slots.sessions(settings.limits),
             slow_statement_ms=settings.slow_statement_ms,
             tracked_statements=settings.tracked_statements,
+            session_threads=settings.session_threads_on(self._cores),
             log_bytes=settings.log_bytes,
             network=settings.network,
         )

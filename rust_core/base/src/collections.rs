@@ -34,8 +34,9 @@ impl Hasher for NumberHasher {
         self.0 = number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
     }
 
+    /// Tables use the lowest bits, which are alike in the products of keys with an even stride.
     fn finish(&self) -> u64 {
-        self.0
+        self.0.rotate_left(26)
     }
 }
 

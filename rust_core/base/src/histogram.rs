@@ -24,6 +24,12 @@ impl Histogram {
         self.sum_ns = self.sum_ns.saturating_add(took_ns);
     }
 
+    /// Adds the durations of another histogram.
+    pub fn merge(&mut self, other: &Self) {
+        self.counts.iter_mut().zip(other.counts).for_each(|(count, more)| *count += more);
+        self.sum_ns = self.sum_ns.saturating_add(other.sum_ns);
+    }
+
     /// Each upper bound in ascending order, with the number of durations at or below it. The last
     /// bound is `None` and counts all of them.
     pub fn buckets(&self) -> impl Iterator<Item = (Option<Nanos>, u64)> {

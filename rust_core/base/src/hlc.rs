@@ -7,6 +7,8 @@
 
 use std::fmt;
 
+use crate::sync::{AtomicU64, Ordering};
+
 const COUNTER_BITS: u32 = 16;
 
 /// How far a received timestamp may be ahead of the local physical clock, in milliseconds.
@@ -69,47 +71,59 @@ pub struct ClockAhead {
     pub ahead_ms: u64,
 }
 
-/// A node's hybrid logical clock. It reads no clock itself: callers pass in the physical time.
-#[derive(Clone, Debug, Default)]
+/// A node's hybrid logical clock, which its threads share. It reads no clock itself: callers pass in
+/// the physical time.
+#[derive(Debug, Default)]
 pub struct Hlc {
-    last: Timestamp,
+    last: AtomicU64,
 }
 
 impl Hlc {
     /// A clock that will issue nothing at or below `floor`.
     pub fn starting_after(floor: Timestamp) -> Self {
-        Self { last: floor }
+        Self { last: AtomicU64::new(floor.0) }
     }
 
     /// The newest timestamp issued or merged.
+    #[inline]
     pub fn last(&self) -> Timestamp {
-        self.last
+        Timestamp(self.last.load(Ordering::Acquire))
     }
 
     /// Advances the clock to physical time and returns it, without ticking. Every reading does
     /// this, so the clock of an idle node does not fall behind.
-    pub fn look(&mut self, physical_ms: u64) -> Timestamp {
-        self.last = self.last.max(Timestamp::from_ms(physical_ms));
-        self.last
+    #[inline]
+    pub fn look(&self, physical_ms: u64) -> Timestamp {
+        self.raise_to(Timestamp::from_ms(physical_ms))
+    }
+
+    /// Writes only if the clock moves, so that readers on other cores keep their cached copy.
+    #[inline]
+    fn raise_to(&self, stamp: Timestamp) -> Timestamp {
+        let last = self.last();
+        if last >= stamp {
+            return last;
+        }
+        Timestamp(self.last.fetch_max(stamp.0, Ordering::AcqRel)).max(stamp)
     }
 
     /// Issues a timestamp above all that were issued or merged before.
-    pub fn tick(&mut self, physical_ms: u64) -> Timestamp {
-        let before = self.last;
-        self.last = self.last.next().max(Timestamp::from_ms(physical_ms));
-        assert!(self.last > before, "{:?} was issued after {before:?}", self.last);
-        self.last
+    #[inline]
+    pub fn tick(&self, physical_ms: u64) -> Timestamp {
+        let after = |last| Timestamp(last).next().max(Timestamp::from_ms(physical_ms));
+        let update = |last| Some(after(last).0).filter(|next| *next > last);
+        let before = self.last.fetch_update(Ordering::AcqRel, Ordering::Acquire, update);
+        after(before.expect("the clock has not reached its end"))
     }
 
     /// Merges a received timestamp, so that later ticks are above it. A timestamp that is too far
     /// ahead is rejected and changes nothing.
-    pub fn merge(&mut self, stamp: Timestamp, physical_ms: u64) -> Result<(), ClockAhead> {
+    pub fn merge(&self, stamp: Timestamp, physical_ms: u64) -> Result<(), ClockAhead> {
         let ahead_ms = stamp.ms().saturating_sub(physical_ms);
         if ahead_ms > OFFSET_MAX_MS {
             return Err(ClockAhead { stamp, ahead_ms });
         }
-        self.look(physical_ms);
-        self.last = self.last.max(stamp);
+        self.raise_to(stamp.max(Timestamp::from_ms(physical_ms)));
         Ok(())
     }
 }
@@ -120,7 +134,7 @@ mod tests {
 
     #[test]
     fn ticks_rise_while_the_wall_clock_falls() {
-        let mut clock = Hlc::default();
+        let clock = Hlc::default();
         let mut before = Timestamp::MIN;
         for physical in [1000, 1000, 990, 10, 1001, 1001] {
             let stamp = clock.tick(physical);
@@ -131,8 +145,19 @@ mod tests {
     }
 
     #[test]
+    fn threads_never_issue_the_same_timestamp() {
+        let clock = Hlc::default();
+        let ticks = || (0..10_000).map(|n| clock.tick(n / 100)).collect::<crate::Set<_>>();
+        let (one, other) = std::thread::scope(|scope| {
+            let other = scope.spawn(ticks);
+            (ticks(), other.join().unwrap())
+        });
+        assert_eq!(one.union(&other).count(), 20_000);
+    }
+
+    #[test]
     fn a_stamp_too_far_ahead_changes_nothing() {
-        let mut clock = Hlc::starting_after(Timestamp::from_ms(1000));
+        let clock = Hlc::starting_after(Timestamp::from_ms(1000));
         let stamp = Timestamp::from_ms(1000 + OFFSET_MAX_MS + 1);
         assert_eq!(
             clock.merge(stamp, 1000),

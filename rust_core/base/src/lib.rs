@@ -17,6 +17,7 @@ mod ids;
 pub mod marks;
 pub mod mutants;
 pub mod panics;
+pub mod read_gate;
 pub mod sorted;
 pub mod sync;
 mod waker;

@@ -106,6 +106,19 @@ pub const NAMES: &[&str] = &[
     "snapshot_without_a_purge",
     "no_proxies_of_parents",
     "parents_not_confirmed",
+    "gate_admits_an_older_snapshot",
+    "gate_reopened_for_older_snapshots",
+    "gate_outlasts_its_lease",
+    "gate_open_for_a_wide_commit",
+    "gate_open_for_a_commit",
+    "gate_open_for_a_schema_change",
+    "gate_open_for_a_prepared_part",
+    "gate_open_for_a_restored_part",
+    "gate_open_after_a_step_down",
+    "gate_open_over_a_change_of_members",
+    "gate_read_of_a_former_schema",
+    "gate_read_sees_open_intents",
+    "request_sent_over_a_later_link",
 ];
 
 /// Whether the mutant `name` is active in this process.

@@ -45,6 +45,19 @@ impl Reader {
         Self::pinned(engine, sight, Some(reading))
     }
 
+    /// Like `new`, but registers the read only after the snapshot is taken. So its sight hides all
+    /// pending intents of the snapshot, even if the leader's thread writes some meanwhile.
+    pub fn registered_after(
+        engine: Arc<Engine>,
+        register: impl FnOnce() -> Option<Reading>,
+    ) -> Option<Self> {
+        let snapshot = engine.snapshot();
+        let reading = register()?;
+        let sight = reading.sight().clone();
+        let pinned = Arc::new(Pinned { snapshot, reading: Some(reading) });
+        Some(Self { engine, pinned, sight })
+    }
+
     /// Takes an engine snapshot to read the newest versions that `sight` allows.
     pub fn newest(engine: Arc<Engine>, sight: Sight) -> Self {
         Self::pinned(engine, sight, None)

@@ -38,6 +38,8 @@ pub struct NodeSettings {
     pub log_bytes_max: u64,
     /// How many statements `pg_stat_statements` tracks on this node; 0 disables that.
     pub tracked_statements: usize,
+    /// The threads that serve clients' sessions; with 0, the core's thread does.
+    pub session_threads: u8,
 }
 
 /// A read starts within milliseconds of getting its timestamp, unless the process was paused.
@@ -51,7 +53,7 @@ fn invalid(what: &str, error: &minicbor::decode::Error) -> Error {
 }
 
 /// Reads [memory bytes, cores, sessions, SQL memory bytes, milliseconds of a slow statement,
-/// `lan` | `shared` | `wan`, log bytes, tracked statements].
+/// `lan` | `shared` | `wan`, log bytes, tracked statements, session threads].
 pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
     let mut input = Decoder::new(bytes);
     let mut read = || -> Read<NodeSettings> {
@@ -70,6 +72,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
             lazy_ns: phantom_replication::LAZY_NS,
             log_bytes_max: input.u64()?,
             tracked_statements: input.decode()?,
+            session_threads: input.u8()?,
         })
     };
     read().map_err(|error| invalid("settings", &error))

@@ -3,11 +3,17 @@
 //! - `control` has the formats that are shared with the control plane.
 //! - `health` answers load balancers.
 //! - `session` serves clients: it binds their statements and sends them through the gateway.
-//! - `core` drives the sessions, `phantom_txn` and `phantom_replication`, and performs their effects.
+//! - `effects` is the output of a turn.
+//! - `leaders` holds the leader state of each group.
+//! - `front` runs sessions and their gateway, on the core's thread or on a session thread.
+//! - `core` drives a front, the leaders and `phantom_replication`, and performs their effects.
 
 pub mod control;
 pub mod core;
+mod effects;
+pub mod front;
 pub mod health;
+mod leaders;
 pub mod session;
 
 pub use phantom_txn::recovery::{Source as RecoverySource, SystemRow};

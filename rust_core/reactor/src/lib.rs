@@ -5,15 +5,17 @@
 //! therefore delays decisions, but never a heartbeat or a statement that needs none.
 //!
 //! ```text
-//! connections  connections, links, back-pressure, the order of a turn; no real sockets
-//! filter       the layer between wire bytes and plaintext: nothing, or TLS
-//! net          the network interface, real or simulated
-//! thread       the event loop, and the queues to and from the control plane
-//! traffic      events for the control plane, and its commands
-//! idle_poll    busy-polling before sleep
-//! waiting      the event queue, and fallbacks for an unresponsive control plane
-//! view         snapshots of the node's status
-//! slots        connection IDs
+//! connections      connections, links, back-pressure, the order of a turn; no real sockets
+//! filter           the layer between wire bytes and plaintext: nothing, or TLS
+//! net              the network interface, real or simulated
+//! thread           the event loop, and the queues to and from the control plane
+//! session_threads  further event loops, for clients
+//! traffic          events for the control plane, and its commands
+//! sleeper          the wait of an event loop
+//! idle_poll        busy-polling before sleep
+//! waiting          the event queue, and fallbacks for an unresponsive control plane
+//! view             snapshots of the node's status
+//! slots            connection IDs
 //! ```
 //!
 //! This crate must not know about SQL, groups, rows or CBOR, where a query runs, or which nodes may
@@ -24,6 +26,8 @@ pub mod filter;
 mod idle_poll;
 pub mod intake;
 pub mod net;
+mod session_threads;
+mod sleeper;
 pub mod slots;
 pub mod thread;
 pub mod traffic;

@@ -5,22 +5,40 @@
 pub struct ConnId {
     slot: u32,
     generation: u32,
+    thread: u8,
 }
 
+/// The bits of a slot in `ConnId::number`. A process has fewer descriptors.
+const SLOT_BITS: u32 = 24;
+
 impl ConnId {
-    /// The slot index, which is unique among open connections.
+    /// The session thread that has the connection, from 1; 0 is the reactor's thread.
+    pub fn thread(self) -> u8 {
+        self.thread
+    }
+
+    /// The same slot and generation on another thread.
+    #[must_use]
+    pub fn on_thread(self, thread: u8) -> Self {
+        Self { thread, ..self }
+    }
+
+    /// The slot index, which is unique among the open connections of its thread.
     pub fn slot(self) -> usize {
         self.slot as usize
     }
 
-    /// The slot and generation packed into one number, for the control plane.
+    /// All parts packed into one number, for the control plane.
     pub fn number(self) -> u64 {
-        u64::from(self.generation) << 32 | u64::from(self.slot)
+        u64::from(self.generation) << 32
+            | u64::from(self.thread) << SLOT_BITS
+            | u64::from(self.slot)
     }
 
     /// The connection with that number.
     pub fn of(number: u64) -> Self {
-        Self { slot: number as u32, generation: (number >> 32) as u32 }
+        let (slot, thread) = (number as u32 % (1 << SLOT_BITS), (number >> SLOT_BITS) as u8);
+        Self { slot, generation: (number >> 32) as u32, thread }
     }
 }
 
@@ -43,15 +61,21 @@ pub struct Slots<T> {
     places: Vec<Place<T>>,
     free: Vec<u32>,
     len: usize,
+    thread: u8,
 }
 
 impl<T> Default for Slots<T> {
     fn default() -> Self {
-        Self { places: Vec::new(), free: Vec::new(), len: 0 }
+        Self::of_thread(0)
     }
 }
 
 impl<T> Slots<T> {
+    /// An empty map for the connections of a thread.
+    pub fn of_thread(thread: u8) -> Self {
+        Self { places: Vec::new(), free: Vec::new(), len: 0, thread }
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.len
@@ -69,7 +93,7 @@ impl<T> Slots<T> {
             u32::try_from(self.places.len()).expect("a process has fewer descriptors")
         });
         let generation = self.places.get(slot as usize).map_or(0, |place| place.generation + 1);
-        ConnId { slot, generation }
+        ConnId { slot, generation, thread: self.thread }
     }
 
     /// Stores a value under a new ID.
@@ -109,7 +133,11 @@ impl<T> Slots<T> {
     pub fn at(&self, slot: usize) -> Option<ConnId> {
         let place = self.places.get(slot)?;
         place.value.as_ref()?;
-        Some(ConnId { slot: u32::try_from(slot).ok()?, generation: place.generation })
+        Some(ConnId {
+            slot: u32::try_from(slot).ok()?,
+            generation: place.generation,
+            thread: self.thread,
+        })
     }
 
     /// Removes a value stored with `put`. Unlike `free`, this does not offer the slot to `take`.
@@ -153,6 +181,13 @@ mod tests {
         assert_eq!(slots.free(first), None);
         assert_eq!(slots.get(second), Some(&"b"));
         assert_eq!((ConnId::of(second.number()), slots.ids()), (second, vec![second]));
+    }
+
+    #[test]
+    fn the_number_of_a_connection_names_its_thread() {
+        let id = Slots::of_thread(200).take(());
+        assert_eq!((ConnId::of(id.number()), id.thread()), (id, 200));
+        assert_ne!(id.number(), Slots::default().take(()).number());
     }
 
     #[test]

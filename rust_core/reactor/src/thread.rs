@@ -20,18 +20,18 @@ use phantom_txn::commit;
 use phantom_wire::resp::Usage;
 
 use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};
-use crate::idle_poll::IdlePoll;
 use crate::intake::Intake;
-use crate::net::Ready;
 use crate::net::real::RealNet;
+use crate::session_threads::SessionThreads;
+use crate::sleeper::Sleeper;
 use crate::traffic::{Command, Event};
 use crate::view::{Counters, Pace, View, Window};
 use crate::waiting::{Unanswered, Waiting};
 
-/// A turn that takes this long is reported, because it delays all connections.
-const SLOW_TURN_NS: Nanos = 50_000_000;
 /// How long the control plane has to notice a fatal error before the process exits.
 const HEAR_OF_THE_END: Duration = Duration::from_secs(1);
+/// How long the session threads have to end their turns when the node stops.
+const THREADS_END: Duration = Duration::from_secs(1);
 
 /// A listening socket and its protocol.
 pub struct Listening {
@@ -102,7 +102,7 @@ impl Reactor {
         world: World,
         spawner: &dyn Spawner,
     ) -> io::Result<Self> {
-        let mut net = RealNet::new(spawner)?;
+        let mut net = RealNet::new(0, spawner)?;
         let mut connections = Connections::new(limits);
         connections.timed_by(Arc::clone(&world.clock));
         connections.secure(security);
@@ -119,19 +119,18 @@ impl Reactor {
             end: Mutex::default(),
             ended: Condvar::new(),
         });
-        net.watch(shared.waker.fd().expect("it was made with one"))?;
+        let sleeper = Sleeper::new(net, Some(shared.waker.clone()), Arc::clone(&world.clock))?;
         shared.events_waker.rest();
         let resp_usage = (connections.resp_usage(), Arc::clone(&world.clock));
         let thread = Thread {
             shared: Arc::clone(&shared),
-            net,
+            sleeper,
             connections,
             world,
-            runtime: None,
+            session_threads: None,
             intake: None,
             pace: Pace::default(),
             turns: Turns::default(),
-            idle: IdlePoll::default(),
         };
         spawner.spawn("reactor", 0, Box::new(move || thread.run()));
         Ok(Self { shared, resp_usage })
@@ -232,14 +231,13 @@ impl Reactor {
 
 struct Thread {
     shared: Arc<Shared>,
-    net: RealNet,
+    sleeper: Sleeper,
     connections: Connections,
     world: World,
-    runtime: Option<Arc<Runtime>>,
+    session_threads: Option<SessionThreads>,
     intake: Option<Intake>,
     pace: Pace,
     turns: Turns,
-    idle: IdlePoll,
 }
 
 /// The number and duration of the turns so far.
@@ -273,12 +271,16 @@ impl Turns {
 
 impl Thread {
     fn run(mut self) {
-        let how = match self.serve() {
+        let served = self.serve();
+        // The session threads use the clock and the engine, so they end before the core closes.
+        self.connections.stop_threads();
+        self.session_threads.take().into_iter().for_each(|threads| threads.wait(THREADS_END));
+        let how = match served {
             Ok(patience) => self.connections.detach().map_or(Ok(()), |core| core.close(patience)),
             Err(error) => Err(error),
         };
         // Connections close with their sockets; the kernel notifies peers and clients.
-        drop(self.net);
+        drop(self.sleeper);
         let failed = how.clone().err();
         let mut end = self.shared.end.lock();
         end.how = Some(how);
@@ -296,22 +298,22 @@ impl Thread {
         let mut ready = Vec::new();
         let mut sleep_ns: Nanos = 0;
         loop {
-            ready.clear();
-            self.wait(sleep_ns, &mut ready)?;
+            self.sleeper.wait(sleep_ns, &mut ready)?;
             let mut inbox = self.take_inbox();
             let has_unread = self.read_intake(&mut inbox);
             if let Some(security) = inbox.security {
                 self.connections.secure(security);
             }
             if let Some((core, runtime)) = inbox.core {
-                let waker = runtime.wakefd().expect("a runtime with threads has a waker");
-                self.net.watch(waker).map_err(|error| broken(&error))?;
-                self.runtime = Some(runtime);
-                self.connections.attach(core);
+                let spawner = runtime.spawner();
+                self.sleeper.watch(runtime)?;
+                let threads = self.connections.attach(core);
+                self.session_threads =
+                    Some(SessionThreads::start(threads, &self.world.clock, &*spawner)?);
             }
             let now = self.world.clock.monotonic_ns();
             self.run_fallbacks(now);
-            let turn = self.connections.turn(&mut self.net, &ready, inbox.commands, now)?;
+            let turn = self.connections.turn(&mut self.sleeper.net, &ready, inbox.commands, now)?;
             // Only now, since commands that were posted before the stop must take effect.
             if let Some(patience) = inbox.stop {
                 return Ok(patience);
@@ -324,50 +326,6 @@ impl Thread {
         }
     }
 
-    /// Ends a turn, and waits for a network event, a waker or a timer.
-    fn wait(&mut self, sleep_ns: Nanos, ready: &mut Vec<Ready>) -> Result<(), Error> {
-        if !self.net.end_turn() || sleep_ns == 0 {
-            return self.sleep(sleep_ns, ready);
-        }
-        let answered = self.world.clock.monotonic_ns();
-        if !self.idle.pays() || !self.look_on(answered, ready)? {
-            self.sleep(sleep_ns, ready)?;
-        }
-        self.idle.heard_after(self.world.clock.monotonic_ns() - answered);
-        Ok(())
-    }
-
-    /// Busy-polls for one polling period; returns whether an event came.
-    fn look_on(&mut self, since: Nanos, ready: &mut Vec<Ready>) -> Result<bool, Error> {
-        while self.world.clock.monotonic_ns() - since < IdlePoll::AT_MOST_NS {
-            self.net.wait(Some(Duration::ZERO), ready).map_err(|error| broken(&error))?;
-            if !ready.is_empty() || self.net.has_intake_event() || self.has_rung() {
-                return Ok(true);
-            }
-            // The client may need this processor to send its request.
-            std::thread::yield_now();
-        }
-        Ok(false)
-    }
-
-    /// Whether the control plane or a worker has signalled its waker.
-    fn has_rung(&self) -> bool {
-        self.shared.waker.has_rung() || self.runtime.as_ref().is_some_and(|it| it.has_rung())
-    }
-
-    /// Sleeps until the next event, unless a waker has already fired.
-    fn sleep(&mut self, sleep_ns: Nanos, ready: &mut Vec<Ready>) -> Result<(), Error> {
-        let sleeps = sleep_ns > 0 && self.prepare_to_sleep();
-        let at_most = if sleeps { sleep_ns } else { 0 };
-        let at_most = (at_most < Nanos::MAX).then(|| Duration::from_nanos(at_most));
-        self.net.wait(at_most, ready).map_err(|error| broken(&error))?;
-        if sleeps {
-            self.shared.waker.mark_awake();
-            self.runtime.iter().for_each(|runtime| runtime.mark_awake());
-        }
-        Ok(())
-    }
-
     fn take_inbox(&self) -> Inbox {
         if !self.shared.waker.take_signal() {
             return Inbox::default();
@@ -377,9 +335,9 @@ impl Thread {
 
     /// Appends the serving process's commands to the posted ones. Returns whether more may be unread.
     fn read_intake(&mut self, inbox: &mut Inbox) -> bool {
-        let has_event = self.net.take_intake_event();
+        let has_event = self.sleeper.net.take_intake_event();
         if let Some(mut intake) = inbox.intake.take() {
-            if self.net.watch_intake(intake.fd()).is_err() {
+            if self.sleeper.net.watch_intake(intake.fd()).is_err() {
                 intake.end();
             }
             self.intake = Some(intake);
@@ -395,23 +353,14 @@ impl Thread {
         intake.is_readable()
     }
 
-    /// Announces the sleep to both wakers; returns false if either has already fired.
-    fn prepare_to_sleep(&self) -> bool {
-        if !self.shared.waker.prepare_to_sleep() {
-            return false;
-        }
-        let sleeps = self.runtime.as_ref().is_none_or(|runtime| runtime.prepare_to_sleep());
-        if !sleeps {
-            self.shared.waker.mark_awake();
-        }
-        sleeps
-    }
-
     /// Publishes a snapshot, then queues the events, so the snapshot is never older than they are.
     /// Returns whether any session's request was refused.
     fn publish(&mut self, now: Nanos, moved: bool, slow: Option<Event>) -> bool {
         let mut events = self.connections.take_events();
         events.extend(slow);
+        // The session threads report theirs too.
+        self.turns.slow +=
+            events.iter().filter(|it| matches!(it, Event::SlowTurn(..))).count() as u64;
         events.extend(panics::take_reports().into_iter().map(Event::Panic));
         // Events that come with every commit, Redis command, search or page do not affect the
         // status.
@@ -449,12 +398,9 @@ impl Thread {
 
     /// Counts a turn, and returns an event if it was slow.
     fn count(&mut self, laps: Laps) -> Option<Event> {
-        let ns = laps.total_ns();
         self.turns.count += 1;
-        self.turns.ns += ns;
-        let is_slow = ns >= SLOW_TURN_NS;
-        self.turns.slow += u64::from(is_slow);
-        is_slow.then(|| Event::SlowTurn(ns / 1_000_000, laps.to_string()))
+        self.turns.ns += laps.total_ns();
+        laps.slow_turn()
     }
 
     fn counters(&self) -> Counters {
@@ -501,12 +447,7 @@ impl Thread {
         };
         let answer = control::encode_unanswered(&error);
         for (session, event) in unanswered {
-            // The answer always decodes, and a closed session needs none.
-            let _ = core.resume_session(session, event, &answer);
+            core.resume_session(session, event, answer.clone());
         }
     }
-}
-
-fn broken(error: &io::Error) -> Error {
-    Error::new(sqlstate::IO_ERROR, format!("the reactor cannot wait: {error}"))
 }

@@ -34,7 +34,7 @@ use threads::Threads;
 
 /// The workers of one node.
 pub struct Runtime {
-    mode: Mode,
+    mode: Arc<Mode>,
     waker: Waker,
 }
 
@@ -47,18 +47,29 @@ impl Runtime {
     /// Creates a threaded runtime with `cores` SQL workers, at least one.
     pub fn threads(spawner: Arc<dyn Spawner>, cores: usize) -> std::io::Result<Self> {
         let waker = Waker::with_eventfd()?;
-        Ok(Self { mode: Mode::Threads(Threads::new(spawner, cores.max(1))), waker })
+        Ok(Self { mode: Arc::new(Mode::Threads(Threads::new(spawner, cores.max(1)))), waker })
     }
 
     /// Creates a runtime in which `step` runs all work, in a random order. `spawner` starts the
     /// parse pool's threads when the first text is parsed.
     pub fn inline(spawner: Arc<dyn Spawner>, random: SeededRandom) -> Self {
-        Self { mode: Mode::Inline(Inline::new(spawner, random)), waker: Waker::silent() }
+        Self { mode: Arc::new(Mode::Inline(Inline::new(spawner, random))), waker: Waker::silent() }
+    }
+
+    /// The same workers for another event loop: its mailboxes signal a waker of its own.
+    pub fn with_own_waker(&self) -> std::io::Result<Self> {
+        let waker = if self.is_inline() { Waker::silent() } else { Waker::with_eventfd()? };
+        Ok(Self { mode: Arc::clone(&self.mode), waker })
+    }
+
+    /// Signals the waker without posting anything.
+    pub fn ring(&self) {
+        self.waker.ring();
     }
 
     /// The source of threads, for coroutines.
     pub fn spawner(&self) -> Arc<dyn Spawner> {
-        Arc::clone(match &self.mode {
+        Arc::clone(match &*self.mode {
             Mode::Threads(threads) => &threads.spawner,
             Mode::Inline(inline) => &inline.spawner,
         })
@@ -66,7 +77,7 @@ impl Runtime {
 
     /// How many SQL jobs can run at once. A simulation interleaves two.
     pub fn sql_workers(&self) -> usize {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.sql_workers,
             Mode::Inline(_) => 2,
         }
@@ -75,26 +86,26 @@ impl Runtime {
     /// Whether `step` must be called.
     #[inline]
     pub fn is_inline(&self) -> bool {
-        matches!(self.mode, Mode::Inline(_))
+        matches!(*self.mode, Mode::Inline(_))
     }
 
     /// Inline only: holds back SQL jobs, to simulate a long job.
     pub fn let_sql_wait(&self, waits: bool) {
-        if let Mode::Inline(inline) = &self.mode {
+        if let Mode::Inline(inline) = &*self.mode {
             inline.let_sql_wait(waits);
         }
     }
 
     /// Inline only: holds back the log's worker, to simulate a slow sync.
     pub fn let_log_wait(&self, waits: bool) {
-        if let Mode::Inline(inline) = &self.mode {
+        if let Mode::Inline(inline) = &*self.mode {
             inline.let_log_wait(waits);
         }
     }
 
     /// Hands a job to a pool. Inline, a job for the parse pool has ended when this returns.
     pub fn submit(&self, pool: Pool, job: Job) {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.submit(pool, job),
             Mode::Inline(inline) => inline.submit(pool, job),
         }
@@ -103,7 +114,7 @@ impl Runtime {
     /// Submits work to the SQL pool, which interleaves its steps with other jobs. Steps that remain
     /// at shutdown are dropped.
     pub fn submit_turns(&self, steps: Steps) {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.submit_turns(steps),
             Mode::Inline(inline) => inline.submit_turns(steps),
         }
@@ -111,7 +122,7 @@ impl Runtime {
 
     /// Like `submit_turns`, for `Pool::Index` or `Pool::Point` if one of them is named.
     pub fn submit_turns_to(&self, pool: Pool, steps: Steps) {
-        match (&self.mode, pool) {
+        match (&*self.mode, pool) {
             (Mode::Threads(threads), Pool::Index) => threads.index.push(steps),
             (Mode::Threads(threads), Pool::Point) => threads.point.push(steps),
             _ => self.submit_turns(steps),
@@ -121,7 +132,7 @@ impl Runtime {
     /// Submits work to the parse pool, which interleaves its steps with other jobs. Long jobs never
     /// block short ones. Inline, the work has finished when this returns.
     pub fn submit_steps(&self, steps: Steps, is_long: bool) {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.parse(steps, is_long),
             Mode::Inline(inline) => inline.parse_and_wait(steps),
         }
@@ -129,7 +140,7 @@ impl Runtime {
 
     /// Starts polling `service` on `workers` threads.
     pub fn serve(&self, name: &'static str, workers: usize, service: Arc<dyn Service>) {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.serve(name, workers, &service),
             Mode::Inline(inline) => inline.serve(name, service),
         }
@@ -137,7 +148,7 @@ impl Runtime {
 
     /// Runs one ready item; false if none was ready. A threaded runtime always returns false.
     pub fn step(&self) -> bool {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(_) => false,
             Mode::Inline(inline) => inline.step(),
         }
@@ -147,7 +158,7 @@ impl Runtime {
     /// that simulations cover both paths.
     #[inline]
     pub fn does_at_once(&self) -> bool {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(_) => true,
             Mode::Inline(inline) => inline.draws(),
         }
@@ -198,7 +209,7 @@ impl Runtime {
         patience: Duration,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.run_apart(name, patience, job),
             Mode::Inline(_) => Some(job()),
         }
@@ -206,7 +217,7 @@ impl Runtime {
 
     /// Waits until all services have ended (as reported by their `wait`) and all jobs are done.
     pub fn close(&self) {
-        match &self.mode {
+        match &*self.mode {
             Mode::Threads(threads) => threads.close(),
             Mode::Inline(inline) => inline.close(),
         }

@@ -113,6 +113,20 @@ impl<T> Mailbox<T> {
         self.waker.ring();
     }
 
+    /// Moves all of `items` into the queue, and wakes the node if there were any.
+    pub fn post_all(&self, items: &mut Vec<T>) {
+        if !items.is_empty() {
+            self.posted.lock().append(items);
+            self.waker.ring();
+        }
+    }
+
+    /// Like `take`, into an empty buffer. The queue reuses the buffer's memory.
+    pub fn take_into(&self, buffer: &mut Vec<T>) {
+        debug_assert!(buffer.is_empty());
+        std::mem::swap(&mut *self.posted.lock(), buffer);
+    }
+
     /// Takes all posted items, in order.
     pub fn take(&self) -> Vec<T> {
         std::mem::take(&mut self.posted.lock())

@@ -2,8 +2,9 @@
 //! refusals.
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
-use phantom_replication::{Refused, Replication};
+use phantom_replication::{Refused, Replication, Routes};
 
+use crate::cluster::Cluster;
 use crate::gateway::{self, SILENCE_NS};
 use crate::leader::{FullDisk, NoSpace, Refusal, Replica};
 
@@ -97,6 +98,40 @@ impl gateway::Leaders for Replication {
         let shards =
             known.into_iter().filter(|it| *it > GroupId::ROWS && is_reached(self.route(*it).0));
         std::iter::once(GroupId::ROWS).chain(shards).collect()
+    }
+}
+
+impl Cluster for Replication {
+    fn node(&self) -> NodeId {
+        Self::node(self)
+    }
+
+    fn nodes(&self) -> Vec<NodeId> {
+        Self::nodes(self).collect()
+    }
+
+    fn routes(&self) -> &Routes {
+        Self::routes(self)
+    }
+
+    fn catalog_voters(&self) -> Vec<NodeId> {
+        self.voters(GroupId::ROWS)
+    }
+
+    fn applied_index(&self, group: GroupId) -> LogIndex {
+        Self::applied_index(self, group)
+    }
+
+    fn is_settled(&self) -> bool {
+        Self::is_settled(self)
+    }
+
+    fn clock_now(&mut self) -> Timestamp {
+        Self::clock_now(self)
+    }
+
+    fn tick(&mut self) -> Option<Timestamp> {
+        self.tick_hlc()
     }
 }
 

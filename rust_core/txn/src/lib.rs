@@ -6,6 +6,7 @@
 //! ```text
 //! cbor, answers, columns  encodings of messages and rows
 //! cache                   a bounded cache, for plans and routes
+//! front                   the numbers by which replies find their thread
 //! catalog                 the applied table descriptors
 //! commit_records          the stored parts and outcomes of commits across groups
 //! heavy                   the queue of statements that need much memory
@@ -14,6 +15,7 @@
 //! intent_records          the status of large transactions' intents
 //! recovery                the rows of a stopped survivor
 //! gateway                 routes this node's requests to leaders
+//! cluster                 what a gateway's thread knows of the node and its peers
 //! commit, span            commits and statements across several groups
 //! adapters                the interface of leaders and the gateway to replication
 //! ```
@@ -23,9 +25,11 @@ pub mod answers;
 pub mod cache;
 pub mod catalog;
 pub mod cbor;
+pub mod cluster;
 mod columns;
 pub mod commit;
 pub mod commit_records;
+pub mod front;
 pub mod gateway;
 pub mod heavy;
 pub mod indexes;

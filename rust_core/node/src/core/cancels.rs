@@ -23,17 +23,14 @@ use crate::session::PID_NODES;
 const TAG: u8 = 7;
 
 impl NodeCore {
-    /// Forwards cancellations for sessions on other nodes; returns whether there were any.
-    pub(super) fn send_cancels(&mut self) -> bool {
-        let cancels = self.sessions.take_cancels();
-        for (node, session) in &cancels {
-            self.send_to_owner(*node, encode(*session));
-        }
-        let signals = self.sessions.take_far_signals();
-        for (node, pid, ends) in &signals {
-            self.send_to_owner(*node, encode_signal(*pid, *ends));
-        }
-        !cancels.is_empty() || !signals.is_empty()
+    /// Forwards a client's cancel request to another node.
+    pub(super) fn send_cancel(&mut self, pid_node: u32, session: Identity) {
+        self.send_to_owner(pid_node, encode(session));
+    }
+
+    /// Forwards a session's signal to another node.
+    pub(super) fn send_signal(&mut self, pid_node: u32, pid: u32, ends: bool) {
+        self.send_to_owner(pid_node, encode_signal(pid, ends));
     }
 
     /// Sends a message to the node whose pids begin with `pid_node`, if there is one.
@@ -46,12 +43,10 @@ impl NodeCore {
 
     /// Handles a peer's control plane message if it is a cancellation, and returns whether it was.
     pub(super) fn take_cancel(&mut self, message: &[u8]) -> bool {
-        let Some((Identity { pid, secret }, signal)) = decode(message) else { return false };
+        let Some((session, signal)) = decode(message) else { return false };
         match signal {
-            Some(ends) => self.signal(pid, ends),
-            None => {
-                self.cancel_by_key(pid, secret);
-            }
+            Some(ends) => self.front.sessions.post_signal(session.pid, ends),
+            None => self.front().cancel_by_key(session.pid, session.secret),
         }
         true
     }

@@ -1,5 +1,4 @@
-//! The node's input between turns: peer links and bytes, control plane commands and queries, and
-//! client sessions.
+//! The node's input between turns: peer links and bytes, and the control plane's commands and queries.
 //!
 //! Each method either queues work for the next turn or reads state. After queuing work the caller
 //! must `poll` soon.
@@ -10,12 +9,12 @@ use phantom_replication::link::STREAM_CONTROL;
 use phantom_replication::{Formation, Peers, Replication};
 use phantom_txn::gateway::{self, Owner, Start};
 use phantom_txn::leader::work::Work;
-use phantom_wire::pg::Admission;
 
 use super::NodeCore;
 use super::barriers::Purpose;
 use crate::control;
-use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
+use crate::front::Inbound;
+use crate::session::SessionId;
 
 impl NodeCore {
     // Peers.
@@ -32,6 +31,7 @@ impl NodeCore {
     ) -> Result<(), BadFrame> {
         self.announcements.on_link(peer);
         self.relay.on_link(peer);
+        self.threads.outdate_view();
         self.replication.connected(peer, incarnation, features)
     }
 
@@ -40,10 +40,9 @@ impl NodeCore {
         self.replication.disconnected(peer);
         self.parts.forget(peer);
         self.leaders.gateway_gone(&mut self.replication, peer);
-        let context =
-            gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
-        self.gateway.step(gateway::Input::PeerGone(peer), context);
-        self.spans.peer_gone(peer, &mut self.gateway, context);
+        self.threads.peer_gone(peer);
+        let now = self.clock.monotonic_ns();
+        self.front().receive(now, Inbound::PeerGone(peer));
     }
 
     /// Adopts a newer list of nodes, and returns the peers whose links the caller must close.
@@ -51,6 +50,7 @@ impl NodeCore {
         let mut gone: Vec<_> = self.replication.nodes().collect();
         // If the log rejects the record, the next poll fails and ends the node.
         let _ = self.replication.set_peers(peers);
+        self.threads.outdate_view();
         gone.retain(|peer| self.replication.nodes().all(|node| node != *peer));
         gone
     }
@@ -83,6 +83,11 @@ impl NodeCore {
     /// The replication layer, for commands and queries.
     pub fn replication(&mut self) -> &mut Replication {
         &mut self.replication
+    }
+
+    /// The workers, and the waker of this thread's mailboxes.
+    pub fn runtime(&self) -> &phantom_runtime::Runtime {
+        &self.runtime
     }
 
     /// The formation stored in this directory.
@@ -145,9 +150,8 @@ impl NodeCore {
     pub(super) fn submit_work(&mut self, token: u64, group: GroupId, work: Work) {
         let catalog_version = self.catalog.snapshot().version();
         let start = Start { catalog_version, ..Start::new(Owner::Control(token), group, work) };
-        let context =
-            gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
-        self.gateway.step(gateway::Input::Start(start), context);
+        let now = self.clock.monotonic_ns();
+        self.front().send(now, gateway::Input::Start(start));
     }
 
     /// Requests a read barrier in a group; the result arrives in `Effects::rows`.
@@ -159,24 +163,25 @@ impl NodeCore {
     /// Runs a statement as the first role, in an internal session; the result arrives in
     /// `Effects::rows`.
     pub fn run(&mut self, token: u64, text: &str) {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
+        let (now, mut front) = (self.clock.monotonic_ns(), self.front());
+        let (sessions, mut services) = front.split(now);
         sessions.run_own(&mut services, token, text);
     }
 
     /// The temporary schemas as CBOR: each one's name, its owner, and whether the owner is alive.
     pub fn temporary_schemas(&self) -> Vec<u8> {
-        self.sessions.temporary_schemas()
+        self.front.sessions.temporary_schemas()
     }
 
     /// This node's share of `pg_stat_statements` as CBOR. With `resets`, it is emptied first.
-    pub fn statement_statistics(&mut self, resets: bool) -> Vec<u8> {
-        self.sessions.statement_statistics(resets)
+    pub fn statement_statistics(&self, resets: bool) -> Vec<u8> {
+        self.directory.statement_statistics(resets)
     }
 
     /// The login data of a role for a client at address `from`, as CBOR (`Sessions::role`).
     pub fn role(&mut self, name: &str, from: &str) -> Vec<u8> {
-        let (sessions, services) = self.split(self.clock.monotonic_ns());
+        let (now, mut front) = (self.clock.monotonic_ns(), self.front());
+        let (sessions, services) = front.split(now);
         sessions.role(&services, name, from)
     }
 
@@ -196,105 +201,8 @@ impl NodeCore {
 
     // Sessions.
 
-    /// Opens a session of the given protocol for a client at address `from`.
-    ///
-    /// # Errors
-    /// `53300` beyond the limit, `57P03` while the node lacks the catalog and so the roles.
-    pub fn open_session(&mut self, protocol: Protocol, from: &str) -> Result<SessionId, Error> {
-        if self.replication.is_installing_catalog() {
-            let message = "the node is installing a snapshot of the catalog";
-            let error = Error::new(phantom_base::sqlstate::CANNOT_CONNECT_NOW, message);
-            return Err(
-                error.with_hint("Connect to another node, or wait until this one is ready.")
-            );
-        }
-        let secret = (self.random.next_u64() >> 32) as u32;
-        self.sessions.open(protocol, from, secret)
-    }
-
-    /// Restricts the roles that a new session may log in as; without this call there is no
-    /// restriction.
-    pub fn admit_to_session(&mut self, id: SessionId, admission: Admission) {
-        self.sessions.admit(id, admission);
-    }
-
-    /// Starts processing a client's bytes, and returns how many were consumed. The next `poll`
-    /// sends the work of all clients to the groups together.
-    pub fn feed_session(&mut self, id: SessionId, bytes: &[u8]) -> usize {
-        // The node may have slept, and a statement without tables reads the clock at once.
-        self.replication.clock_now();
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.feed(&mut services, id, bytes)
-    }
-
-    /// Bytes for a client.
-    pub fn take_session_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
-        let out = self.sessions.take_out(id, max)?;
-        if out.goes_on {
-            let now = self.clock.monotonic_ns();
-            let (sessions, mut services) = self.split(now);
-            sessions.go_on(&mut services, id);
-        }
-        Some(out)
-    }
-
-    /// Whether a connection is to be closed once its output is sent.
-    pub fn session_is_closing(&self, id: SessionId) -> bool {
-        self.sessions.is_closing(id)
-    }
-
-    /// Whether a session's client has not authenticated yet.
-    pub fn session_is_starting(&self, id: SessionId) -> bool {
-        self.sessions.is_starting(id)
-    }
-
-    /// Takes the next event of a session that needs a decision.
-    pub fn next_session_event(&mut self, id: SessionId) -> Option<SessionEvent> {
-        self.sessions.next_event(id)
-    }
-
-    /// Answers an event.
-    ///
-    /// # Errors
-    /// `XX000` for an answer that does not decode.
-    pub fn resume_session(
-        &mut self,
-        id: SessionId,
-        event: u64,
-        outcome: &[u8],
-    ) -> Result<(), Error> {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.answer(&mut services, id, event, outcome)
-    }
-
-    /// Ends a session with 57P01 if no statement runs in it.
-    pub fn end_idle_session(&mut self, id: SessionId) {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.end_if_idle(&mut services, id);
-    }
-
-    /// Cancels the statement of the session with that pid, or terminates the session if `ends`, on
-    /// behalf of a session on another node.
-    pub(super) fn signal(&mut self, pid: u32, ends: bool) {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.signal(&mut services, pid, ends);
-    }
-
-    /// Ends the running statement of the session with that pid, if the secret is right.
-    pub fn cancel_by_key(&mut self, pid: u32, secret: u32) -> bool {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.cancel_by_key(&mut services, pid, secret)
-    }
-
-    /// Closes a session and drops its running work.
-    pub fn close_session(&mut self, id: SessionId) {
-        let now = self.clock.monotonic_ns();
-        let (sessions, mut services) = self.split(now);
-        sessions.close(&mut services, id);
+    /// Answers an event of a session on any front.
+    pub fn resume_session(&mut self, id: SessionId, event: u64, outcome: Vec<u8>) {
+        self.send_to_front(self.clock.monotonic_ns(), id, Inbound::Resume(id, event, outcome));
     }
 }

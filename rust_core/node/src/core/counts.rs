@@ -6,6 +6,7 @@ use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
 use crate::control;
+use crate::front::Counts;
 
 const MS: Nanos = 1_000_000;
 
@@ -14,10 +15,12 @@ impl NodeCore {
     pub fn stats(&self) -> Vec<u8> {
         let engine = self.replication.engine().stats();
         let (requests, repeats) = self.leaders.counts();
-        let (sessions, statements, slow) = self.sessions.counts();
+        let mut fronts = self.front_counts();
+        *fronts.get_mut("statement_repeats") += repeats;
+        let by_lease =
+            self.replication.barriers().by_lease + *fronts.get_mut("session_thread_reads");
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
-        let tally = self.sessions.tally();
-        let (prepared, outcomes) = self.commits.records().counts();
+        let (prepared, outcomes) = self.front.commits.records().counts();
         let numbers = [
             ("table_bytes", engine.table_bytes),
             ("memtable_bytes", engine.memtable_bytes),
@@ -46,38 +49,31 @@ impl NodeCore {
             ("support_withdrawn", self.replication.withdrawals()),
             ("heartbeat_ms", self.replication.network().heartbeat_ns() / MS),
             ("support_ms", self.replication.network().support_ns() / MS),
-            ("barriers_by_lease", self.replication.barriers().by_lease),
+            ("barriers_by_lease", by_lease),
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
             ("open_intents", self.leaders.horizon().pending_count() as u64),
             ("hold_age_ms", self.catalog.holds().age_ms(self.replication.hlc())),
-            ("statement_repeats", repeats + self.span_resources.repeats),
-            ("commits_by_one_group", self.gateway.commits()),
-            ("commits_by_several_groups", self.commits.counts().commits),
-            ("commit_recoveries", self.commits.counts().recoveries),
             ("shard_deadlocks", self.leaders.deadlocks()),
-            ("leader_requests", self.gateway.sent()),
             ("peer_requests", self.parts.requests()),
-            ("remote_shard_reads", self.remote_reads.sent()),
-            ("query_plans", self.sessions.plan_requests()),
-            ("fragments_running", self.spans.fragment_counts().0),
-            ("fragment_retries", self.spans.fragment_counts().1),
             ("prepared_parts", prepared as u64),
             ("commit_outcomes", outcomes as u64),
-            ("sessions", sessions as u64),
-            ("statements", statements),
+            ("sessions", self.directory.clients() as u64),
+            ("session_threads", self.threads.len() as u64),
             ("contained_panics", phantom_base::panics::count()),
-            ("slow_statements", slow),
-            ("transactions_by_commit", tally.commits),
-            ("transactions_by_rollback", tally.rollbacks),
             ("uptime_ms", self.clock.monotonic_ns().saturating_sub(self.opened_at) / MS),
             ("clock_ms", self.replication.hlc().ms()),
             ("clock_bound_ms", self.replication.uncertainty_ms()),
             ("wall_clock_ms", self.clock.wall_ns() / MS),
-            ("flows", self.gateway.len() as u64),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
-        control::encode_numbers(&[&numbers[..], &self.resource_stats()].concat())
+        control::encode_numbers(&[&numbers[..], &fronts.numbers, &self.resource_stats()].concat())
+    }
+
+    fn front_counts(&self) -> Counts {
+        let mut counts = Counts::of(&self.front);
+        self.threads.add_counts(&mut counts);
+        counts
     }
 
     /// How often the Raft state or the leader state of a group has been looked up or iterated over.
@@ -87,7 +83,7 @@ impl NodeCore {
 
     /// The counters of the memory, workers and disk that statements share.
     fn resource_stats(&self) -> [(&'static str, u64); 12] {
-        let [admitted, queued, waits] = self.span_resources.heavy.counts();
+        let [admitted, queued, waits] = self.front.resources.heavy.counts();
         [
             ("sql_memory_bytes", self.memory.held() as u64),
             ("sql_memory_limit_bytes", self.memory.limit() as u64),
@@ -108,7 +104,7 @@ impl NodeCore {
     /// errors}]. A latency is [[[bound in ns or null, count at or below it]..], sum in ns].
     pub fn distributions(&self) -> Vec<u8> {
         let shown = |it: &Histogram| (it.buckets().collect::<Vec<_>>(), it.sum_ns());
-        let (tally, syncs) = (self.sessions.tally(), self.replication.engine().log().syncs());
+        let (tally, syncs) = (self.front_counts().tally, self.replication.engine().log().syncs());
         let errors: Map<_, _> =
             tally.errors.iter().map(|(it, count)| (it.as_str(), count)).collect();
         minicbor::to_vec((shown(&tally.statements), shown(&syncs), errors)).expect(WRITES)

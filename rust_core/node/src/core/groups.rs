@@ -41,6 +41,11 @@ enum Command<'a> {
 impl NodeCore {
     /// Runs a command for a replica; the result arrives in `Effects::rows`.
     pub fn command_replica(&mut self, token: u64, command: &[u8]) {
+        // The command may change members, or queue a step-down for peers before the next turn reports it.
+        if self.threads.len() > 0 && !phantom_base::mutant!("gate_open_over_a_change_of_members") {
+            self.leaders.close_read_gates();
+            self.threads.outdate_view();
+        }
         let outcome = match self.decode(&mut Decoder::new(command)) {
             // After a fatal error the next poll fails too, and ends the node.
             Ok(command) => match self.execute(token, command) {

@@ -1,14 +1,14 @@
 //! `NodeCore`: a whole node as one object, without threads or sockets of its own.
 //!
 //! Only one thread calls it. `poll` drives all ready work and never blocks; bytes and commands are
-//! fed in between polls. A turn runs replication, then the group leaders and the gateway, then the
-//! sessions, and repeats until nothing makes progress.
+//! fed in between polls. A turn runs replication, then the group leaders, then the front on
+//! this thread, and repeats until nothing makes progress.
 //!
 //! - `commands`: input between two turns
 //! - `groups`: commands that change replicas, and snapshots
 //! - `effects`: executes the effects of the gateway and the leaders
-//! - `keys`: statements and lookups for the Redis protocol
-//! - `leaders`: the leader state of each group
+//! - `fronts`: messages to and from the fronts
+//! - `threads`: the mailboxes of the session threads
 //! - `barriers`: the core's own read barriers
 //! - `cancels`: query cancellations between nodes
 //! - `collection`: garbage collection of old versions
@@ -26,47 +26,46 @@ mod commands;
 mod counts;
 mod departures;
 mod effects;
+mod fronts;
 mod groups;
-mod keys;
-mod leaders;
 mod pacing;
 mod replicas;
 mod role_status;
 mod spill;
 mod status;
+mod threads;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use phantom_base::{
-    Clock, Error, GroupId, Nanos, NodeId, Random, SecureRandom, SeededRandom, sqlstate,
-};
+use phantom_base::{Clock, Error, GroupId, Nanos, Random, SecureRandom, SeededRandom, sqlstate};
 use phantom_mvcc::Horizon;
 use phantom_replication::{Both, Observer, Replication};
 use phantom_runtime::real::trim;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_txn::catalog::Catalog;
-use phantom_txn::commit;
 use phantom_txn::commit_records::Records;
-use phantom_txn::gateway::{self, Gateway, Parts};
+use phantom_txn::gateway::{self, Parts};
 use phantom_txn::heavy::HeavyQueue;
 use phantom_txn::indexes::{self, Indexes, VectorIndexes};
 use phantom_txn::intent_records::{self, RecordWatcher};
 use phantom_txn::leader::{Commits, Input, Shared};
-use phantom_txn::span::{ReferenceReads, RemoteReads, Resources, Spans};
+use phantom_txn::span::ReferenceReads;
 use phantom_types::{Account, QueryMemory};
 use phantom_vfs::{Pending, Vfs, WatchedFs};
 
 use self::barriers::{ASK_AGAIN_NS, OwnBarriers, Purpose};
 use self::collection::Collection;
-pub use self::keys::{KeyAccess, KeyStore};
-use self::leaders::Leaders;
+use self::fronts::Fronts;
 use self::replicas::Current;
 pub use self::status::StatusBoard;
 use crate::control::{self, NodeSettings};
-use crate::health::EPOCH_US;
-use crate::session::{Logins, SessionEvent, SessionId, Sessions, TxnServices};
+pub use crate::effects::Effects;
+use crate::effects::{ROUNDS_MAX, WHOLE_TURN_NS};
+use crate::front::{FrontState, Inbound, Outbound, ThreadFront};
+use crate::leaders::Leaders;
+use crate::session::{BuildWait, Directory};
 
 /// The limit on the values that a query computes at once, and on the rows that it holds back.
 const QUERY_VALUES_BYTES: usize = 256 << 20;
@@ -77,60 +76,30 @@ const TRIMMED_BYTES: usize = 64 << 20;
 const RESOLVE_AFTER_DELAYS: u64 = 5;
 /// The time budget of replication in one round of a turn.
 const TURN_NS: Nanos = 2_000_000;
-/// Limits on the rounds and the duration of a turn, so that sockets are served under load.
-const ROUNDS_MAX: u32 = 64;
-const WHOLE_TURN_NS: Nanos = 10_000_000;
-
-/// The output of `poll` for the event loop.
-#[derive(Debug, Default)]
-pub struct Effects {
-    /// Peers and streams with bytes to send.
-    pub out: Vec<(NodeId, u8)>,
-    /// Sessions that have something for their connection.
-    pub sessions: Vec<SessionId>,
-    /// Messages of the control plane.
-    pub control: Vec<(NodeId, Vec<u8>)>,
-    /// Results of the control plane's reads, writes, barriers and statements: token and CBOR.
-    pub rows: Vec<(u64, Vec<u8>)>,
-    /// Results of its reads of changes: token, CBOR, and the page.
-    pub pages: Vec<(u64, Vec<u8>, Vec<u8>)>,
-    /// Results of the calls of the control plane's sessions: token and CBOR.
-    pub results: Vec<(u64, Vec<u8>)>,
-    /// Events that need a decision, from sessions that have no connection.
-    pub asked: Vec<(SessionId, SessionEvent)>,
-    /// Groups without a leader, whose timers have run out.
-    pub elections: Vec<GroupId>,
-    /// Peers whose links must be closed: they are silent, and requests may be waiting for their locks.
-    pub silent: Vec<NodeId>,
-    /// Other events, as CBOR.
-    pub events: Vec<Vec<u8>>,
-    /// Whether anything was done.
-    pub moved: bool,
-    /// The longest time until the next `poll`; 0 while work remains. If it is not 0, the node is
-    /// idle and an immediate second `poll` does nothing.
-    pub sleep_ns: Nanos,
-}
 
 /// One node.
 pub struct NodeCore {
     replication: Replication,
     leaders: Leaders,
-    gateway: Gateway,
-    spans: Spans,
-    span_resources: Resources,
-    remote_reads: RemoteReads,
+    /// The front on this thread.
+    front: FrontState,
+    directory: Arc<Directory>,
+    threads: threads::SessionThreads,
+    /// The fronts of the session threads, until the caller takes them.
+    thread_fronts: Vec<ThreadFront>,
+    /// A buffer for one thread's messages.
+    from_thread: Vec<Outbound>,
+    /// Sessions that wait for vector indexes.
+    build_waits: Vec<BuildWait>,
     references: ReferenceReads,
     indexes: Indexes,
     vectors: VectorIndexes,
     announcements: effects::Announcements,
     relay: effects::Relay,
-    commits: commit::Commits,
     parts: Parts,
-    sessions: Sessions,
     catalog: Catalog,
     runtime: Arc<Runtime>,
     clock: Arc<dyn Clock>,
-    random: Box<dyn Random>,
     barriers: OwnBarriers,
     departures: Vec<departures::Departure>,
     current: Current,
@@ -142,8 +111,6 @@ pub struct NodeCore {
     memory: Arc<Account>,
     disk: Disk,
     pending: Effects,
-    /// When the sessions' view of whether this node is the primary is next refreshed.
-    role_until: Nanos,
     /// The version of the catalog that was last hurried to the other replicas.
     hurried_catalog: u64,
     opened_at: Nanos,
@@ -209,23 +176,6 @@ fn replication_settings(
     }
 }
 
-/// Gives a node's sessions their clock, randomness and login secrets.
-fn configure(
-    sessions: &mut Sessions,
-    settings: &NodeSettings,
-    replication: &Replication,
-    clock: &Arc<dyn Clock>,
-    random: &mut dyn Random,
-) {
-    sessions.set_incarnation(replication.incarnation());
-    sessions.set_slow_threshold(settings.slow_statement_ns);
-    sessions.track_statements(settings.tracked_statements);
-    sessions.set_clock(Arc::clone(clock));
-    sessions.draw_from(SecureRandom::drawn(&mut *random));
-    let secret = std::array::from_fn(|_| random.next_u64().to_be_bytes()[0]);
-    sessions.log_in_with(Logins::new(replication.bootstrap_record(), secret));
-}
-
 impl NodeCore {
     /// Opens a formed directory. Secrets derive from `random`, so it must be unpredictable.
     ///
@@ -245,7 +195,7 @@ impl NodeCore {
         let elections = Box::new(SeededRandom::new(random.next_u64()));
         let opened = replication_settings(settings, observer);
         let (workers, time) = (Arc::clone(&runtime), Arc::clone(&clock));
-        let replication =
+        let mut replication =
             Replication::open(Arc::clone(&disk.watched), dir, opened, workers, time, elections)
                 .map_err(|error| answer(&error))?;
         let node = replication.node();
@@ -260,7 +210,7 @@ impl NodeCore {
 
         let mut shared = Shared::new(node, engine, catalog.clone(), horizon, of_query.clone());
         shared.commits = commits;
-        shared.records = parts.clone();
+        shared.records = parts;
         shared.random = SecureRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
         shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
@@ -270,42 +220,35 @@ impl NodeCore {
         let around = shared.index_resources(Arc::clone(&disk.unwatched), &runtime, &clock);
         let (vectors, indexes) =
             (VectorIndexes::new(around.clone(), dir), Indexes::new(around, dir));
-        let remote_reads = RemoteReads::new(&runtime, of_query.clone());
-        let span_resources =
-            Resources::beside(&mut shared, &runtime, &clock, remote_reads.fetchers());
-        let workers = Arc::clone(&runtime);
-        let mut sessions = Sessions::new(node.0, settings.sessions_max, catalog.clone(), workers);
-        configure(&mut sessions, settings, &replication, &clock, &mut *random);
-        sessions.heavy.clone_from(&shared.heavy);
+        let Fronts { directory, own, threads, of_threads } =
+            Fronts::new(settings, (&mut replication, &catalog), &mut shared, (&runtime, &clock))?;
         Ok(Self {
             leaders: Leaders::new(shared, runtime.mailbox()),
             parts: Parts::new(of_query.share()),
-            gateway: Gateway::new(node, of_query),
-            spans: Spans::new(&runtime, settings.intents_from_bytes),
-            span_resources,
-            remote_reads,
+            front: own,
+            directory,
+            threads,
+            thread_fronts: of_threads,
+            from_thread: Vec::new(),
+            build_waits: Vec::new(),
             references: ReferenceReads::default(),
             indexes,
             vectors,
             announcements: effects::Announcements::new(&runtime),
             relay: effects::Relay::default(),
-            commits: commit::Commits::new(parts),
             rendered: runtime.mailbox(),
             collection,
             status: status::StatusWriter::default(),
-            sessions,
             replication,
             catalog,
             runtime,
             clock,
-            random,
             barriers: OwnBarriers::new(),
             departures: Vec::new(),
             current: Current::new(),
             memory,
             disk,
             pending: Effects::default(),
-            role_until: 0,
             hurried_catalog: 0,
             opened_at,
         })
@@ -324,25 +267,13 @@ impl NodeCore {
         if self.memory.has_fallen_by(TRIMMED_BYTES) {
             self.runtime.submit(Pool::Sql, Box::new(trim));
         }
-        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
-        let own = sessions.take_own_output(&mut services);
-        let mut effects = std::mem::take(&mut self.pending);
-        effects.asked = own.asked;
-        effects.rows.extend(own.ended);
-        effects.results = own.results;
+        let mut effects = Effects { moved, sleep_ns, ..std::mem::take(&mut self.pending) };
+        self.front().report(&mut effects);
         // Statements may have queued more output since replication's turn.
         effects.out = self.replication.outgoing();
-        effects.sessions = self.sessions.take_notified();
-        effects.sessions.extend(own.called);
-        if self.sessions.take_has_left() {
-            effects.events.push(control::encode_tables_left());
-        }
         if self.catalog.take_new_ranges() {
             effects.events.push(control::encode_shards_allocated());
         }
-        effects.events.extend(self.sessions.take_slow());
-        effects.moved = moved || own.has_moved;
-        effects.sleep_ns = if own.has_moved { 0 } else { sleep_ns };
         Ok(effects)
     }
 
@@ -352,7 +283,7 @@ impl NodeCore {
         let mut moved = false;
         for _ in 0..ROUNDS_MAX {
             let effects = self.replication.turn(TURN_NS).map_err(|error| answer(&error))?;
-            moved |= effects.moved;
+            let mut has_moved = effects.moved;
             self.follow_replicas();
             self.on_snapshot_replies(effects.snapshots);
             for event in effects.events {
@@ -387,9 +318,13 @@ impl NodeCore {
                 self.proposal_ended(&done);
                 self.perform_effects(start);
             }
-            moved |= self.take_worked();
+            has_moved |= self.take_worked();
             let (now, went_on, wake) = self.upper_half();
-            moved |= went_on;
+            has_moved |= went_on;
+            moved |= has_moved;
+            let (node, state) =
+                ((&mut self.replication, &self.clock), (has_moved, self.front.is_standby));
+            let wake = wake.into_iter().chain(self.threads.post(node, state, now)).min();
             // Statements may just have given replication new work.
             let sleep_ns = self.replication.sleep_ns();
             if sleep_ns > 0 && !self.has_more() && !self.runtime.has_rung() {
@@ -406,30 +341,22 @@ impl NodeCore {
 
     /// Whether a layer above replication has work ready.
     fn has_more(&self) -> bool {
-        self.leaders.has_effects()
-            || self.gateway.has_effects()
-            || self.sessions.has_ready()
-            || self.spans.has_work()
-            || self.commits.has_answers()
+        self.leaders.has_effects() || self.front.has_work()
     }
 
-    /// Runs the leaders, the gateway and the sessions. Returns the time, whether they made
+    /// Runs the leaders and the front on this thread. Returns the time, whether they made
     /// progress, and their next deadline.
     fn upper_half(&mut self) -> (Nanos, bool, Option<Nanos>) {
         let now = self.clock.monotonic_ns();
-        let context = gateway::Context { leaders: &self.replication, now };
-        self.gateway.step(gateway::Input::Time, context);
+        self.front().send(now, gateway::Input::Time);
         self.leaders.look_at_time(&mut self.replication, now);
         self.poll_admissions(now);
         self.poll_shard_work(now);
         let mut moved = self.perform_effects(now);
-        let (sessions, mut services) = self.split(now);
-        moved |= sessions.turn(&mut services);
-        moved |= self.send_cancels() | self.send_notifications(now);
-        for wait in self.sessions.take_catalog_waits() {
-            moved = true;
-            self.ask_catalog_barrier(now, Purpose::Catalog(wait));
-        }
+        moved |= self.take_from_threads(now);
+        moved |= self.front().run_sessions(now);
+        self.empty_outbox(now);
+        self.send_notifications(now);
         self.barriers.ask_again(&mut self.replication, now);
         self.report_barriers();
         moved |= self.perform_effects(now);
@@ -442,13 +369,10 @@ impl NodeCore {
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [
-            self.gateway.next_look(),
+            self.front.next_deadline(),
             self.leaders.next_deadline(),
-            self.sessions.next_deadline(),
-            self.spans.next_deadline(),
-            self.span_resources.heavy.next_deadline(),
+            self.front.resources.heavy.next_deadline(),
             self.references.next_deadline(),
-            self.commits.next_deadline(),
             self.indexes.next_deadline(),
             pause_ends,
             retry,
@@ -458,28 +382,14 @@ impl NodeCore {
 
     /// Maintains the vector indexes, and answers the sessions that wait for one. Returns whether any was answered.
     fn poll_vectors(&mut self, now: Nanos) -> bool {
-        self.vectors.poll(&self.replication, now, self.sessions.awaits_builds());
-        let built = self.sessions.take_built(|index| self.vectors.is_built(index));
-        for id in &built {
-            let (sessions, mut services) = self.split(now);
-            sessions.end_build(&mut services, *id);
+        self.vectors.poll(&self.replication, now, !self.build_waits.is_empty());
+        let is_built = |it: &mut BuildWait| it.indexes.iter().all(|it| self.vectors.is_built(*it));
+        let built: Vec<_> = self.build_waits.extract_if(.., is_built).collect();
+        let has_any = !built.is_empty();
+        for wait in built {
+            self.send_to_front(now, wait.session, Inbound::Built(wait));
         }
-        !built.is_empty()
-    }
-
-    fn split(&mut self, now: Nanos) -> (&mut Sessions, TxnServices<'_>) {
-        self.renew_role(now);
-        self.sessions.clock_ms = self.replication.hlc().ms();
-        let wall_us = i64::try_from(self.clock.wall_ns() / 1_000).unwrap_or(i64::MAX) - EPOCH_US;
-        let services = TxnServices {
-            gateway: &mut self.gateway,
-            spans: &mut self.spans,
-            commits: &mut self.commits,
-            leaders: &self.replication,
-            now,
-            wall_us,
-        };
-        (&mut self.sessions, services)
+        has_any
     }
 
     fn ask_catalog_barrier(&mut self, now: Nanos, purpose: Purpose) {
@@ -507,8 +417,14 @@ impl NodeCore {
                     self.indexes.barrier_ended(token, result);
                 }
                 Purpose::Catalog(wait) => {
-                    let (sessions, mut services) = self.split(self.clock.monotonic_ns());
-                    sessions.catalog_is_new(&mut services, wait, result);
+                    // The statement may show the leaders of shards.
+                    self.threads.outdate_view();
+                    let (session, outcome) = (wait.session, Box::new((wait, result)));
+                    self.send_to_front(
+                        self.clock.monotonic_ns(),
+                        session,
+                        Inbound::CatalogIsNew(outcome),
+                    );
                 }
                 Purpose::Replica(group, request, asked) => {
                     self.replica_is_current((group, request, asked), result.is_ok());

@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use phantom_base::{GroupId, Nanos, NodeId};
+use phantom_base::{GroupId, NodeId};
 
 use super::NodeCore;
 use crate::health::{Profile, RoleStatus};
-
-/// How long sessions may cache whether this node is the primary. Statements arrive a hundred times
-/// as often.
-const STALE_NS: Nanos = 1_000_000;
 
 impl NodeCore {
     /// The node's current role status.
@@ -33,14 +29,7 @@ impl NodeCore {
 
     /// Stores the profile that the control plane reports for this node.
     pub fn describe(&mut self, profile: Arc<Profile>) {
-        self.sessions.describe(profile);
-    }
-
-    /// Refreshes the sessions' view of whether this node is the primary, before they run.
-    pub(super) fn renew_role(&mut self, now: Nanos) {
-        if now >= self.role_until {
-            self.role_until = now + STALE_NS;
-            self.sessions.set_standby(self.replication.leased_stamp(GroupId::SYSTEM).is_none());
-        }
+        self.threads.describe(&profile);
+        self.front.sessions.describe(profile);
     }
 }

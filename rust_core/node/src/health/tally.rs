@@ -7,7 +7,7 @@ use phantom_system::Usage;
 use phantom_wire::pg::PgSession;
 
 /// Totals over all sessions, open and closed.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Tally {
     /// How long statements took, from their message to the last byte of their answer.
     pub statements: Histogram,
@@ -21,6 +21,16 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Adds the totals of another front.
+    pub fn merge(&mut self, other: &Self) {
+        self.statements.merge(&other.statements);
+        self.commits += other.commits;
+        self.rollbacks += other.rollbacks;
+        for (code, count) in &other.errors {
+            *self.errors.entry(*code).or_default() += count;
+        }
+    }
+
     /// Adds a session's activity since `counted`, and updates `counted`.
     pub fn follow(&mut self, pg: &mut PgSession, counted: &mut Usage) {
         let usage = pg.usage();

@@ -9,6 +9,7 @@ use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
+use super::directory::Letter;
 use super::state::Running;
 use super::{SLOT_BITS, SessionId, Sessions, TxnServices};
 
@@ -55,24 +56,26 @@ impl Sessions {
         }
     }
 
-    /// Ends the running statement of the session with that pid, if the secret is right.
-    pub fn cancel_by_key(&mut self, services: &mut TxnServices<'_>, pid: u32, secret: u32) -> bool {
-        let wanted = Identity { pid, secret };
-        let Some(id) = self.by_pid.get(&pid).copied() else { return false };
-        if self.live.get(&id).is_none_or(|session| session.pg.identity() != wanted) {
-            return false;
+    /// Ends the running statement of a session of this front, if the secret is right.
+    pub(super) fn cancel_by_key(&mut self, services: &mut TxnServices<'_>, wanted: Identity) {
+        let Some(id) = self.by_pid.get(&wanted.pid).copied() else { return };
+        if self.live.get(&id).is_some_and(|session| session.pg.identity() == wanted) {
+            let message = "canceling statement due to user request";
+            let error = Error::new(sqlstate::QUERY_CANCELED, message);
+            self.cancel(services, id, error.with_routine("ProcessInterrupts"));
         }
-        let message = "canceling statement due to user request";
-        let error = Error::new(sqlstate::QUERY_CANCELED, message);
-        self.cancel(services, id, error.with_routine("ProcessInterrupts"));
-        true
     }
 
-    /// Cancels a session's statement, or forwards the request to the node that the pid names.
-    pub(super) fn cancel_anywhere(&mut self, services: &mut TxnServices<'_>, session: Identity) {
+    /// Passes a request to cancel a statement to the front of its session on this node.
+    pub fn post_cancel(&self, session: Identity) {
+        self.post_to_pid(session.pid, Letter::Cancel(session));
+    }
+
+    /// Passes a request to cancel a statement to the node and the front that its pid names.
+    pub(super) fn cancel_anywhere(&mut self, session: Identity) {
         let node = session.pid >> SLOT_BITS;
         if node == self.pid_node() {
-            self.cancel_by_key(services, session.pid, session.secret);
+            self.post_cancel(session);
         } else {
             self.cancels.push((node, session));
         }
@@ -196,15 +199,13 @@ mod tests {
     use phantom_base::sync::Arc;
     use phantom_runtime::Runtime;
     use phantom_runtime::real::RealSpawner;
-    use phantom_txn::catalog::Catalog;
 
-    use super::*;
     use crate::session::{Protocol, SLOTS};
 
     #[test]
     fn a_session_keeps_its_pid_for_itself_when_pids_come_round() {
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
-        let mut sessions = Sessions::new(3, 100, Catalog::default(), Arc::new(runtime));
+        let mut sessions = crate::session::tests::only_front(Arc::new(runtime));
         let first = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
         sessions.next = first + SLOTS as u64;
         let second = sessions.open(Protocol::Pg, "local", 7).expect("there is space");

@@ -6,6 +6,7 @@ use phantom_system::Usage;
 use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity};
 
+use super::directory::Listed;
 use super::roles::logins::PendingLogin;
 use super::state::Session;
 use super::{
@@ -23,7 +24,7 @@ impl Sessions {
         from: &str,
         secret: u32,
     ) -> Result<SessionId, Error> {
-        if self.live.len() - self.own.len() >= self.limit {
+        if !self.directory.admit_client(self.limit) {
             let message = "sorry, too many clients already";
             return Err(
                 Error::new(sqlstate::TOO_MANY_CONNECTIONS, message).with_severity(Severity::Fatal)
@@ -36,12 +37,12 @@ impl Sessions {
     pub(super) fn add(&mut self, new: impl FnOnce(u32) -> Session) -> SessionId {
         // Slots wrap around, so skip pids that long-lived sessions still use.
         while self.by_pid.contains_key(&self.pid(self.next)) {
-            self.next += 1;
+            self.front.take(&mut self.next);
         }
-        let id = self.next;
-        self.next += 1;
+        let id = self.front.take(&mut self.next);
         let pid = self.pid(id);
         self.by_pid.insert(pid, id);
+        self.directory.listed.lock().insert(pid, Listed { id, role: String::new() });
         let mut session = new(pid);
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary_schema(id).into());
@@ -50,7 +51,7 @@ impl Sessions {
         id
     }
 
-    fn pid(&self, id: SessionId) -> u32 {
+    pub(super) fn pid(&self, id: SessionId) -> u32 {
         let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
         self.pid_node() << SLOT_BITS | slot
     }
@@ -117,8 +118,16 @@ impl Sessions {
         moved.into_iter().collect()
     }
 
-    /// Closes a session: stops its statement, rolls back its transaction and releases its locks.
+    /// Closes a client's session: stops its statement, rolls back its transaction and releases its locks.
     pub fn close(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        if self.live.contains_key(&id) {
+            self.directory.client_left();
+            self.remove(services, id);
+        }
+    }
+
+    /// Closes a session of any kind.
+    pub(super) fn remove(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if let Some(session) = self.live.get_mut(&id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);
         }
@@ -142,6 +151,7 @@ impl Sessions {
             }
             self.has_left |= session.pg.settings().uses_temporary();
             self.by_pid.remove(&session.pg.identity().pid);
+            self.directory.listed.lock().remove(&session.pg.identity().pid);
         }
         self.ready.remove(&id);
         self.notify.remove(&id);

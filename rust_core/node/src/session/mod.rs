@@ -2,7 +2,7 @@
 //!
 //! A session makes one request at a time. SQL text is parsed and bound on the parse pool, unless the
 //! plan cache has it. Statements by key go to the gateway at once. Planning decisions and schema changes
-//! become events for the control plane, whose answer resumes the session. All of this runs on the node's
+//! become events for the control plane, whose answer resumes the session. All of this runs on one front's
 //! thread, in `Sessions::turn`. A session knows its protocol and the gateway; it knows groups only by
 //! id.
 //!
@@ -22,14 +22,18 @@
 //! sequences          `setval`
 //! roles              logins and privileges
 //! temporary          the schemas of temporary tables
+//! directory          the state that all fronts share
+//! census             the sessions of all fronts, for `pg_stat_activity`
 //! own                internal sessions
 //! internal_requests  requests sent before a statement runs
 //! ```
 
 mod calls;
 mod cancel;
+mod census;
 mod connection;
 mod decisions;
+mod directory;
 mod internal_requests;
 mod own;
 mod plans;
@@ -54,6 +58,7 @@ use phantom_sql::settings::REPAIR_AFTER;
 use phantom_system::Usage;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::commit::Commits;
+use phantom_txn::front::FrontId;
 use phantom_txn::gateway::{self, Gateway, Leaders, Owner};
 use phantom_txn::span::Spans;
 use phantom_types::Sizes;
@@ -65,7 +70,6 @@ use internal_requests::notifications::Listeners;
 use plans::PlanCache;
 use slow::{Slow, Wait};
 use state::{Again, Session, Stage};
-use statistics::Statistics;
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
@@ -92,6 +96,8 @@ pub enum Protocol {
 }
 
 pub use decisions::SessionEvent;
+pub use decisions::builds::BuildWait;
+pub use directory::Directory;
 pub use own::{OwnOutput, Recipient};
 pub use plans::CatalogWait;
 pub use roles::logins::Logins;
@@ -127,9 +133,12 @@ impl TxnServices<'_> {
     }
 }
 
-/// All sessions of a node.
+/// All sessions of a front.
 pub struct Sessions {
     node: u32,
+    front: FrontId,
+    directory: Arc<Directory>,
+    censuses: census::Censuses,
     limit: usize,
     catalog: Catalog,
     runtime: Arc<Runtime>,
@@ -152,8 +161,6 @@ pub struct Sessions {
     deadlines: Set<(Nanos, SessionId)>,
     /// The times at which sleeping sessions wake.
     wakes: Set<(Nanos, SessionId)>,
-    /// Pending signals: the target's pid, and whether to terminate rather than cancel.
-    signals: Vec<(u32, bool)>,
     /// Pending signals for other nodes: node, pid, and whether to terminate.
     far_signals: Vec<(u32, u32, bool)>,
     listeners: Listeners,
@@ -163,15 +170,16 @@ pub struct Sessions {
     started: Option<i64>,
     statements: u64,
     slow: Slow,
-    statistics: Statistics,
+    /// Whether `pg_stat_statements` counts anything.
+    tracks_statements: bool,
     /// The clock for the timings of EXPLAIN ANALYZE.
     clock: Option<Arc<dyn Clock>>,
     /// Cancel requests to forward to other nodes.
     cancels: Vec<(u32, Identity)>,
     /// Sessions that wait for a barrier on the catalog's group.
     catalog_waits: Vec<CatalogWait>,
-    build_waits: Vec<decisions::builds::BuildWait>,
-    /// The last version given to a transaction's private catalog. No applied catalog has such a version.
+    build_waits: Vec<BuildWait>,
+    /// The next version for a transaction's private catalog. No applied catalog has such a version.
     own_catalogs: u64,
     /// The source of randomness for volatile functions.
     random: SecureRandom,
@@ -193,11 +201,20 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Creates an empty set of sessions that admits at most `limit`.
-    pub fn new(node: u32, limit: usize, catalog: Catalog, runtime: Arc<Runtime>) -> Self {
+    /// Creates a front without sessions. The node admits at most `limit` on all its fronts.
+    pub fn new(
+        (node, front): (u32, FrontId),
+        (directory, limit): (Arc<Directory>, usize),
+        catalog: Catalog,
+        runtime: Arc<Runtime>,
+    ) -> Self {
         let (prepared, local) = (runtime.mailbox(), runtime.mailbox());
+        let tracks_statements = directory.statistics[front.index()].lock().is_on();
         Self {
             node,
+            front,
+            directory,
+            censuses: census::Censuses::default(),
             limit: limit.min(SLOTS - 1),
             sizes: Arc::new(catalog.clone()),
             catalog,
@@ -209,26 +226,25 @@ impl Sessions {
             draws: run::SharedDraws::default(),
             live: NumberIndex::default(),
             by_pid: Map::new(),
-            next: 1,
+            next: front.number(1),
             next_event: 1,
             next_statement: 1,
             ready: Set::new(),
             notify: Set::new(),
             deadlines: Set::new(),
             wakes: Set::new(),
-            signals: Vec::new(),
             far_signals: Vec::new(),
             listeners: Listeners::default(),
             started: None,
             statements: 0,
             slow: Slow::new(0),
-            statistics: Statistics::default(),
+            tracks_statements,
             clock: None,
             heavy: None,
             cancels: Vec::new(),
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),
-            own_catalogs: OWN_CATALOGS,
+            own_catalogs: OWN_CATALOGS + front.number(1),
             random: SecureRandom::drawn(&mut SeededRandom::new(node.into())),
             logins: Logins::new(Vec::new(), [0; 32]),
             own: own::OwnSessions::default(),
@@ -268,19 +284,6 @@ impl Sessions {
         self.slow = Slow::new(limit_ns);
     }
 
-    /// Sets how many statements `pg_stat_statements` tracks; 0 disables it.
-    pub fn track_statements(&mut self, count: usize) {
-        self.statistics = Statistics::new(count);
-    }
-
-    /// The counters of `pg_stat_statements` as CBOR. With `resets`, they are discarded first.
-    pub fn statement_statistics(&mut self, resets: bool) -> Vec<u8> {
-        if resets {
-            self.statistics.reset();
-        }
-        self.statistics.encode()
-    }
-
     /// Sets the clock for the timings of EXPLAIN ANALYZE.
     pub fn set_clock(&mut self, clock: Arc<dyn Clock>) {
         self.clock = Some(clock);
@@ -291,9 +294,9 @@ impl Sessions {
         self.slow.take_events()
     }
 
-    /// How many sessions there are, how many statements were run, and how many of them were slow.
-    pub fn counts(&self) -> (usize, u64, u64) {
-        (self.live.len() - self.own.len(), self.statements, self.slow.count())
+    /// How many statements were run, and how many of them were slow.
+    pub fn counts(&self) -> (u64, u64) {
+        (self.statements, self.slow.count())
     }
 
     /// The sessions' counters, for metrics.
@@ -301,11 +304,12 @@ impl Sessions {
         &self.tally
     }
 
-    /// Runs one turn: handles signals, workers' results and timers, then advances every ready session.
+    /// Runs one turn: handles letters, workers' results and timers, then advances every ready session.
     /// Returns whether any progress was made.
     pub fn turn(&mut self, services: &mut TxnServices<'_>) -> bool {
-        self.started.get_or_insert(services.wall_us);
-        let mut moved = self.on_signals(services);
+        self.started
+            .get_or_insert_with(|| *self.directory.started.get_or_init(|| services.wall_us));
+        let mut moved = self.read_letters(services);
         for prepared in self.prepared.take() {
             moved = true;
             self.on_prepared(services, prepared);
@@ -325,7 +329,7 @@ impl Sessions {
 
     /// Whether the next turn has work to do.
     pub fn has_ready(&self) -> bool {
-        !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.signals.is_empty())
+        !(self.ready.is_empty() && self.catalog_waits.is_empty() && self.build_waits.is_empty())
             || self.listeners.has_outgoing()
     }
 
@@ -338,6 +342,7 @@ impl Sessions {
             session.pg.stands_by(self.is_standby);
             let progress = session.pg.step(services.wall_us);
             self.tally.follow(&mut session.pg, &mut session.counted);
+            session.list_role(&self.directory);
             let is_answered =
                 session.timing.stepped(services.now, progress, session.running.is_some());
             if is_answered {
@@ -440,7 +445,7 @@ impl Sessions {
             Request::WrongPassword(role) => self.record_wrong_password(services, id, role),
             Request::Stop => self.stop(services, id),
             Request::Cancel { pid, secret } => {
-                self.cancel_anywhere(services, Identity { pid, secret });
+                self.cancel_anywhere(Identity { pid, secret });
             }
         }
     }

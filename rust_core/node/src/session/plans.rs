@@ -433,7 +433,8 @@ pub(super) fn other_result() -> Error {
 
 /// A session that waits for the newest catalog.
 pub struct CatalogWait {
-    session: SessionId,
+    /// The session that waits.
+    pub session: SessionId,
     /// The session's request number when the wait began.
     preparing: u64,
     awaited: Awaited,

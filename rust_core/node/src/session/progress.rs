@@ -10,8 +10,8 @@ use phantom_system::progress::{Command, Operation, Phase, Progress};
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::FillPhase;
 
+use super::census::Counted;
 use super::roles::rights::role_of;
-use super::state::Session;
 
 /// The OID of the role `pg_read_all_stats`.
 const READ_ALL_STATS: u32 = 3375;
@@ -102,27 +102,19 @@ fn estimate(table: &Arc<Table>, catalog: &Catalog) -> u64 {
     catalog.estimated_rows(std::slice::from_ref(table)).first().copied().unwrap_or(0)
 }
 
-/// The operations of these sessions by pid, as a role sees them. As in PostgreSQL, the details need the
+/// The operations of these sessions, as a role sees them. As in PostgreSQL, the details need the
 /// privileges of the session's role or of `pg_read_all_stats`.
 pub fn operations<'s>(
-    sessions: impl Iterator<Item = &'s Session>,
+    sessions: &'s [Counted],
     reader: u32,
     catalog: &CatalogSnapshot,
 ) -> Vec<Operation<'s>> {
-    let operation = |session: &'s Session| {
-        let of_statement = session.running.as_ref().and_then(|it| it.progress.as_deref());
-        let progress = session.pg.copy_progress().or(of_statement)?;
-        let roles = [role_of(catalog, session.pg.role()), READ_ALL_STATS];
+    let operation = |session: &'s Counted| {
+        let progress = session.progress.as_ref()?;
+        let roles = [role_of(catalog, &session.role), READ_ALL_STATS];
         let is_visible =
             catalog.is_superuser(reader) || roles.iter().any(|it| catalog.acts_for(reader, *it));
-        Some(Operation {
-            pid: session.pg.identity().pid,
-            database: session.pg.database(),
-            is_visible,
-            progress,
-        })
+        Some(Operation { pid: session.pid, database: &session.database, is_visible, progress })
     };
-    let mut all: Vec<_> = sessions.filter_map(operation).collect();
-    all.sort_unstable_by_key(|it| it.pid);
-    all
+    sessions.iter().filter_map(operation).collect()
 }

@@ -19,7 +19,7 @@ use phantom_wire::pg::{PgSession, Progress};
 use super::statistics::Execution;
 use super::{SessionId, Sessions, TxnServices};
 
-/// The limit on logged statements per second. People read the log, and a slow node has other work.
+/// The limit on logged statements per second and front. People read the log, and a slow node has other work.
 const REPORTS_PER_SECOND: u32 = 10;
 const S: Nanos = 1_000_000_000;
 /// The limit on a logged text, in bytes: enough to recognise the statement.
@@ -282,7 +282,8 @@ impl Sessions {
         self.tally.statements.add(took_ns);
         if let Some(execution) = &timing.execution {
             let rows = timing.failed.is_none().then_some(timing.rows);
-            self.statistics.count((&session.pg, &self.catalog), execution, (took_ns, rows));
+            let mut statistics = self.directory.statistics[self.front.index()].lock();
+            statistics.count((&session.pg, &self.catalog), execution, (took_ns, rows));
         }
         if self.slow.count_if_slow(services.now, took_ns) {
             let event = encode(took_ns, &timing, &session.pg, &session.from);

@@ -14,7 +14,9 @@ use phantom_txn::leader::work::{Call, Query, Staleness, Work};
 use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
+use super::census::Census;
 use super::decisions::schema::Change;
+use super::directory::Directory;
 use super::internal_requests::InternalRequests;
 use super::internal_requests::locks::Locks;
 use super::internal_requests::tables::PendingLocks;
@@ -80,6 +82,8 @@ pub struct Session {
     pub timing: Timing,
     /// Whether the session's temporary schema existed at the last check.
     pub has_tables: bool,
+    /// Whether the directory has its role.
+    is_listed: bool,
 }
 
 /// Output for a session's client.
@@ -93,7 +97,7 @@ pub struct SessionOut {
 
 /// A running statement.
 pub struct Running {
-    /// A number unique on this node. A statement that is bound again gets a new one.
+    /// A number unique on its front. A statement that is bound again gets a new one.
     pub number: u64,
     /// The prepared statement; `None` for a commit or the write of an idempotency key.
     pub statement: Option<Arc<Prepared>>,
@@ -124,6 +128,8 @@ pub struct Running {
     pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
     /// Set if the statement is a long operation, such as an index build.
     pub progress: Option<Box<Progress>>,
+    /// The sessions of the other fronts, once they have answered.
+    pub census: Option<Box<Census>>,
 }
 
 /// The progress of a running statement.
@@ -248,6 +254,7 @@ impl Running {
             call_result: None,
             original: None,
             progress: None,
+            census: None,
         }
     }
 
@@ -304,6 +311,18 @@ impl Session {
             text: Arc::default(),
             timing: Timing::default(),
             has_tables: false,
+            is_listed: false,
+        }
+    }
+
+    /// Enters the session's role in the directory, once it has logged in.
+    #[inline]
+    pub fn list_role(&mut self, directory: &Directory) {
+        if !self.is_listed && !self.pg.role().is_empty() {
+            self.is_listed = true;
+            if let Some(listed) = directory.listed.lock().get_mut(&self.pg.identity().pid) {
+                self.pg.role().clone_into(&mut listed.role);
+            }
         }
     }
 

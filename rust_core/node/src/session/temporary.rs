@@ -93,7 +93,8 @@ impl Sessions {
         out.array(schemas.len() as u64).expect(WRITES);
         for (name, Owner { node, incarnation, session }) in schemas {
             let is_own = (node, incarnation) == (self.node, self.incarnation);
-            let lives = is_own && self.live.contains_key(&session);
+            let listed = self.directory.listed.lock().get(&self.pid(session)).map(|it| it.id);
+            let lives = is_own && listed == Some(session);
             let written = out.array(4).and_then(|out| out.str(name)).and_then(|out| out.u32(node));
             written
                 .and_then(|out| out.u32(incarnation))

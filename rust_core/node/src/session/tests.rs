@@ -7,11 +7,18 @@ use phantom_runtime::real::RealSpawner;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::commit::Commits;
 use phantom_txn::commit_records::Records;
+use phantom_txn::front::FrontId;
 use phantom_txn::gateway::{Gateway, Leaders};
 use phantom_txn::span::Spans;
 use phantom_types::QueryMemory;
 
-use super::{Protocol, SessionId, Sessions, TxnServices};
+use super::{Directory, Protocol, SessionId, Sessions, TxnServices};
+
+/// The sessions of a node without session threads.
+pub fn only_front(runtime: Arc<Runtime>) -> Sessions {
+    let directory = Directory::new(std::slice::from_ref(&runtime), 0);
+    Sessions::new((3, FrontId::default()), (directory, 100), Catalog::default(), runtime)
+}
 
 /// A cluster in which no group has a leader.
 struct Nobody;
@@ -58,11 +65,14 @@ struct Connection {
 impl Connection {
     fn new() -> Self {
         let runtime = Runtime::inline(Arc::new(RealSpawner), SeededRandom::new(1));
-        let (spans, commits) =
-            (Spans::new(&runtime, 1 << 20), Commits::new(Records::new(Arc::default())));
-        let mut sessions = Sessions::new(3, 100, Catalog::default(), Arc::new(runtime));
+        let front = FrontId::default();
+        let (spans, commits) = (
+            Spans::new(front, &runtime, 1 << 20),
+            Commits::new(front, Records::new(Arc::default())),
+        );
+        let mut sessions = only_front(Arc::new(runtime));
         let id = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
-        let gateway = Gateway::new(NodeId(3), QueryMemory::alone(1 << 20));
+        let gateway = Gateway::new(NodeId(3), front, QueryMemory::alone(1 << 20));
         let mut connection = Self { sessions, gateway, spans, commits, id };
         connection.say(b"\0\0\0\x29\0\x03\0\0user\0postgres\0database\0postgres\0\0");
         assert!(connection.hears(), "a greeting");

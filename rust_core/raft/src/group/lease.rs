@@ -199,8 +199,8 @@ impl Group {
         BarrierOutcome::Open { applied: self.applied, stamp, term: self.term }
     }
 
-    /// The latest lease expiry computed in this term, for invariant checks.
-    pub(super) fn lease_expiry(&self) -> Timestamp {
+    /// The latest lease expiry computed in this term.
+    pub fn lease_expiry(&self) -> Timestamp {
         match &self.role {
             Role::Leader(leader) => leader.expiry,
             _ => Timestamp::MIN,

@@ -56,6 +56,11 @@ impl Machine {
         group.has_lease(stamp, &cx).then(|| group.opened(stamp))
     }
 
+    /// The expiry of a group's lease when `lease` last checked it; the minimum unless this node leads.
+    pub fn lease_expiry(&self, gid: GroupId) -> Timestamp {
+        self.groups.get(&gid).map_or(Timestamp::MIN, crate::group::Group::lease_expiry)
+    }
+
     /// The promise held from `peer`, for invariant checks.
     pub fn held(&self, peer: NodeId) -> Promise {
         self.support.held(peer)

@@ -1,4 +1,4 @@
-//! A client's connection and its session in the core.
+//! A client's connection and its session in a front.
 
 use std::io;
 
@@ -44,9 +44,9 @@ pub fn greet(
     if count == 0 {
         return Ok(Disposition::Closes(Ending::ClientLeft));
     }
-    let opened = match context.core.as_deref_mut() {
+    let opened = match context.backend.front() {
         _ if context.is_starting => Err(starting_up()),
-        Some(core) => core.open_session(protocol, &socket.address),
+        Some(mut front) => front.open_session(protocol, &socket.address),
         None => return Ok(Disposition::Closes(Ending::NoCore)),
     };
     match opened {
@@ -125,20 +125,20 @@ impl Client {
         socket: &mut Socket,
         context: &mut StepContext<'_>,
     ) -> io::Result<Disposition> {
-        let Some(core) = context.core.as_deref_mut() else {
+        let Some(mut front) = context.backend.front() else {
             return Ok(Disposition::Closes(Ending::NoCore));
         };
         let bytes = context.buffer.get(..count).unwrap_or_default();
         if bytes.is_empty() {
             self.phase = Phase::SaidAll;
-            core.feed_session(self.session, b"");
+            front.feed_session(self.session, b"");
         } else {
             if self.phase == Phase::Starting {
-                core.admit_to_session(self.session, context.security.admission(socket));
+                front.admit_to_session(self.session, context.security.admission(socket));
             }
-            let taken = core.feed_session(self.session, bytes);
+            let taken = front.feed_session(self.session, bytes);
             self.held.extend_from_slice(bytes.get(taken..).unwrap_or_default());
-            if core.session_is_closing(self.session) {
+            if front.session_is_closing(self.session) {
                 self.phase = Phase::Misspoken;
             }
         }
@@ -152,26 +152,26 @@ impl Client {
         socket: &mut Socket,
         context: &mut StepContext<'_>,
     ) -> io::Result<Disposition> {
-        let Some(core) = context.core.as_deref_mut() else {
+        let Some(mut front) = context.backend.front() else {
             return Ok(Disposition::Closes(Ending::NoCore));
         };
         if context.is_draining {
-            core.end_idle_session(self.session);
+            front.end_idle_session(self.session);
         }
         let mut budget = WRITE_BYTES_A_TURN;
         loop {
             if !self.held.is_empty() {
-                let taken = core.feed_session(self.session, &self.held);
+                let taken = front.feed_session(self.session, &self.held);
                 self.held.drain(..taken);
                 if self.held.is_empty() {
                     self.held = Vec::new();
                 }
-                if taken > 0 && core.session_is_closing(self.session) {
+                if taken > 0 && front.session_is_closing(self.session) {
                     self.phase = Phase::Misspoken;
                 }
                 context.stirred |= taken > 0;
             }
-            while let Some(event) = core.next_session_event(self.session) {
+            while let Some(event) = front.next_session_event(self.session) {
                 let asked = Event::Session(self.session, event.id, event.kind, event.body);
                 context.events.push_back(asked);
             }
@@ -180,15 +180,15 @@ impl Client {
             if !socket.has_sent_all() {
                 break;
             }
-            let Some(out) = core.take_session_out(self.session, TAKE_BYTES) else { break };
+            let Some(out) = front.take_session_out(self.session, TAKE_BYTES) else { break };
             context.stirred |= out.goes_on;
             socket.push(out.bytes);
         }
-        if self.phase == Phase::Starting && !core.session_is_starting(self.session) {
+        if self.phase == Phase::Starting && !front.session_is_starting(self.session) {
             self.phase = Phase::Serving;
             socket.deadline = None;
         }
-        let is_over = socket.has_sent_all() && core.session_is_closing(self.session);
+        let is_over = socket.has_sent_all() && front.session_is_closing(self.session);
         if is_over && self.phase != Phase::Lingering {
             if self.phase != Phase::Misspoken || socket.has_ended() {
                 let has_left = self.phase == Phase::SaidAll;

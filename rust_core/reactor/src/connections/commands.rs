@@ -15,6 +15,7 @@ use crate::traffic::{Command, Event, LinkName, Peer};
 impl Connections {
     /// Executes a command from the control plane.
     pub(super) fn execute(&mut self, net: &mut dyn Net, command: Command, now: Nanos) {
+        let Some(command) = self.threads.forward(command) else { return };
         self.stirred = true;
         match command {
             Command::Dial { token, to, message } => self.dial(net, token, &to, &message, now),
@@ -44,7 +45,7 @@ impl Connections {
                 }
             }
             Command::Describe(profile) => {
-                if let Some(core) = &mut self.core {
+                if let Some(core) = self.backend.core() {
                     core.describe(profile.clone());
                 }
                 (self.board.profile, self.board.described_at) = (profile, now);
@@ -52,7 +53,8 @@ impl Connections {
             Command::Resp(command) => self.execute_resp(net, command, now),
             Command::Cut(peer) => self.link_down(net, peer, &Ending::Unwanted, now),
             Command::SetPeers(peers) => {
-                for peer in self.core.as_mut().map(|core| core.set_peers(peers)).unwrap_or_default()
+                for peer in
+                    self.backend.core().map(|core| core.set_peers(peers)).unwrap_or_default()
                 {
                     self.link_down(net, peer, &Ending::Unwanted, now);
                 }
@@ -79,15 +81,14 @@ impl Connections {
     }
 
     fn execute_in_core(&mut self, command: Command) {
-        let Some(core) = &mut self.core else { return };
+        let Some(core) = self.backend.core() else { return };
         let refused =
             |token: u64, error: &Error| Event::Ended(token, control::encode_failed(error));
         let answered = |token: u64, it: bool| Event::Ended(token, control::encode_bool(it));
         let bytes = |token: u64, it: &[u8]| Event::Ended(token, control::encode_bytes(it));
         match command {
             Command::Resume(session, event, outcome) => {
-                // An answer that does not decode has ended its statement with XX000.
-                let _ = core.resume_session(session, event, &outcome);
+                core.resume_session(session, event, outcome);
             }
             Command::ReadRows(token, group, spans) => {
                 if let Err(error) = core.read_rows(token, group, &spans) {
@@ -101,10 +102,9 @@ impl Connections {
             }
             Command::Barrier(token, group) => core.barrier(group, token),
             Command::Run(token, text) => core.run(token, &text),
-            // A commit whose commands do not decode expires, and is recovered.
-            Command::Commit(numbers, commands) => drop(core.command_commits(&numbers, &commands)),
+            Command::Commit(numbers, commands) => core.command_commits(&numbers, &commands),
             Command::Sql(token, command) => {
-                let result = core.command_session(token, &command);
+                let result = core.front().command_session(token, &command);
                 self.events.extend(result.map(|result| Event::Results(token, result)));
             }
             Command::Replica(token, command) => core.command_replica(token, &command),
@@ -161,7 +161,7 @@ impl Connections {
         now: Nanos,
     ) {
         let Peer { node: peer, incarnation, features } = greeted;
-        if self.greeting(id).is_none() || self.core.is_none() {
+        if self.greeting(id).is_none() || self.backend.core().is_none() {
             let why = &Ending::OtherStream;
             for stream in self.links.give_up(peer, link).into_iter().flatten().flatten() {
                 self.close(net, stream, why, now);
@@ -179,7 +179,7 @@ impl Connections {
         }
         let Some(streams) = complete else { return self.write_one(net, id, now) };
         self.link_down(net, peer, &Ending::Replaced, now);
-        let core = self.core.as_mut().expect("seen above");
+        let core = self.backend.core().expect("seen above");
         if let Err(error) = core.connected(peer, incarnation, features) {
             for stream in streams {
                 self.close(net, stream, &Ending::BadFrame(error.to_string()), now);

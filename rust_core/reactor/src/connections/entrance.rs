@@ -10,6 +10,7 @@ use super::greeting::{Greeting, framed};
 use super::operators::Operator;
 use super::socket::Socket;
 use super::splice::Splice;
+use super::threads::Accepted;
 use super::{Conn, Connections, Ending, Limits, Part, broken_listener};
 use crate::filter::Filter;
 use crate::net::{AcceptError, ConnId, ListenerId, Net};
@@ -108,12 +109,13 @@ impl Entrance {
         }
     }
 
-    /// Frees the slot of a closed connection that this listener accepted.
-    pub fn left(&mut self, listener: ListenerId, id: ConnId) {
+    /// Frees the slot of a closed connection that this listener accepted. `id` is `None` if a session
+    /// thread had it.
+    pub fn left(&mut self, listener: ListenerId, id: Option<ConnId>) {
         let kind = self.state(listener).kind;
         self.quota(kind).taken -= 1;
         if kind == Kind::Operators {
-            self.oldest_operators.retain(|it| *it != id);
+            self.oldest_operators.retain(|it| Some(*it) != id);
         }
     }
 
@@ -201,9 +203,12 @@ impl Connections {
                     Ok((id, from)) => {
                         moved = true;
                         self.entrance.quota(kind).taken += 1;
-                        let filter = self.security.filter(kind);
-                        let socket = Socket::new(id, Some(listener), from, filter);
-                        self.admit(socket, kind, now);
+                        let accepted = Accepted { listener, kind, from };
+                        if self.threads.takes(kind) {
+                            self.threads.assign(net.release(id), accepted);
+                        } else {
+                            self.admit(id, accepted, now);
+                        }
                         if kind == Kind::Operators {
                             self.keep_a_slot(net, now);
                             self.entrance.oldest_operators.push_back(id);
@@ -245,8 +250,10 @@ impl Connections {
         }
     }
 
-    fn admit(&mut self, mut socket: Socket, kind: Kind, now: Nanos) {
-        let id = socket.id;
+    /// Starts serving an accepted connection on this thread.
+    pub(super) fn admit(&mut self, id: ConnId, accepted: Accepted, now: Nanos) {
+        let Accepted { listener, kind, from } = accepted;
+        let mut socket = Socket::new(id, Some(listener), from, self.security.filter(kind));
         // Writability is not assumed: it arrives as one edge-triggered event.
         let Limits { handshake_ns, startup_ns, .. } = self.limits;
         let (part, patience) = match kind {

@@ -166,7 +166,7 @@ impl Stream {
             return Ok(Disposition::Ended);
         }
         let bytes = context.buffer.get(..count).unwrap_or_default();
-        let Some(core) = context.core.as_deref_mut() else {
+        let Some(core) = context.backend.core() else {
             return Ok(Disposition::Closes(Ending::NoCore));
         };
         context.stirred = true;
@@ -185,7 +185,7 @@ impl Stream {
 
     /// Retries feeding the held input to the core.
     pub fn feed_held(&mut self, context: &mut StepContext<'_>) -> Disposition {
-        let Some(core) = context.core.as_deref_mut() else { return Disposition::Stays };
+        let Some(core) = context.backend.core() else { return Disposition::Stays };
         match core.feed(self.peer, self.number, &self.held) {
             Ok(taken) => {
                 self.held.drain(..taken);
@@ -212,7 +212,7 @@ impl Stream {
             if !self.is_up {
                 return Ok(false);
             }
-            let core = context.core.as_deref_mut();
+            let core = context.backend.core();
             let bytes = core.and_then(|core| core.take_out(self.peer, self.number, TAKE_BYTES));
             let Some(bytes) = bytes else { break };
             socket.push(bytes);

@@ -24,6 +24,8 @@
 //! client     a client's connection and its session
 //! resp       a Redis client's connection
 //! operators  HTTP connections of the admin and search listeners
+//! threads    the division of clients among session threads
+//! backend    the core, or a session thread's front
 //! serving    the route of Redis and search events to the serving process
 //! greeting   the handshake between nodes
 //! link       the streams between two nodes
@@ -34,6 +36,7 @@
 //! turn       the result and timing of a turn
 //! ```
 
+mod backend;
 mod client;
 mod commands;
 mod distrust;
@@ -48,6 +51,7 @@ mod security;
 mod serving;
 mod socket;
 mod splice;
+mod threads;
 mod turn;
 
 use std::collections::VecDeque;
@@ -61,6 +65,7 @@ use phantom_node::session::{Protocol, SessionId};
 use crate::net::{ConnId, Net, Ready};
 use crate::slots::Slots;
 use crate::traffic::{Command, Event};
+use backend::Backend;
 use client::{Client, Refused};
 use distrust::Distrust;
 pub use ending::{Ending, Endings};
@@ -160,7 +165,7 @@ enum Disposition {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 struct StepContext<'a> {
     net: &'a mut dyn Net,
-    core: Option<&'a mut NodeCore>,
+    backend: &'a mut Backend,
     events: &'a mut VecDeque<Event>,
     buffer: &'a mut [u8],
     limits: Limits,
@@ -180,7 +185,7 @@ struct StepContext<'a> {
     serves_again: bool,
 }
 
-/// All connections of a node.
+/// The connections of one thread: the reactor's, or a session thread.
 pub struct Connections {
     limits: Limits,
     board: Board,
@@ -189,7 +194,10 @@ pub struct Connections {
     security: Security,
     entrance: Entrance,
     conns: Slots<Conn>,
-    core: Option<NodeCore>,
+    backend: Backend,
+    threads: threads::Threads,
+    /// Set on a session thread.
+    upstream: Option<threads::Upstream>,
     sessions: Map<SessionId, ConnId>,
     links: Links,
     timers: Set<(Nanos, ConnId)>,
@@ -226,7 +234,9 @@ impl Connections {
             serving: None,
             entrance: Entrance::new(&limits),
             conns: Slots::default(),
-            core: None,
+            backend: Backend::None,
+            threads: threads::Threads::default(),
+            upstream: None,
             sessions: Map::new(),
             links: Links::default(),
             timers: Set::new(),
@@ -248,30 +258,36 @@ impl Connections {
 
     /// Sets the security policy for new connections. Existing ones keep their encryption.
     pub fn secure(&mut self, security: Security) {
+        self.threads.order_all(|| threads::Order::Secure(security.clone()));
         self.security = security;
     }
 
-    /// Attaches the core, which links and sessions require.
-    pub fn attach(&mut self, core: NodeCore) {
-        assert!(self.core.is_none(), "one core for a node's life");
-        self.core = Some(core);
-        self.stirred = true;
+    /// Attaches the core, which links and sessions require. Returns the connections of its session
+    /// threads, whose turns the caller must run.
+    #[must_use]
+    pub fn attach(&mut self, mut core: NodeCore) -> Vec<Self> {
+        assert!(matches!(self.backend, Backend::None), "one core for a node's life");
+        let fronts = core.take_thread_fronts().into_iter();
+        let threads = fronts.map(|front| self.add_thread(front, core.runtime())).collect();
+        (self.backend, self.stirred) = (Backend::Core(Box::new(core)), true);
+        threads
     }
 
     /// The core, if attached. The caller may give it work, so the next turn will not sleep.
     pub fn core(&mut self) -> Option<&mut NodeCore> {
         self.stirred = true;
-        self.core.as_mut()
+        self.backend.core()
     }
 
     /// The core, for inspection. Unlike `core`, this does not schedule a turn.
     pub fn look(&mut self) -> Option<&mut NodeCore> {
-        self.core.as_mut()
+        self.backend.core()
     }
 
     /// Detaches and returns the core.
     pub fn detach(&mut self) -> Option<NodeCore> {
-        self.core.take()
+        let Backend::Core(core) = std::mem::take(&mut self.backend) else { return None };
+        Some(*core)
     }
 
     /// Takes the pending events for the control plane, and sends the serving process its own.
@@ -295,9 +311,9 @@ impl Connections {
         self.board.invitations
     }
 
-    /// How many connections there are, how many of them have sessions, and how many links are up.
+    /// How many connections there are, how many have sessions on this thread, and how many links are up.
     pub fn counts(&self) -> (usize, usize, usize) {
-        (self.conns.len(), self.sessions.len(), self.links.len())
+        (self.conns.len() + self.threads.clients(), self.sessions.len(), self.links.len())
     }
 
     /// The connection that carries a stream of a link that is up.
@@ -318,6 +334,10 @@ impl Connections {
     ) -> Result<Turn, Error> {
         let mut laps = Laps::begin(self.clock.as_deref());
         let mut moved = !ready.is_empty() || !commands.is_empty();
+        if let Backend::Thread(front) = &mut self.backend {
+            moved |= front.catch_up();
+        }
+        moved |= self.take_messages(net, now);
         for word in ready {
             self.hear(net, *word, now);
         }
@@ -331,11 +351,16 @@ impl Connections {
         moved |= self.feed_held(net, now);
         laps.end(self.clock.as_deref());
         self.start_rounds();
-        let core_ns = self.drive(net, now, &mut moved)?;
+        let mut core_ns = self.drive(net, now, &mut moved)?;
         self.finish_rounds();
+        // The poll has cleared the signal of any message that came during it.
+        moved |= self.take_messages(net, now);
         laps.end(self.clock.as_deref());
         moved |= self.write(net, now);
         self.report_drained();
+        if let Backend::Thread(front) = &mut self.backend {
+            core_ns = core_ns.min(front.end_turn(moved));
+        }
         laps.end(self.clock.as_deref());
         Ok(Turn { moved, sleep_ns: self.sleep_ns(now, core_ns), laps })
     }
@@ -351,7 +376,7 @@ impl Connections {
         }
         let timer = self.timers.first().map_or(Nanos::MAX, |(at, _)| at.saturating_sub(now));
         let full = if self.holding.is_empty() { Nanos::MAX } else { FULL_NS };
-        let drained = self.drain_until.filter(|_| !self.has_reported_drained);
+        let drained = self.drain_until.filter(|at| !self.has_reported_drained && now < *at);
         let ends = [self.entrance.wakes_at(), drained.unwrap_or(Nanos::MAX)];
         let due = ends.map(|at| at.saturating_sub(now)).into_iter().fold(Nanos::MAX, Nanos::min);
         core_ns.min(timer).min(full).min(due)
@@ -364,7 +389,7 @@ impl Connections {
     ) -> (&'a mut Slots<Conn>, StepContext<'a>) {
         let context = StepContext {
             net,
-            core: self.core.as_mut(),
+            backend: &mut self.backend,
             events: &mut self.events,
             buffer: &mut self.buffer,
             limits: self.limits,
@@ -481,8 +506,11 @@ impl Connections {
     /// Polls the core and dispatches its effects; returns how long it can sleep.
     fn drive(&mut self, net: &mut dyn Net, now: Nanos, moved: &mut bool) -> Result<Nanos, Error> {
         self.stirred = false;
-        let Some(core) = &mut self.core else { return Ok(Nanos::MAX) };
-        let effects: Effects = core.poll()?;
+        let effects: Effects = match &mut self.backend {
+            Backend::None => return Ok(Nanos::MAX),
+            Backend::Core(core) => core.poll()?,
+            Backend::Thread(front) => front.poll(),
+        };
         *moved |= effects.moved;
         let events = &mut self.events;
         if !effects.elections.is_empty() {
@@ -610,8 +638,10 @@ impl Connections {
         }
         self.to_write.remove(&id);
         self.holding.remove(&id);
-        if let Some(listener) = socket.listener {
-            self.entrance.left(listener, id);
+        match (socket.listener, &self.upstream) {
+            (Some(listener), Some(upstream)) => upstream.report_closed(listener, why),
+            (Some(listener), None) => self.entrance.left(listener, Some(id)),
+            (None, _) => {}
         }
         if let Part::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why
@@ -622,8 +652,8 @@ impl Connections {
         match part {
             Part::Client(client) => {
                 self.sessions.remove(&client.session);
-                if let Some(core) = &mut self.core {
-                    core.close_session(client.session);
+                if let Some(mut front) = self.backend.front() {
+                    front.close_session(client.session);
                     self.stirred = true;
                 }
             }
@@ -661,7 +691,7 @@ impl Connections {
             }
             self.close(net, id, why, now);
         }
-        if let Some(core) = &mut self.core {
+        if let Some(core) = self.backend.core() {
             core.disconnected(peer);
             self.stirred = true;
         }
@@ -688,7 +718,8 @@ impl Connections {
     }
 
     fn report_drained(&mut self) {
-        if self.drain_until.is_some() && !self.has_reported_drained && self.clients().is_empty() {
+        let is_draining = self.drain_until.is_some() && !self.has_reported_drained;
+        if is_draining && self.threads.clients() == 0 && self.clients().is_empty() {
             self.has_reported_drained = true;
             self.events.push_back(Event::ClientsGone);
         }

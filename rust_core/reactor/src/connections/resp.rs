@@ -5,12 +5,13 @@ use std::io;
 use std::sync::Arc;
 
 use phantom_base::{Map, Nanos};
-use phantom_node::core::{KeyAccess, NodeCore};
+use phantom_node::front::{Front, KeyAccess};
 use phantom_node::session::SessionId;
-use phantom_wire::resp::{RespSession, Shared, SlotId, Usage};
+use phantom_wire::resp::{Binding, RespSession, Shared, SlotId, Usage};
 
 use super::ending::Ending;
 use super::socket::Socket;
+use super::threads::Order;
 use super::{Conn, Connections, Disposition, Part, StepContext, WRITE_BYTES_A_TURN};
 use crate::net::{ConnId, Net};
 use crate::traffic::{Event, RespCommand, RespEvent};
@@ -27,16 +28,43 @@ pub struct Listener {
     pub catalog_version: u64,
     /// How often the bindings have changed.
     changes: u64,
+    /// The latest statements for GET of key prefixes, and the bindings for which they were made.
+    bound_gets: (Vec<Binding>, Vec<(String, String)>),
 }
 
 impl Listener {
+    /// The state for a session thread, which shares the counters.
+    pub fn for_thread(&self) -> Self {
+        let mut listener = Self::default();
+        listener.shared.usage = Arc::clone(&self.shared.usage);
+        (listener.shared.is_full, listener.shared.clock_gain_ms) =
+            (self.shared.is_full, self.shared.clock_gain_ms);
+        listener
+    }
+
+    /// Takes the statements for GET of key prefixes. They are used while the tables have these bindings.
+    pub fn set_bound_gets(&mut self, bindings: Vec<Binding>, texts: Vec<(String, String)>) {
+        self.bound_gets = (bindings, texts);
+        self.use_bound_gets();
+    }
+
+    fn use_bound_gets(&mut self) {
+        let (bindings, texts) = &self.bound_gets;
+        let usable = texts
+            .iter()
+            .filter(|(_, text)| *bindings == self.shared.bindings && !text.contains('\0'));
+        self.shared.bound_gets =
+            usable.map(|(it, text)| (it.clone(), text.as_str().into())).collect();
+    }
+
     /// Reads the bindings if the catalog has changed. Returns an event if they have too.
-    pub fn refresh(&mut self, core: &NodeCore) -> Option<RespEvent> {
-        let bindings = core.key_bindings(&mut self.catalog_version)?;
+    pub fn refresh(&mut self, front: &Front<'_>) -> Option<RespEvent> {
+        let bindings = front.key_bindings(&mut self.catalog_version)?;
         if bindings == self.shared.bindings {
             return None;
         }
-        (self.shared.bindings, self.shared.bound_gets) = (bindings, Map::new());
+        self.shared.bindings = bindings;
+        self.use_bound_gets();
         self.changes += 1;
         Some(self.bindings())
     }
@@ -161,13 +189,13 @@ impl RespClient {
     }
 
     fn step(&mut self, id: ConnId, context: &mut StepContext<'_>) {
-        let Some(core) = context.core.as_deref_mut() else { return };
+        let Some(front) = context.backend.front() else { return };
         if self.reported == Reported::Nothing {
             return;
         }
-        context.events.extend(context.resp.refresh(core).map(Event::Resp));
+        context.events.extend(context.resp.refresh(&front).map(Event::Resp));
         let before = self.access.session();
-        let mut store = core.key_store(&mut self.access);
+        let mut store = front.key_store(&mut self.access);
         let commands = self.session.step(
             &mut context.resp.shared,
             &mut store,
@@ -200,23 +228,24 @@ impl Connections {
 
     /// Starts the statements for the SETs that connections have submitted. Call before the core is polled.
     pub(super) fn start_rounds(&mut self) {
-        let (Some(core), Listener { shared, slots, .. }) = (&mut self.core, &mut self.resp) else {
-            return;
-        };
-        while let Some(slot) = shared.ready_slot() {
+        let Listener { shared, slots, .. } = &mut self.resp;
+        while let Some(slot) = shared.ready_slot()
+            && let Some(front) = self.backend.front()
+        {
             let access = slots.entry(slot.clone()).or_insert_with(KeyAccess::of_lane);
-            shared.start_round(&slot, &mut core.key_store(access));
+            shared.start_round(&slot, &mut front.key_store(access));
         }
     }
 
     /// Gives connections the outcomes of those statements. Call after the core was polled.
     pub(super) fn finish_rounds(&mut self) {
         for slot in self.resp.shared.busy_slots() {
-            let (Some(core), Some(access)) = (&mut self.core, self.resp.slots.get_mut(&slot))
+            let (Some(front), Some(access)) =
+                (self.backend.front(), self.resp.slots.get_mut(&slot))
             else {
                 continue;
             };
-            let ended = self.resp.shared.finish_round(&slot, &mut core.key_store(access));
+            let ended = self.resp.shared.finish_round(&slot, &mut front.key_store(access));
             let Some((connections, outcome)) = ended else { continue };
             for id in connections {
                 self.change_resp(ConnId::of(id), |_, session| session.end_round(outcome.clone()));
@@ -252,8 +281,9 @@ impl Connections {
             RespCommand::SetFull(is_full) => self.resp.shared.is_full = is_full,
             RespCommand::SetClockGain(gain_ms) => self.resp.shared.clock_gain_ms = gain_ms,
             RespCommand::SetBoundGets(change, texts) if change == self.resp.changes => {
-                let texts = texts.into_iter().filter(|(_, text)| !text.contains('\0'));
-                self.resp.shared.bound_gets = texts.map(|(it, text)| (it, text.into())).collect();
+                let bindings = self.resp.shared.bindings.clone();
+                self.threads.order_all(|| Order::BoundGets(bindings.clone(), texts.clone()));
+                self.resp.set_bound_gets(bindings, texts);
             }
             RespCommand::SetBoundGets(..) => {}
             RespCommand::RouteTo(channel) => self.route_to(net, channel, now),
@@ -273,9 +303,9 @@ impl Connections {
         if client.reported != Reported::Nothing {
             self.events.push_back(Event::Resp(RespEvent::Closed(id)));
         }
-        if let (Some(session), Some(core)) = (client.sql_session(), &mut self.core) {
+        if let (Some(session), Some(mut front)) = (client.sql_session(), self.backend.front()) {
             self.sessions.remove(&session);
-            core.close_own_session(session);
+            front.close_own_session(session);
             self.stirred = true;
         }
     }

@@ -51,8 +51,8 @@ impl Connections {
             }
         }
         messages.extend(left.into_iter().map(Message::SearchLeft));
-        if let Some(core) = self.core.as_ref().filter(|_| !messages.is_empty()) {
-            messages.extend(self.resp.refresh(core).map(|it| Message::Event(Event::Resp(it))));
+        if let Some(front) = self.backend.front().filter(|_| !messages.is_empty()) {
+            messages.extend(self.resp.refresh(&front).map(|it| Message::Event(Event::Resp(it))));
             let version = self.resp.catalog_version;
             if catalog_version.replace(version) != Some(version) {
                 messages.insert(0, Message::CatalogVersion(version));
@@ -64,6 +64,14 @@ impl Connections {
 
     /// Routes events to a new serving process. The former one must post no more commands.
     pub(super) fn route_to(&mut self, net: &mut dyn Net, channel: Arc<Channel>, now: Nanos) {
+        self.threads.reroute();
+        self.forget_serving_process(net, now);
+        self.events.push_back(Event::Resp(self.resp.bindings()));
+        self.serving = Some(Route { channel, catalog_version: None });
+    }
+
+    /// Ends this thread's connections and requests for which the serving process had state.
+    pub(super) fn forget_serving_process(&mut self, net: &mut dyn Net, now: Nanos) {
         for id in self.clients() {
             match self.conns.get_mut(id) {
                 Some(Conn { part: Part::Resp(client), .. }) if client.is_reported() => {
@@ -78,7 +86,5 @@ impl Connections {
         }
         self.events.retain(|event| !matches!(event, Event::Resp(_) | Event::Search { .. }));
         self.board.left.clear();
-        self.events.push_back(Event::Resp(self.resp.bindings()));
-        self.serving = Some(Route { channel, catalog_version: None });
     }
 }

@@ -4,6 +4,11 @@ use std::fmt;
 
 use phantom_base::{Clock, Nanos};
 
+use crate::traffic::Event;
+
+/// A turn that takes this long is reported, because it delays all connections of its thread.
+const SLOW_TURN_NS: Nanos = 50_000_000;
+
 /// The result of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Turn {
@@ -44,6 +49,12 @@ impl Laps {
     /// The total duration of all phases.
     pub fn total_ns(&self) -> Nanos {
         self.ns.iter().sum()
+    }
+
+    /// The event that reports the turn, if it was slow.
+    pub fn slow_turn(&self) -> Option<Event> {
+        let ns = self.total_ns();
+        (ns >= SLOW_TURN_NS).then(|| Event::SlowTurn(ns / 1_000_000, self.to_string()))
     }
 }
 

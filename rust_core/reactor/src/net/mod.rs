@@ -43,6 +43,14 @@ pub enum Ready {
     Sent(ConnId),
 }
 
+/// A connection on its way from one thread's sockets to another's.
+pub struct Released(Moving);
+
+enum Moving {
+    Real(real::Socket),
+    Simulated(ConnId),
+}
+
 /// The kind of an `accept` error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AcceptError {
@@ -81,13 +89,22 @@ impl AcceptError {
     }
 }
 
-/// The sockets of one node. No call waits.
+/// The sockets of one thread. No call waits.
 pub trait Net {
     /// Accepts a pending connection, and returns it with its remote address.
     ///
     /// # Errors
     /// `WouldBlock` if none is pending; otherwise those of the operating system.
     fn accept(&mut self, listener: ListenerId) -> io::Result<(ConnId, String)>;
+
+    /// Gives up a connection that was just accepted, for another thread to `adopt`.
+    fn release(&mut self, conn: ConnId) -> Released;
+
+    /// Takes a released connection, under a new ID. Its first event reports its present state.
+    ///
+    /// # Errors
+    /// Any operating system error; the connection is then closed.
+    fn adopt(&mut self, released: Released) -> io::Result<ConnId>;
 
     /// Starts connecting. The connection's first event signals success or failure.
     ///

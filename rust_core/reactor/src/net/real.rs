@@ -14,7 +14,7 @@ use phantom_base::Spawner;
 use rustix::net::sockopt;
 
 use super::sender_thread::SenderThread;
-use super::{ConnId, ListenerId, Net, Ready};
+use super::{ConnId, ListenerId, Moving, Net, Ready, Released};
 use crate::slots::Slots;
 
 /// The most readiness events taken from the kernel at once.
@@ -91,7 +91,7 @@ struct Conn {
     rest: Vec<u8>,
 }
 
-/// The sockets of a process.
+/// The sockets of a thread.
 pub struct RealNet {
     poll: Poll,
     events: Events,
@@ -102,16 +102,16 @@ pub struct RealNet {
 }
 
 impl RealNet {
-    /// Starts without sockets, and spawns the sender thread.
+    /// Starts without sockets, and spawns the sender thread. `thread` becomes a part of all IDs.
     ///
     /// # Errors
     /// If the process may open no more descriptors.
-    pub fn new(spawner: &dyn Spawner) -> io::Result<Self> {
+    pub fn new(thread: u8, spawner: &dyn Spawner) -> io::Result<Self> {
         let net = Self {
             poll: Poll::new()?,
             events: Events::with_capacity(EVENTS),
             listeners: Vec::new(),
-            sockets: Slots::default(),
+            sockets: Slots::of_thread(thread),
             sender_thread: SenderThread::new(spawner)?,
             has_intake_event: false,
         };
@@ -265,6 +265,21 @@ impl Net for RealNet {
             }
         };
         Ok((self.keep(socket)?, from))
+    }
+
+    fn release(&mut self, conn: ConnId) -> Released {
+        let Conn { socket, .. } = self.sockets.free(conn).expect("it was just accepted");
+        let mut socket = Arc::into_inner(socket).expect("it has sent nothing");
+        // It was registered a moment ago, so this cannot fail.
+        let _ = self.poll.registry().deregister(socket.source());
+        Released(Moving::Real(socket))
+    }
+
+    fn adopt(&mut self, released: Released) -> io::Result<ConnId> {
+        let Moving::Real(socket) = released.0 else {
+            unreachable!("a node has one kind of network")
+        };
+        self.keep(socket)
     }
 
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {

@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 use phantom_base::{Map, Nanos, Random, SeededRandom, Set};
 
-use super::{ConnId, ListenerId, Net, Ready};
+use super::{ConnId, ListenerId, Moving, Net, Ready, Released};
 use crate::slots::Slots;
 
 /// Bytes that one way holds between its sender and its reader.
@@ -138,11 +138,12 @@ struct Fabric {
 #[derive(Clone)]
 pub struct SimNet(Rc<RefCell<Fabric>>);
 
-/// One host's sockets. Clones share them.
+/// The sockets of one thread of a host. Clones share them.
 #[derive(Clone)]
 pub struct SimSockets {
     fabric: Rc<RefCell<Fabric>>,
     host: usize,
+    thread: u8,
 }
 
 /// The address of a port of a host.
@@ -311,7 +312,7 @@ impl SimNet {
 
     /// The sockets of a host.
     pub fn host(&self, host: usize) -> SimSockets {
-        SimSockets { fabric: Rc::clone(&self.0), host }
+        SimSockets { fabric: Rc::clone(&self.0), host, thread: 0 }
     }
 
     /// Sets the fault rates.
@@ -398,6 +399,12 @@ impl SimNet {
 }
 
 impl SimSockets {
+    /// The sockets of one of the host's session threads.
+    #[must_use]
+    pub fn of_thread(&self, thread: u8) -> Self {
+        Self { thread, ..self.clone() }
+    }
+
     /// Opens a listener on `port`.
     pub fn listen(&self, port: u16) -> ListenerId {
         let mut fabric = self.fabric.borrow_mut();
@@ -406,13 +413,13 @@ impl SimSockets {
         ListenerId(listeners.len() as u32 - 1)
     }
 
-    /// Takes the host's pending readiness events.
+    /// Takes the thread's pending readiness events.
     pub fn take_ready(&self) -> Vec<Ready> {
         let mut fabric = self.fabric.borrow_mut();
         let host = &mut fabric.hosts[self.host];
-        let accepts = std::mem::take(&mut host.accepts).into_iter().map(Ready::Accept);
-        let carried = std::mem::take(&mut host.carried);
-        let words = std::mem::take(&mut host.words);
+        let accepts = if self.thread == 0 { std::mem::take(&mut host.accepts) } else { Set::new() };
+        let accepts = accepts.into_iter().map(Ready::Accept);
+        let (carried, words) = (self.take_own(&mut host.carried), self.take_own(&mut host.words));
         let conns = words.into_iter().map(|(conn, [readable, writable, ended])| Ready::Conn {
             conn,
             readable,
@@ -429,6 +436,13 @@ impl SimSockets {
         ready
     }
 
+    fn take_own<T>(&self, all: &mut Map<ConnId, T>) -> Map<ConnId, T> {
+        let own;
+        (own, *all) =
+            std::mem::take(all).into_iter().partition(|(id, _)| id.thread() == self.thread);
+        own
+    }
+
     /// Aborts a connection as a killed process does: a reset follows the bytes already sent.
     pub fn abort(&mut self, conn: ConnId) {
         let mut fabric = self.fabric.borrow_mut();
@@ -438,11 +452,12 @@ impl SimSockets {
         fabric.send(line, side, Packet::Reset);
     }
 
-    /// Whether the host has pending readiness events.
+    /// Whether the thread has pending readiness events.
     pub fn has_ready(&self) -> bool {
         let fabric = self.fabric.borrow();
         let host = &fabric.hosts[self.host];
-        !host.accepts.is_empty() || !host.words.is_empty() || !host.carried.is_empty()
+        self.thread == 0 && !host.accepts.is_empty()
+            || host.words.keys().chain(host.carried.keys()).any(|id| id.thread() == self.thread)
     }
 }
 
@@ -516,6 +531,25 @@ impl Net for SimSockets {
         let word = [!found.ways[0].arrived.is_empty(), true, found.ways[0].has_ended];
         fabric.notify((self.host, Some(conn)), word);
         Ok((conn, from.to_string()))
+    }
+
+    fn release(&mut self, conn: ConnId) -> Released {
+        Released(Moving::Simulated(conn))
+    }
+
+    fn adopt(&mut self, released: Released) -> io::Result<ConnId> {
+        let Moving::Simulated(before) = released.0 else {
+            unreachable!("a node has one kind of network")
+        };
+        let (mut fabric, conn) = (self.fabric.borrow_mut(), before.on_thread(self.thread));
+        let End { line, side } = fabric.end(self.host, before)?;
+        fabric.hosts[self.host].forget(before);
+        let found = fabric.lines.get_mut(&line).expect("it has an end");
+        found.ends[side] = Some(conn);
+        let (way, was_reset) = (&found.ways[1 - side], found.was_reset);
+        let word = [!way.arrived.is_empty() || was_reset, true, way.has_ended || was_reset];
+        fabric.notify((self.host, Some(conn)), word);
+        Ok(conn)
     }
 
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {

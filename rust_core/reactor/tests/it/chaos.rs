@@ -38,7 +38,8 @@ impl Asking {
 }
 
 fn run(seed: u64) -> u64 {
-    let mut cluster = Cluster::serving(Plan { seed, ..Plan::of(3) });
+    let mut cluster =
+        Cluster::serving(Plan { seed, session_threads: (seed % 2 * 2) as u8, ..Plan::of(3) });
     let mut random = SeededRandom::new(seed).fork(7);
     let mut one_in = |most: u64| if random.one_in(2) { 0 } else { 2 + random.below(most) };
     let (short, again, slow) = (one_in(10), one_in(10), one_in(50));

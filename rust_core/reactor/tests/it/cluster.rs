@@ -29,6 +29,7 @@ use phantom_vfs::{Crash, SimFs};
 use crate::control::{self, Control};
 use crate::primaries::Primaries;
 use crate::shards;
+use crate::threads::Threads;
 
 pub const PG: u16 = 5432;
 pub const PEER: u16 = 7432;
@@ -41,17 +42,19 @@ pub struct Plan {
     pub seed: u64,
     pub slots: usize,
     pub sessions: usize,
+    pub session_threads: u8,
 }
 
 impl Plan {
     pub fn of(nodes: usize) -> Self {
-        Self { nodes, seed: 1, slots: 1_000, sessions: 100 }
+        Self { nodes, seed: 1, slots: 1_000, sessions: 100, session_threads: 0 }
     }
 }
 
 /// The process of a node.
 pub struct Up {
     pub connections: Connections,
+    threads: Threads,
     runtime: Arc<Runtime>,
     control: Control,
     commands: Vec<Command>,
@@ -67,6 +70,9 @@ pub struct Host {
     pub sql_waits_until: Nanos,
     /// The node's commit coordinator and deadlock detector issue no command before this time.
     pub coordinator_waits_until: Nanos,
+    /// The reactor's thread runs no turn before this time, and the session threads none before that.
+    pub core_waits_until: Nanos,
+    pub threads_wait_until: Nanos,
     /// The events that the control plane has received, for tests to inspect.
     pub events: Vec<Event>,
     sockets: SimSockets,
@@ -116,7 +122,7 @@ impl Cluster {
         Self::formed(Plan { seed, ..Plan::of(nodes as usize) })
     }
 
-    fn formed(plan: Plan) -> Self {
+    pub fn formed(plan: Plan) -> Self {
         let member = |n: usize| FormedMember {
             node: NodeId(n as u32 + 1),
             name: format!("n{}", n + 1),
@@ -150,6 +156,8 @@ impl Cluster {
         let host = |n| Host {
             sql_waits_until: 0,
             coordinator_waits_until: 0,
+            core_waits_until: 0,
+            threads_wait_until: 0,
             events: Vec::new(),
             sockets: net.host(n),
         };
@@ -305,6 +313,65 @@ impl Cluster {
         self.net.cut(a, b);
         self.net.cut(b, a);
     }
+
+    fn run_threads(&mut self, n: usize) -> Result<(), Error> {
+        let is_waiting = self.now() < self.hosts[n].threads_wait_until;
+        let node = &mut self.machines.nodes[n];
+        let up = node.up.as_mut().filter(|_| !is_waiting);
+        up.map_or(Ok(()), |up| up.threads.run_some(node.clock.monotonic_ns()))
+    }
+
+    /// Runs some work of the workers, and a turn of the reactor's thread if one is due.
+    fn run_core(&mut self, n: usize, items: u64) -> Result<(), Error> {
+        let now = self.now();
+        let (node, host) = (&mut self.machines.nodes[n], &mut self.hosts[n]);
+        let Some(up) = &mut node.up else { return Ok(()) };
+        // A machine's own time may have run ahead.
+        let (id, at) = (node.id, node.clock.monotonic_ns());
+        let core = up.connections.core().expect("it was attached");
+        let pending = core.replication().engine().log().pace(at).pending;
+        let is_sync_delayed = node.is_sync_delayed(now, pending);
+        let (up, sockets) = (node.up.as_mut().expect("checked above"), &mut host.sockets);
+        up.runtime.let_log_wait(is_sync_delayed);
+        up.runtime.let_sql_wait(now < host.sql_waits_until);
+        let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
+        if self.has_detours {
+            let replication = up.connections.look().expect("it was attached").replication();
+            up.control.route_silent_links(at, replication, &mut up.commands);
+        }
+        up.control.look(at, &mut up.commands);
+        if now >= host.coordinator_waits_until {
+            up.commands.append(&mut up.control.transactions.commands);
+        }
+        let ready = sockets.take_ready();
+        let worked = worked || up.threads.has_any() && up.runtime.has_rung();
+        if !worked && ready.is_empty() && up.commands.is_empty() && at < up.wakes_at {
+            return Ok(());
+        }
+        // A node that was paused has not received anything yet.
+        let core = up.connections.core().expect("it was attached");
+        self.primaries.ask(id, core);
+        let commands = std::mem::take(&mut up.commands);
+        let turn = up.connections.turn(sockets, &ready, commands, at)?;
+        let mut sleep_ns = turn.sleep_ns;
+        if sleep_ns > 0 && !sockets.has_ready() {
+            let again = up.connections.turn(sockets, &[], Vec::new(), at)?;
+            assert!(!again.moved, "{id} sleeps for {sleep_ns} ns over work");
+            sleep_ns = again.sleep_ns;
+        }
+        up.wakes_at = at.saturating_add(sleep_ns);
+        let core = up.connections.core().expect("it was attached");
+        self.primaries.ask(id, core);
+        let broken = core.replication().check();
+        assert!(broken.is_empty(), "{broken:#?}");
+        let is_full = core.replication().disk().is_short();
+        let events = up.connections.take_events();
+        for event in &events {
+            self.on_event(n, at, event, is_full);
+        }
+        self.hosts[n].events.extend(events);
+        Ok(())
+    }
 }
 
 impl Simulation for Cluster {
@@ -333,6 +400,7 @@ impl Simulation for Cluster {
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
             lazy_ns: self.lazy_ns,
+            session_threads: self.plan.session_threads,
         };
         let draws = Box::new(random.fork(2));
         let workers = Arc::clone(&runtime);
@@ -345,68 +413,26 @@ impl Simulation for Cluster {
         connections.add_listener(sockets.listen(PG), Kind::Clients);
         connections.add_listener(sockets.listen(PEER), Kind::Peers);
         connections.add_listener(sockets.listen(ADMIN), Kind::Operators);
-        connections.attach(core);
+        let threads = Threads::new(connections.attach(core), sockets, random.fork(4));
         let mut control =
             Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
         control.features = self.features;
         let groups = shards::sets(self.shards).map(shards::group_of);
         let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
         let (wakes_at, written) = (self.now(), Map::new());
-        Ok(Up { connections, runtime, control, commands, wakes_at, written })
+        Ok(Up { connections, threads, runtime, control, commands, wakes_at, written })
     }
 
     fn try_run(&mut self, n: usize, items: u64) -> Result<(), Error> {
-        let now = self.now();
-        self.net.pass(now);
+        self.net.pass(self.now());
         if self.is_paused(n) {
             return Ok(());
         }
-        let (node, host) = (&mut self.machines.nodes[n], &mut self.hosts[n]);
-        let Some(up) = &mut node.up else { return Ok(()) };
-        // A machine's own time may have run ahead.
-        let (id, at) = (node.id, node.clock.monotonic_ns());
-        let core = up.connections.core().expect("it was attached");
-        let pending = core.replication().engine().log().pace(at).pending;
-        let is_sync_delayed = node.is_sync_delayed(now, pending);
-        let (up, sockets) = (node.up.as_mut().expect("checked above"), &mut host.sockets);
-        up.runtime.let_log_wait(is_sync_delayed);
-        up.runtime.let_sql_wait(now < host.sql_waits_until);
-        let worked = (0..items).take_while(|_| up.runtime.step()).count() > 0;
-        if self.has_detours {
-            let replication = up.connections.look().expect("it was attached").replication();
-            up.control.route_silent_links(at, replication, &mut up.commands);
+        self.run_threads(n)?;
+        if self.now() >= self.hosts[n].core_waits_until {
+            self.run_core(n, items)?;
         }
-        up.control.look(at, &mut up.commands);
-        if now >= host.coordinator_waits_until {
-            up.commands.append(&mut up.control.transactions.commands);
-        }
-        let ready = sockets.take_ready();
-        if !worked && ready.is_empty() && up.commands.is_empty() && at < up.wakes_at {
-            return Ok(());
-        }
-        // A node that was paused has not received anything yet.
-        let core = up.connections.core().expect("it was attached");
-        self.primaries.ask(id, core);
-        let commands = std::mem::take(&mut up.commands);
-        let turn = up.connections.turn(sockets, &ready, commands, at)?;
-        let mut sleep_ns = turn.sleep_ns;
-        if sleep_ns > 0 && !sockets.has_ready() {
-            let again = up.connections.turn(sockets, &[], Vec::new(), at)?;
-            assert!(!again.moved, "{id} sleeps for {sleep_ns} ns over work");
-            sleep_ns = again.sleep_ns;
-        }
-        up.wakes_at = at.saturating_add(sleep_ns);
-        let core = up.connections.core().expect("it was attached");
-        self.primaries.ask(id, core);
-        let broken = core.replication().check();
-        assert!(broken.is_empty(), "{broken:#?}");
-        let is_full = core.replication().disk().is_short();
-        let events = up.connections.take_events();
-        for event in &events {
-            self.on_event(n, at, event, is_full);
-        }
-        self.hosts[n].events.extend(events);
-        Ok(())
+        self.run_threads(n)
     }
 
     fn crash(&mut self, n: usize, policy: Crash) {

@@ -15,6 +15,7 @@
 //! sockets      the thread, on the machine's sockets
 //! splices      a node that relays a stream
 //! statements   the outcomes of statements, with a fault at every step and with random faults
+//! threads      the seeded order of session threads; session_threads tests what spans them
 //! trace        a seed gives the same run in every process
 //! upgrade      the bytes of former releases
 //! ```
@@ -31,10 +32,12 @@ mod encrypted;
 mod links;
 mod primaries;
 mod schema;
+mod session_threads;
 mod shards;
 mod slow;
 mod sockets;
 mod splices;
 mod statements;
+mod threads;
 mod trace;
 mod upgrade;

@@ -4,7 +4,10 @@ use phantom_sim::trace;
 
 #[test]
 fn prints_the_trace_of_a_seed() {
-    trace::print_on_request(crate::statements::scenario::run);
+    // One of the seeds that must repeat has session threads.
+    trace::print_on_request(|seed| {
+        crate::statements::scenario::run(seed, (seed % 4 / 3 * 2) as u8)
+    });
 }
 
 #[test]

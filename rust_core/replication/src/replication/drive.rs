@@ -246,6 +246,9 @@ impl Replication {
 
     fn applied(&mut self, now: Nanos, gid: GroupId, mark: Mark) {
         self.marks.insert(gid, mark);
+        if let Some(shared) = self.shared_marks.get(&gid) {
+            shared.set(Some(mark));
+        }
         self.machine.applied(now, gid, mark.index);
         if self.engine.has_frozen() {
             self.engine_worker.ring();

@@ -48,6 +48,7 @@ mod log_view;
 mod peers;
 mod restore;
 mod routes;
+mod shared;
 mod snapshots;
 mod survivor;
 mod syncs;
@@ -66,7 +67,7 @@ use phantom_raft::{
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_vfs::Vfs;
 
-pub use clock::ClockEvent;
+pub use clock::{ClockEvent, SharedClock};
 pub use error::{Error, Refused, Result};
 pub use formation::{Formation, FormedMember, form, form_with_peers};
 pub use free_space::DiskReport;
@@ -74,6 +75,8 @@ pub use groups::stored::records_span;
 pub use lazy::LAZY_NS;
 pub use peers::{Peer, Peers, Received, Traffic, require_features};
 pub use restore::{RestoredRow, Restorer};
+pub use routes::{Route, Routes};
+pub use shared::SharedMark;
 pub use snapshots::{Progress, SnapshotReply, SnapshotRequest};
 pub use survivor::{SurvivingReplica, Survivor};
 pub use workers::apply::{Applied, Both, Mark, NoObserver, Observer, Replaced};
@@ -94,7 +97,6 @@ use workers::{EngineWorker, LogWorker};
 
 use crate::entry::NewEntry;
 use crate::link::Link;
-pub use routes::{Route, Routes};
 
 /// The settings with which replication is opened.
 pub struct Settings {
@@ -223,7 +225,9 @@ pub struct Replication {
     reports: Mailbox<Report>,
     /// The applied marks of the readable replicas.
     marks: Map<GroupId, Mark>,
-    /// Their floors.
+    /// The marks that other threads follow.
+    shared_marks: Map<GroupId, Arc<SharedMark>>,
+    /// The floors of the readable replicas.
     floors: Map<GroupId, Timestamp>,
     /// The groups for `take_replaced`.
     replaced: Set<GroupId>,
@@ -310,6 +314,7 @@ impl Replication {
             log_moved,
             reports,
             marks,
+            shared_marks: Map::new(),
             floors,
             replaced: Set::new(),
             dropped,

@@ -19,7 +19,7 @@ pub struct Route {
 }
 
 /// The newest route of each group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Routes {
     groups: Map<GroupId, Route>,
     /// The nodes that vote in any group.

@@ -34,6 +34,7 @@ use self::forgets::Forgets;
 use self::ledger::{Ledger, OUTCOME_KEPT_MS};
 use crate::cbor::{Read, WRITES, expect_fields, list};
 use crate::commit_records::Records;
+use crate::front::FrontId;
 use crate::gateway::{Context, FlowEvent, Gateway, Input, Owner, Start};
 use crate::leader::work::{PartState, Resolution, ShardReply, ShardWork, Work};
 
@@ -103,8 +104,9 @@ pub struct Counts {
     pub recoveries: u64,
 }
 
-/// All commits across groups that this node coordinates or recovers.
+/// All commits across groups that a front coordinates. The node's first front also recovers those of others.
 pub struct Commits {
+    front: FrontId,
     records: Records,
     open: Map<u64, Open>,
     next: u64,
@@ -123,11 +125,12 @@ pub struct Commits {
 
 impl Commits {
     /// Creates the state with no open commits.
-    pub fn new(records: Records) -> Self {
+    pub fn new(front: FrontId, records: Records) -> Self {
         Self {
+            front,
             records,
             open: Map::new(),
-            next: 1,
+            next: front.number(1),
             due: Set::new(),
             resolved: (Vec::new(), 0),
             batch: (Vec::new(), 0),
@@ -192,8 +195,7 @@ impl Commits {
     }
 
     fn add(&mut self, open: Open) -> u64 {
-        let number = self.next;
-        self.next += 1;
+        let number = self.front.take(&mut self.next);
         self.open.insert(number, open);
         number
     }
@@ -383,8 +385,14 @@ impl Commits {
         if now >= self.next_search {
             self.next_search = now + SEARCH_EVERY_NS;
             self.forgets.check(&self.records, gateway, context);
-            self.recover(gateway, context);
+            if self.recovers() {
+                self.recover(gateway, context);
+            }
         }
+    }
+
+    fn recovers(&self) -> bool {
+        self.front.index() == 0
     }
 
     /// Opens a commit for each old record of a group that this node leads.
@@ -415,7 +423,7 @@ impl Commits {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let due = self.due.first().map(|(at, _)| *at);
         let expires = self.open.first_key_value().map(|(_, open)| open.expires);
-        let is_tidy = self.records.is_empty() && self.forgets.is_empty();
+        let is_tidy = (!self.recovers() || self.records.is_empty()) && self.forgets.is_empty();
         let search = (!is_tidy).then_some(self.next_search);
         let [resolved, batch] =
             [&self.resolved, &self.batch].map(|(it, at)| it.first().map(|_| *at));

@@ -254,8 +254,7 @@ impl Gateway {
         if flow.sent.take().is_none() {
             return id;
         }
-        let next = self.next_flow;
-        self.next_flow += 1;
+        let next = self.front.take(&mut self.next_flow);
         self.by_owner.insert(flow.owner, next);
         let flow = self.live.remove(&id).expect("looked up above");
         self.live.insert(next, flow);

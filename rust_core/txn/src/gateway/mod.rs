@@ -52,6 +52,7 @@ pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
 pub(crate) use self::rounds::RoundPart;
 pub use self::rounds::{Loaded, Round};
 
+use crate::front::FrontId;
 use crate::leader::unknown_outcome;
 use crate::leader::work::{FlowId, Fragment, ToLeader, Visit, Work};
 
@@ -60,9 +61,10 @@ pub const LEADER_WAIT_NS: Nanos = 10_000_000_000;
 /// The interval at which waiting flows look for a leader, and sent flows check that theirs still leads.
 pub const LOOK_AGAIN_NS: Nanos = 10_000_000;
 
-/// All flows of a node.
+/// All flows of a front.
 pub struct Gateway {
     node: NodeId,
+    front: FrontId,
     /// Unfinished requests, by current flow id.
     live: NumberIndex<Box<Flow>>,
     /// The current flow of each owner.
@@ -89,12 +91,13 @@ pub struct Gateway {
 
 impl Gateway {
     /// Creates a gateway without flows.
-    pub fn new(node: NodeId, memory: QueryMemory) -> Self {
+    pub fn new(node: NodeId, front: FrontId, memory: QueryMemory) -> Self {
         Self {
             node,
+            front,
             live: NumberIndex::default(),
             by_owner: Map::new(),
-            next_flow: 1,
+            next_flow: front.number(1),
             txn_count: 0,
             commits: 0,
             sent: 0,
@@ -217,8 +220,7 @@ impl Gateway {
                 Fragment { level, read_ts, intents, finish, overlay, grant, visit, ..fragment };
         }
         let flow = Flow::new(owner, fragment, context.now + LEADER_WAIT_NS, memory);
-        let id = self.next_flow;
-        self.next_flow += 1;
+        let id = self.front.take(&mut self.next_flow);
         self.live.insert(id, Box::new(flow));
         let before = self.by_owner.insert(owner, id);
         assert!(before.is_none(), "{owner:?} has one flow at a time");
@@ -231,7 +233,7 @@ impl Gateway {
     /// Issues a unique transaction id.
     pub fn next_txn(&mut self, leaders: &dyn Leaders) -> TxnId {
         self.txn_count += 1;
-        txn_id(self.node, leaders.hlc(), self.txn_count)
+        txn_id(self.node, leaders.hlc(), self.front.number(self.txn_count))
     }
 
     /// The id of the next flow. Ids only increase.

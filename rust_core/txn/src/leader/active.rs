@@ -1,5 +1,6 @@
 //! The state of one request: its job, its stage, and the tasks that workers run for it.
 
+use phantom_base::read_gate::Raised;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
 use phantom_exec::point::Touched;
@@ -68,6 +69,8 @@ pub struct Active {
     pub found: Share,
     /// Memory for rows to return or write, held until the reply.
     pub held: Share,
+    /// The keys of its commit in flight, which session threads must not read.
+    pub raised: Option<Raised>,
 }
 
 impl Active {
@@ -101,6 +104,7 @@ impl Active {
             _statement: statement,
             found: memory.share(),
             held: memory.share(),
+            raised: None,
         }
     }
 

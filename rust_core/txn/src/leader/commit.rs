@@ -16,7 +16,7 @@ use phantom_replication::entry::{BoundTable, NewEntry};
 use super::active::{Answer, Job, Stage};
 use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
-use super::transactions::schema::schema_key_in;
+use super::transactions::schema::{is_schema_key, schema_key_in};
 use super::work::Grant;
 use super::{Context, Effect, GroupLeader, RequestId};
 use crate::catalog::bound_table;
@@ -159,6 +159,12 @@ impl GroupLeader {
         active.stage = Stage::Proposed(answer, commit);
         let owner = active.scope.owner;
         self.admissions.proposed(owner, commit, is_wide);
+        if self.read_gate.is_some() && !mutant!("gate_open_for_a_commit") {
+            let keys = puts.iter().map(|put| &put.key);
+            let changes_schema = keys.clone().any(|key| is_schema_key(key))
+                && !mutant!("gate_open_for_a_schema_change");
+            self.get(request).raised = self.raise(keys, is_wide || changes_schema);
+        }
         if is_wide {
             self.recent.wrote_much(commit);
         } else {

@@ -36,6 +36,7 @@
 //! inputs     inputs and effects               shards        statements and commits that span groups
 //! rows       row lookups and system rows      storage       the executor's view of the rows
 //! claims     turns for SKIP LOCKED            absence       the check of a bulk load's keys
+//! lease_reads  reads by key on session threads
 //! ```
 
 mod absence;
@@ -45,6 +46,7 @@ mod claims;
 mod commit;
 mod free_space;
 mod inputs;
+mod lease_reads;
 mod point;
 pub(crate) mod proxies;
 mod rows;
@@ -59,6 +61,8 @@ pub mod work;
 
 use std::collections::VecDeque;
 
+use phantom_base::read_gate::Gate;
+use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Term, Timestamp, mutant};
 use phantom_mvcc::Admissions;
 use phantom_raft::Outcome;
@@ -71,6 +75,7 @@ pub(crate) use commit::own_of;
 pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
+pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
 pub(crate) use point::{hidden_keys, read_parameters, use_local_names};
 use shards::Shards;
 pub use shards::lost_registration;
@@ -139,6 +144,8 @@ pub struct GroupLeader {
     claims: claims::Claims,
     given_up: GivenUp,
     shards: Shards,
+    /// Set from the first term on, if the node has session threads.
+    read_gate: Option<Arc<Gate>>,
 }
 
 impl GroupLeader {
@@ -164,6 +171,7 @@ impl GroupLeader {
             claims: claims::Claims::default(),
             given_up: GivenUp::default(),
             shards: Shards::default(),
+            read_gate: None,
         }
     }
 

@@ -26,7 +26,7 @@ use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
-use super::{Context, ENTRY_BYTES_MAX, GroupLeader, Replica, RequestId};
+use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
 use crate::catalog::Catalog;
 
 /// A point plan with its parameters and the keys that it touches.
@@ -261,8 +261,8 @@ pub(super) fn query_job(
         None if !values.is_empty() => None,
         None => see_sequences(context.shared, &planned.sequences, own, locks)?,
     };
-    let keys =
-        || hidden_keys(context.shared.node(), context.replica, &planned).ok_or(Blocker::Clock);
+    let node = context.shared.node();
+    let keys = || hidden_keys(node, || context.replica.tick(), &planned).ok_or(Blocker::Clock);
     let hidden_keys = match blocker.map_or_else(keys, Err) {
         Ok(keys) => keys,
         Err(blocker) => {
@@ -329,11 +329,11 @@ pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay)
 /// Returns `None` while the clock cannot issue timestamps.
 pub fn hidden_keys(
     node: NodeId,
-    replica: &mut dyn Replica,
+    mut tick: impl FnMut() -> Option<Timestamp>,
     planned: &Planned,
 ) -> Option<Vec<[u8; 12]>> {
     let counts = planned.query.writes().map(|write| write.hidden_keys_wanted(&planned.tables));
-    (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, replica.tick()?))).collect()
+    (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, tick()?))).collect()
 }
 
 impl GroupLeader {

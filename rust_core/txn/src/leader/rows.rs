@@ -24,7 +24,7 @@ use crate::columns;
 const PART_BYTES: usize = 256 << 10;
 
 /// More than this is copied by a worker: 16 MiB of rows take the node's thread some milliseconds.
-const HERE_BYTES_MAX: usize = 1 << 20;
+pub(super) const HERE_BYTES_MAX: usize = 1 << 20;
 
 /// The data that a lookup returns for each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

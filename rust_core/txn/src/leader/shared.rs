@@ -1,6 +1,7 @@
 //! State common to all groups of a node: storage, the applied catalog, memory and the plan cache.
 
 use phantom_base::panics::contain;
+use phantom_base::read_gate::KeyTable;
 use phantom_base::sync::Arc;
 use phantom_base::{
     Clock, Error, GroupId, Nanos, NodeId, Result, SecureRandom, SeededRandom, sqlstate,
@@ -70,6 +71,8 @@ pub struct Shared {
     pub resolve_after_ns: Nanos,
     /// The clock for the timings of EXPLAIN ANALYZE.
     pub clock: Option<Arc<dyn Clock>>,
+    /// The keys with commits in flight, if the node has session threads.
+    pub keys_in_flight: Option<Arc<KeyTable>>,
 }
 
 impl Shared {
@@ -103,6 +106,7 @@ impl Shared {
             resolve_after_ns: 0,
             clock: None,
             heavy: None,
+            keys_in_flight: None,
         }
     }
 

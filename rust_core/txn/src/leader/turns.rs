@@ -9,7 +9,8 @@
 //! and a restarted gateway reuses the ids. A request is therefore answered over its own link or not at
 //! all: a late reply could end another statement, or report the outcome of a different write.
 
-use phantom_base::{Error, GroupId, NodeId, Set, Term, sqlstate};
+use phantom_base::read_gate::Gate;
+use phantom_base::{Error, GroupId, NodeId, Set, Term, mutant, sqlstate};
 
 use super::active::Stage;
 use super::transactions::gates::Gates;
@@ -47,6 +48,8 @@ impl GroupLeader {
     pub(super) fn led(&mut self, context: &mut Context<'_>, term: Term) {
         self.term = Some(term);
         self.is_ready = false;
+        self.read_gate =
+            self.read_gate.take().or_else(|| context.shared.keys_in_flight.as_ref().map(Gate::new));
         // The node's groups share the reservations, but only this group stores sequences.
         if self.group == GroupId::ROWS {
             context.shared.sequences.forget();
@@ -58,6 +61,9 @@ impl GroupLeader {
     /// Handles the loss of leadership by returning waiting requests to their gateways. Proposals and
     /// barriers in flight get their own inputs later, and a running scan keeps its snapshot.
     pub(super) fn lost(&mut self, context: &mut Context<'_>) {
+        if !mutant!("gate_open_after_a_step_down") {
+            self.close_read_gate();
+        }
         self.term = None;
         self.is_ready = false;
         self.unready.clear();

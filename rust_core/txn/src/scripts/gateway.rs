@@ -16,6 +16,7 @@ use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Term, Timestamp, sql
 use phantom_types::{Batch, Column, Datum, QueryMemory, TypeId};
 
 use super::{Scene, bound, eval, named, number};
+use crate::front::FrontId;
 use crate::gateway::{
     Context, Effect, FlowEvent, Gateway, Input, Leaders, Owner, Part, Start, wire,
 };
@@ -85,7 +86,8 @@ pub struct GatewayScene {
 
 impl Scene for GatewayScene {
     fn new() -> Self {
-        let (gateway, known) = (Gateway::new(OWN, QueryMemory::alone(1 << 20)), Known::default());
+        let (gateway, known) =
+            (Gateway::new(OWN, FrontId::default(), QueryMemory::alone(1 << 20)), Known::default());
         Self { gateway, known, now: 0, statements: Map::new() }
     }
 

@@ -8,8 +8,9 @@
 //! Nodes that are down cannot answer, and must not stop queries of other groups. A round without them is *partial*:
 //! it covers only the groups of which a majority has answered.
 
-use phantom_base::{GroupId, Map, Nanos, NodeId};
-use phantom_replication::Replication;
+use phantom_base::{Map, Nanos, NodeId};
+
+use crate::cluster::Cluster;
 
 /// An unanswered round is sent again after this long.
 const RESEND_NS: Nanos = 20_000_000;
@@ -92,14 +93,14 @@ impl ClockRounds {
     }
 
     /// The coverage of a round; `None` while it must wait for more answers.
-    pub fn coverage(&self, round: u64, replication: &Replication) -> Option<Coverage> {
-        let (routes, catalog) = (replication.routes(), replication.voters(GroupId::ROWS));
+    pub fn coverage(&self, round: u64, cluster: &dyn Cluster) -> Option<Coverage> {
+        let (routes, catalog) = (cluster.routes(), cluster.catalog_voters());
         // A voter may have joined so recently that this node's list lacks it.
         let mut nodes = routes.voters().clone();
-        nodes.extend(replication.nodes());
+        nodes.extend(cluster.nodes());
         coverage(nodes.iter().map(|&node| Asked {
-            has_answered: node == replication.node() || self.has_answered(node, round),
-            is_down: !replication.is_connected(node) || !replication.hears(node, SILENCE_NS),
+            has_answered: node == cluster.node() || self.has_answered(node, round),
+            is_down: !cluster.is_connected(node) || !cluster.hears(node, SILENCE_NS),
             is_indispensable: routes.is_indispensable(node),
             votes_for_catalog: catalog.contains(&node),
         }))

@@ -35,7 +35,6 @@ use phantom_base::{
 use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::catalog::Table;
-use phantom_replication::Replication;
 use phantom_replication::features::{DETOURS, RECOVERY};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::statement::Planned;
@@ -44,7 +43,7 @@ use phantom_types::{Datum, EvalContext, QueryMemory, SequenceValues};
 pub use self::backfill::{Backfill, Switch};
 use self::clock::{ClockRounds, Coverage};
 use self::fragments::{Fragments, TaskEvent};
-pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message};
+pub use self::fragments::{Plan, Pushdown, encode_facts, is_fragment_message, job_of_message};
 pub use self::load::{Load, split_off};
 pub use self::parents::locks_proxied_rows;
 pub use self::references::ReferenceReads;
@@ -55,6 +54,8 @@ use self::storage::ShardedStorage;
 pub use self::tables::TableLocking;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
+use crate::cluster::Cluster;
+use crate::front::FrontId;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Spanned, Start};
 use crate::heavy::{HeavyQueue, Ticket, Waiter};
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
@@ -163,13 +164,13 @@ pub struct Resources {
 struct Context<'a> {
     node: &'a mut Resources,
     gateway: &'a mut Gateway,
-    replication: &'a mut Replication,
+    cluster: &'a mut dyn Cluster,
     now: Nanos,
 }
 
 impl Context<'_> {
     fn step(&mut self, input: Input) {
-        self.gateway.step(input, gateway::Context { leaders: self.replication, now: self.now });
+        self.gateway.step(input, gateway::Context { leaders: self.cluster, now: self.now });
     }
 }
 
@@ -281,13 +282,13 @@ impl Flows<'_, '_> {
 
     fn await_clock_round(&mut self) {
         let round = self.queues.rounds.join();
-        self.job.covered_voters = Some(self.context.replication.routes().voter_changes());
+        self.job.covered_voters = Some(self.context.cluster.routes().voter_changes());
         self.wait(Wait::Clock(round, self.context.now + LEADER_WAIT_NS));
     }
 
     /// Whether the last clock round may have missed a commit: it was partial, or voters have changed since.
     fn has_partial_round(&self) -> bool {
-        self.job.covered_voters != Some(self.context.replication.routes().voter_changes())
+        self.job.covered_voters != Some(self.context.cluster.routes().voter_changes())
     }
 
     /// Gives a run to the SQL workers until it has something to report.
@@ -308,7 +309,7 @@ impl Flows<'_, '_> {
 
     /// Reports scanned rows, unless the statement's gateway may run a release that cannot read that.
     fn report_rows_read(&mut self, count: Option<u64>) {
-        let features = self.context.replication.common_features();
+        let features = self.context.cluster.common_features();
         if let Some(count) = count.filter(|_| features & RECOVERY != 0) {
             self.notify(FlowEvent::RowsRead(count));
         }
@@ -329,7 +330,7 @@ impl Flows<'_, '_> {
     fn report_queued(&mut self, is_queued_elsewhere: bool) {
         let is_queued = is_queued_elsewhere || self.is_queued();
         if std::mem::replace(&mut self.job.is_reported_queued, is_queued) != is_queued
-            && self.context.replication.common_features() & DETOURS != 0
+            && self.context.cluster.common_features() & DETOURS != 0
         {
             self.notify(FlowEvent::Queued(is_queued));
         }
@@ -378,9 +379,12 @@ impl Kind {
             (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
             (Self::Snapshot, Event::Start) => flows.await_clock_round(),
             (Self::Snapshot, Event::Resume) => {
-                let at = flows.context.replication.clock_now();
-                let reading = flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
-                flows.end(FlowEvent::Snapshot(reading.expect("the horizon is behind the clock")));
+                let at = flows.context.cluster.clock_now();
+                match flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default()) {
+                    Some(reading) => flows.end(FlowEvent::Snapshot(reading)),
+                    // This thread was paused, and the core's has collected beyond that time.
+                    None => flows.await_clock_round(),
+                }
             }
             (Self::Each(requests, _), Event::Start) => {
                 for (group, work) in std::mem::take(requests) {
@@ -446,8 +450,9 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
     })
 }
 
-/// All jobs of a node.
+/// All jobs of a front.
 pub struct Spans {
+    front: FrontId,
     intents_from_bytes: usize,
     jobs: Map<u64, (Kind, Link)>,
     by_owner: Map<Owner, u64>,
@@ -458,7 +463,7 @@ pub struct Spans {
 
 impl Spans {
     /// Creates the state with no jobs.
-    pub fn new(runtime: &Runtime, intents_from_bytes: usize) -> Self {
+    pub fn new(front: FrontId, runtime: &Runtime, intents_from_bytes: usize) -> Self {
         let queues = Queues {
             rounds: ClockRounds::default(),
             waiting: Map::new(),
@@ -469,7 +474,7 @@ impl Spans {
             fragments: Fragments::new(runtime),
         };
         let (jobs, by_owner, events) = (Map::new(), Map::new(), VecDeque::new());
-        Self { intents_from_bytes, jobs, by_owner, next: 1, events, queues }
+        Self { front, intents_from_bytes, jobs, by_owner, next: front.number(1), events, queues }
     }
 
     /// A transaction that has written more bytes than this writes intents.
@@ -494,8 +499,7 @@ impl Spans {
                 (caller, Kind::Each(requests, None))
             }
         };
-        let id = self.next;
-        self.next += 1;
+        let id = self.front.take(&mut self.next);
         let (in_flight, covered_voters, ticket, is_reported_queued, end) = Default::default();
         let link =
             Link { owner, caller, in_flight, covered_voters, ticket, is_reported_queued, end };
@@ -547,11 +551,11 @@ impl Spans {
 
     /// Takes a peer's answer to a clock round.
     pub fn clock_answered(&mut self, peer: NodeId, round: u64) {
-        self.queues.rounds.note_answer(peer, round);
+        self.queues.rounds.note_answer(peer, self.front.count_of(round));
     }
 
     /// Queues the events from workers, clock rounds and replicas.
-    pub fn poll(&mut self, replication: &mut Replication, now: Nanos) {
+    pub fn poll(&mut self, cluster: &mut dyn Cluster, now: Nanos) {
         let Queues { rounds, waiting, stepped, loaded, backfilled, fragments, .. } =
             &mut self.queues;
         self.events.extend(fragments.poll(now).into_iter().map(|(id, it)| (id, Event::Task(it))));
@@ -563,23 +567,21 @@ impl Spans {
         waiting.retain(|id, wait| {
             let event = match *wait {
                 Wait::Clock(round, _)
-                    if replication.is_settled()
-                        && let Some(coverage) = rounds.coverage(round, replication) =>
+                    if cluster.is_settled()
+                        && let Some(coverage) = rounds.coverage(round, cluster) =>
                 {
                     if let (Coverage::Partial, Some((_, job))) = (coverage, self.jobs.get_mut(id)) {
                         job.covered_voters = None;
                     }
                     Event::Resume
                 }
-                Wait::Clock(_, give_up) if now >= give_up => {
-                    Event::Failed(no_majority(replication))
-                }
+                Wait::Clock(_, give_up) if now >= give_up => Event::Failed(no_majority(cluster)),
                 Wait::Replica(group, index, give_up)
-                    if replication.applied_index(group) >= index || now >= give_up =>
+                    if cluster.applied_index(group) >= index || now >= give_up =>
                 {
                     Event::Resume
                 }
-                Wait::Stamps if replication.tick_hlc().is_some() => Event::Resume,
+                Wait::Stamps if cluster.tick().is_some() => Event::Resume,
                 Wait::Until(end) if now >= end => Event::Resume,
                 _ => return true,
             };
@@ -591,7 +593,7 @@ impl Spans {
     /// The clock round to send to all peers, if one is due.
     pub fn round_to_send(&mut self, now: Nanos) -> Option<u64> {
         let is_wanted = self.queues.waiting.values().any(|wait| matches!(wait, Wait::Clock(..)));
-        is_wanted.then(|| self.queues.rounds.take_due(now)).flatten()
+        is_wanted.then(|| self.queues.rounds.take_due(now))?.map(|round| self.front.number(round))
     }
 
     /// The earliest timer deadline.
@@ -602,6 +604,11 @@ impl Spans {
             Wait::Stamps => None,
         });
         deadlines.chain(self.queues.fragments.next_deadline()).min()
+    }
+
+    /// Whether a job waits for the clock, the peers or a replica. No event ends such a wait: `poll` finds its end.
+    pub fn awaits_cluster(&self) -> bool {
+        self.queues.waiting.values().any(|wait| !matches!(wait, Wait::Until(_)))
     }
 
     /// Whether `step` or `next_result` has something to do.
@@ -621,7 +628,7 @@ impl Spans {
         &mut self,
         node: &mut Resources,
         gateway: &mut Gateway,
-        replication: &mut Replication,
+        cluster: &mut dyn Cluster,
         now: Nanos,
     ) -> bool {
         let Some((id, event)) = self.events.pop_front() else { return false };
@@ -629,7 +636,7 @@ impl Spans {
         if let Event::Answer(group, _) = &event {
             job.in_flight.remove(group);
         }
-        let context = &mut Context { node, gateway, replication, now };
+        let context = &mut Context { node, gateway, cluster, now };
         let result = kind.step(event, &mut Flows { context, id, job, queues: &mut self.queues });
         let Some(end) = result.as_ref().err().cloned().map(FlowEvent::Failed).or(job.end.take())
         else {
@@ -641,7 +648,7 @@ impl Spans {
             Kind::Backfill(it) => Some(it.first_flow()),
             Kind::Snapshot | Kind::Each(..) | Kind::Tables(_) | Kind::Load(_) => None,
         };
-        let context = gateway::Context { leaders: replication, now };
+        let context = gateway::Context { leaders: cluster, now };
         // First, so that the session finds its overlays unshared.
         self.remove(id, gateway, context);
         if let (Err(_), Some(txn), Some(from)) = (result, txn, first_flow) {
@@ -653,9 +660,9 @@ impl Spans {
     }
 }
 
-fn no_majority(replication: &Replication) -> Error {
+fn no_majority(cluster: &dyn Cluster) -> Error {
     let message = "cannot take a snapshot: a majority of the nodes does not answer";
-    let message = gateway::with_unreachable(message.to_owned(), replication);
+    let message = gateway::with_unreachable(message.to_owned(), cluster);
     Error::new(sqlstate::CANNOT_CONNECT_NOW, message)
         .with_hint("Nothing was done. See `phantomdb status` for the members that are missing.")
 }

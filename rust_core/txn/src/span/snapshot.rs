@@ -121,7 +121,7 @@ impl Fences {
     /// No fences: the replicas are read as they are, and the leaders compare the rows that were
     /// read.
     pub fn none(context: &mut Context<'_>) -> Self {
-        let at = context.replication.clock_now();
+        let at = context.cluster.clock_now();
         let (indexes, bundles) = Default::default();
         Self { at, missing: Map::new(), indexes, bundles, taken: Map::new(), answered: 0 }
     }
@@ -165,15 +165,15 @@ impl Fences {
     /// # Errors
     /// `57P03` for a replica that stays behind, and cannot be replaced by its leader.
     pub fn catch_up(&mut self, context: &Context<'_>) -> Result<Option<Wait>> {
-        let replication = &*context.replication;
-        self.missing.retain(|group, index| replication.applied_index(*group) < *index);
+        let cluster = &*context.cluster;
+        self.missing.retain(|group, index| cluster.applied_index(*group) < *index);
         for (group, index) in &self.missing {
             let may_be_remote = may_be_remote(*group, context);
             let patience = if may_be_remote { REPLICA_WAIT_NS } else { LEADER_WAIT_NS };
             // A replica without a vote is catching up, or about to be dropped.
-            let route = replication.routes().of(*group);
-            let votes = route.is_none_or(|route| route.voters.contains(&replication.node()));
-            let is_current = votes && replication.is_readable(*group);
+            let route = cluster.routes().of(*group);
+            let votes = route.is_none_or(|route| route.voters.contains(&cluster.node()));
+            let is_current = votes && cluster.is_readable(*group);
             if context.now < self.answered + patience && (is_current || !may_be_remote) {
                 return Ok(Some(Wait::Replica(*group, *index, self.answered + patience)));
             }
@@ -186,7 +186,7 @@ impl Fences {
 
     /// Whether this node's replica of a group has all that the fence has waited for.
     fn is_local(&self, group: GroupId, context: &Context<'_>) -> bool {
-        context.replication.is_readable(group) && !self.missing.contains_key(&group)
+        context.cluster.is_readable(group) && !self.missing.contains_key(&group)
     }
 
     /// Opens the groups: at the transaction's snapshot if `snapshot` names one, with the newest rows beside it
@@ -234,7 +234,7 @@ impl Fences {
             if fetcher.is_none() {
                 // Peers keep their versions for the reads that this node has registered.
                 let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
-                let has_lists = context.replication.common_features() & KEY_LISTS != 0;
+                let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
                 fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
             let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
@@ -273,7 +273,7 @@ pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
 
 /// Whether a group may be read from its leader. Every node reads the catalog's group itself.
 fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
-    group > GroupId::ROWS && context.replication.common_features() & MEMBERS != 0
+    group > GroupId::ROWS && context.cluster.common_features() & MEMBERS != 0
 }
 
 /// The tables of which this group is the first shard read, except those that the transaction has changed.

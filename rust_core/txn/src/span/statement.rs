@@ -193,8 +193,8 @@ impl Statement {
             flows.wait(wait);
             return Ok(());
         }
-        let replication = &mut *flows.context.replication;
-        let Some(keys) = hidden_keys(replication.node(), replication, &self.query.planned) else {
+        let cluster = &mut *flows.context.cluster;
+        let Some(keys) = hidden_keys(cluster.node(), || cluster.tick(), &self.query.planned) else {
             flows.wait(Wait::Stamps);
             return Ok(());
         };
@@ -219,7 +219,7 @@ impl Statement {
         let read_ts = snapshot.unwrap_or(fences.at());
         let indexes = fences.indexes();
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
-        let clock_ms = flows.context.replication.clock_now().ms();
+        let clock_ms = flows.context.cluster.clock_now().ms();
         let node = &mut *flows.context.node;
         let draws =
             Draws::of(&mut node.random).at(clock_ms).with_clock(Some(Arc::clone(&node.clock)));

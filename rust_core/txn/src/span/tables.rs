@@ -70,7 +70,7 @@ impl TableLocking {
             Stage::CloseOthers => (TableStep::Close, 1, usize::MAX),
             Stage::Drain => {
                 // The replies have carried the leaders' clocks, which cover all holders.
-                let now = flows.context.replication.clock_now();
+                let now = flows.context.cluster.clock_now();
                 (TableStep::Drain(*self.closed_at.get_or_insert(now)), 0, usize::MAX)
             }
         };

@@ -19,9 +19,9 @@ const DECAY_MS: u64 = 60_000;
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds to the total. Only the reactor's thread does.
+    /// Adds to the total.
     pub fn add(&self, amount: usize) {
-        self.0.store(self.0.load(Relaxed) + amount as u64, Relaxed);
+        self.0.fetch_add(amount as u64, Relaxed);
     }
 }
 

@@ -108,7 +108,7 @@ impl NodeCore {
         }
     }
 
-    pub(super) fn linked_peers(&self) -> Vec<NodeId> {
+    pub(in crate::core) fn linked_peers(&self) -> Vec<NodeId> {
         let nodes = self.replication.nodes();
         nodes.filter(|node| self.replication.is_connected(*node)).collect()
     }
@@ -198,6 +198,7 @@ impl NodeCore {
                     (GroupId(group), Route { leader: peer, term: Term(term), voters })
                 });
                 self.replication.announce(peer, led.collect());
+                self.threads.outdate_view();
             }
             1 => {
                 let until = self.clock.monotonic_ns() + READ_HELD_NS;

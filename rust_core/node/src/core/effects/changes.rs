@@ -48,7 +48,11 @@ impl NodeCore {
         input.array()?;
         let (group, work) = match input.str()? {
             "now" => {
-                self.spans.submit(Owner::Control(token), Request::Snapshot, &self.gateway);
+                self.front.spans.submit(
+                    Owner::Control(token),
+                    Request::Snapshot,
+                    &self.front.gateway,
+                );
                 return Ok(());
             }
             "text" => return self.start_text(token, input),

@@ -14,8 +14,8 @@ use phantom_raft::{BarrierOutcome, Done, Event};
 use phantom_replication::frame::Section;
 use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
+use phantom_txn::gateway::FlowEvent;
 use phantom_txn::gateway::wire::{self, envelope};
-use phantom_txn::gateway::{self, FlowEvent, Owner};
 use phantom_txn::heavy::Waiter;
 use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId, Turn};
@@ -25,6 +25,7 @@ pub use self::announcements::Announcements;
 pub use self::notifications::Relay;
 use super::{NodeCore, Purpose};
 use crate::control;
+use crate::front::{Inbound, Step};
 
 impl NodeCore {
     /// Executes all pending effects; returns whether there were any.
@@ -33,19 +34,12 @@ impl NodeCore {
         loop {
             if let Some(effect) = self.leaders.next_effect() {
                 self.perform_leader_effect(now, effect);
-            } else if let Some(effect) = self.gateway.next_effect() {
-                self.perform_gateway_effect(now, effect);
-            } else if let Some((owner, event)) =
-                self.spans.next_result().or_else(|| self.commits.next_answer())
-            {
-                self.deliver(now, owner, event);
-            } else if !self.spans.step(
-                &mut self.span_resources,
-                &mut self.gateway,
-                &mut self.replication,
-                now,
-            ) {
-                return moved;
+            } else {
+                match self.front().step(now) {
+                    Step::Idle => return moved,
+                    Step::Moved => {}
+                    Step::Core(effect) => self.perform_gateway_effect(now, 0, effect),
+                }
             }
             moved = true;
         }
@@ -57,7 +51,12 @@ impl NodeCore {
             leader::Effect::Barrier(group, request) => match replication.barrier(group, request) {
                 Ok(None) => {}
                 // A lease answers at once.
-                Ok(Some(outcome)) => self.barrier_ended(group, request, outcome),
+                Ok(Some(outcome)) => {
+                    self.barrier_ended(group, request, outcome);
+                    if let BarrierOutcome::Open { stamp, term, .. } = outcome {
+                        self.renew_gate(group, stamp, term);
+                    }
+                }
                 Err(refused) => {
                     let input = Input::Refused(request, refusal(replication, group, refused));
                     self.leaders.step(replication, group, input);
@@ -113,48 +112,6 @@ impl NodeCore {
         }
     }
 
-    fn perform_gateway_effect(&mut self, now: Nanos, effect: gateway::Effect) {
-        match effect {
-            gateway::Effect::Here(group, message) => {
-                let gateway = self.replication.node();
-                let input = Input::of(gateway, message);
-                self.leaders.step(&mut self.replication, group, input);
-            }
-            gateway::Effect::Send(peer, section, message) => {
-                self.parts.push(peer, section, self.envelope_stamp(), &message);
-            }
-            gateway::Effect::SendLazily(peer, message) => {
-                self.parts.push(peer, Section::Requests, None, &message);
-                self.parts.mark_lazy(peer);
-            }
-            gateway::Effect::Notify(owner, event) => self.deliver(now, owner, event),
-        }
-    }
-
-    fn deliver(&mut self, now: Nanos, owner: Owner, event: FlowEvent) {
-        match owner {
-            Owner::Session(id, statement) => {
-                let (sessions, mut services) = self.split(now);
-                sessions.on_flow_event(&mut services, id, statement, event);
-            }
-            Owner::Values(number) => {
-                let (sessions, mut services) = self.split(now);
-                sessions.on_values(&mut services, number, event);
-            }
-            Owner::References => self.references.answered(event, now),
-            Owner::Control(token) => self.report_to_control(token, event),
-            Owner::Span(job, group) => self.spans.answered(job, group, event),
-            Owner::Peer(peer, task) => self.spans.reply_to_peer(peer, task, event),
-            Owner::Commit(number, group) => {
-                let context = gateway::Context { leaders: &self.replication, now };
-                self.commits.reply((number, group), event, &mut self.gateway, context);
-            }
-            Owner::Remote(run, request) => {
-                self.remote_reads.answered((run, request), event, &self.runtime);
-            }
-        }
-    }
-
     /// Passes as many queued parts to the links as they accept; returns whether any remain.
     pub(super) fn flush(&mut self) -> bool {
         let replication = &mut self.replication;
@@ -164,13 +121,13 @@ impl NodeCore {
     }
 
     fn reply(&mut self, now: Nanos, from: NodeId, flow: FlowId, reply: Reply) {
-        let context = gateway::Context { leaders: &self.replication, now };
-        self.gateway.step(gateway::Input::Reply(from, flow, reply), context);
+        self.send_to_front(now, flow, Inbound::Reply(from, flow, reply));
     }
 
     /// Passes a Raft event to the group's leader. Call before handling the barriers and proposals
     /// of the same poll.
     pub(super) fn on_event(&mut self, event: &Event) {
+        self.threads.outdate_view();
         let (group, input) = match event {
             Event::BecameLeader { gid, term } => (*gid, Input::Led(*term)),
             Event::LostLeadership { gid, .. } => (*gid, Input::Lost),
@@ -224,14 +181,16 @@ impl NodeCore {
 
     /// Notifies the owners of heavy statements that were queued or admitted.
     pub(super) fn poll_admissions(&mut self, now: Nanos) {
-        for (waiter, is_queued) in self.span_resources.heavy.poll(now) {
+        for (waiter, is_queued) in self.front.resources.heavy.poll(now) {
             match waiter {
                 Waiter::Leader(group, request) => {
                     let input = Input::Queued(request, is_queued);
                     self.leaders.step(&mut self.replication, group, input);
                 }
-                Waiter::Span(job) => self.spans.on_admission(job),
-                Waiter::Session(id, statement) => self.sessions.resume_here(now, id, statement),
+                Waiter::Span(job) => self.send_to_front(now, job, Inbound::JobQueued(job)),
+                Waiter::Session(id, statement) => {
+                    self.send_to_front(now, id, Inbound::StatementQueued(id, statement));
+                }
             }
         }
     }
@@ -301,7 +260,7 @@ impl NodeCore {
         }
     }
 
-    fn report_to_control(&mut self, token: u64, event: FlowEvent) {
+    pub(super) fn report_to_control(&mut self, token: u64, event: FlowEvent) {
         let outcome = match event {
             FlowEvent::Finished(_, commit) => {
                 control::encode_ok(|out| out.u64(commit.0).map(|_| ()))

@@ -71,23 +71,23 @@ impl Outbox {
 }
 
 impl NodeCore {
-    /// Sends the sessions' new notifications and the queued ones. Returns whether there were new
-    /// ones.
-    pub(in crate::core) fn send_notifications(&mut self, now: Nanos) -> bool {
-        let new = self.sessions.take_notifications();
+    /// Queues a session's notifications for all peers.
+    pub(in crate::core) fn queue_notifications(&mut self, now: Nanos, notified: &Notified) {
         let Self { replication, relay, .. } = self;
-        let stamp = (replication.incarnation(), now);
-        if !new.is_empty() {
-            let listens = |peer: &NodeId| replication.announced(*peer) & APPLICATION_SQL != 0;
-            for peer in replication.nodes().filter(|it| *it != replication.node()).filter(listens) {
-                let outbox = relay.outboxes.entry(peer).or_default();
-                for notified in &new {
-                    for part in notified.notifications.chunks(PER_MESSAGE) {
-                        outbox.push(stamp, (&notified.database, notified.pid), part);
-                    }
-                }
+        let listens = |peer: &NodeId| replication.announced(*peer) & APPLICATION_SQL != 0;
+        for peer in replication.nodes().filter(|it| *it != replication.node()).filter(listens) {
+            let (outbox, from) =
+                (relay.outboxes.entry(peer).or_default(), (&*notified.database, notified.pid));
+            for part in notified.notifications.chunks(PER_MESSAGE) {
+                outbox.push((replication.incarnation(), now), from, part);
             }
         }
+    }
+
+    /// Sends the queued notifications.
+    pub(in crate::core) fn send_notifications(&mut self, now: Nanos) {
+        let Self { replication, relay, .. } = self;
+        let stamp = (replication.incarnation(), now);
         for (peer, outbox) in &mut relay.outboxes {
             if std::mem::take(&mut outbox.has_new_link) {
                 outbox.push(stamp, ("", 0), &[]);
@@ -106,7 +106,6 @@ impl NodeCore {
                 outbox.waiting.pop_front();
             }
         }
-        !new.is_empty()
     }
 
     /// Handles a peer's control message if it has notifications, and returns whether it had.
@@ -115,9 +114,9 @@ impl NodeCore {
         let last = self.relay.received.insert(from, (incarnation, number));
         let last_number = last.filter(|(of, _)| *of == incarnation).map_or(0, |(_, last)| last);
         if number.checked_sub(1) != Some(last_number) {
-            self.sessions.miss_notifications();
+            self.front.sessions.miss_notifications();
         }
-        self.sessions.deliver(&notified, None);
+        self.front.sessions.deliver(&notified.into(), None);
         true
     }
 }

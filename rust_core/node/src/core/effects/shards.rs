@@ -1,6 +1,6 @@
 //! Connects spanning jobs and commits across groups to peers, sessions and the control plane.
 
-use phantom_base::{Error, GroupId, Nanos, NodeId, Timestamp, sqlstate};
+use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 use phantom_replication::entry::TxnId;
 use phantom_replication::features::DECISIONS;
 use phantom_replication::frame::Section;
@@ -9,16 +9,17 @@ use phantom_txn::gateway::wire::envelope;
 use phantom_txn::gateway::{self, Leaders as _, Owner};
 use phantom_txn::leader::Input;
 use phantom_txn::leader::work::{ShardWork, Work};
-use phantom_txn::span::{Caller, Request};
+use phantom_txn::span::{Caller, Request, job_of_message};
 
 use crate::core::NodeCore;
+use crate::front::{FrontState, Inbound};
 
 /// A gateway that has sent nothing for this long loses its open transactions once a request waits.
 const GATEWAY_SILENCE_NS: Nanos = 5_000_000_000;
 
 impl NodeCore {
     /// The stamp for the envelope of a request or reply; `None` in a cluster without shards.
-    pub(super) fn envelope_stamp(&self) -> Option<Timestamp> {
+    pub(in crate::core) fn envelope_stamp(&self) -> Option<Timestamp> {
         let replication = &self.replication;
         // A clock that has not settled may be too far ahead for a peer to accept.
         let stamp = if replication.is_settled() { replication.hlc() } else { Timestamp::MIN };
@@ -27,7 +28,7 @@ impl NodeCore {
 
     /// Resumes the jobs and commits that waited for workers, replicas or a deadline.
     pub(in crate::core) fn poll_shard_work(&mut self, now: Nanos) {
-        self.spans.poll(&mut self.replication, now);
+        self.front().poll_jobs(now);
         while let Some((waiters, at)) = self.references.next_ready(&self.replication, now) {
             for (group, request) in waiters {
                 let input = Input::References(request, at.clone());
@@ -35,26 +36,14 @@ impl NodeCore {
                 self.perform_effects(now);
             }
         }
-        self.references.send(&mut self.gateway, &mut self.replication, now);
-        let context = gateway::Context { leaders: &self.replication, now };
-        self.commits.poll(&mut self.gateway, context);
-        self.remote_reads.poll(&mut self.gateway, context);
+        self.references.send(&mut self.front.gateway, &mut self.replication, now);
     }
 
-    /// Sends a clock round that is due, and passes events on to the control plane.
+    /// Sends announcements and the jobs' messages, and reports long waits for locks.
     pub(in crate::core) fn report_shard_work(&mut self, now: Nanos) {
         self.announce(now);
-        if let Some(round) = self.spans.round_to_send(now) {
-            for peer in self.linked_peers() {
-                self.parts.push(peer, Section::Requests, None, &envelope::encode_round(round));
-            }
-        }
-        for (peer, section, message) in self.spans.take_fragment_messages() {
-            if self.replication.is_connected(peer) {
-                self.parts.push(peer, section, self.envelope_stamp(), &message);
-            }
-        }
-        self.pending.events.extend(self.commits.take_events());
+        self.front.queue_job_messages(now);
+        self.empty_outbox(now);
         if self.leaders.take_long_wait() {
             self.on_long_wait();
         }
@@ -77,7 +66,7 @@ impl NodeCore {
     /// Takes a peer's clock round, or its answer to one of this node.
     pub(super) fn on_clock_round(&mut self, peer: NodeId, section: Section, round: u64) {
         if section == Section::Replies {
-            self.spans.clock_answered(peer, round);
+            self.send_to_front(self.clock.monotonic_ns(), round, Inbound::ClockAnswer(peer, round));
         } else if self.replication.is_settled() {
             let stamp = Some(self.replication.clock_now());
             self.parts.push(peer, Section::Replies, stamp, &envelope::encode_round(round));
@@ -86,19 +75,21 @@ impl NodeCore {
 
     /// Takes a peer's request to run a fragment, or its reply to one of this node.
     pub(super) fn on_fragment_message(&mut self, peer: NodeId, section: Section, message: &[u8]) {
-        let context =
-            gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
-        let read = if section == Section::Requests {
-            self.spans.on_fragment_request(
-                (peer, message),
-                &self.catalog,
-                &mut self.gateway,
-                context,
-            )
+        let now = self.clock.monotonic_ns();
+        let is_read = if section == Section::Requests {
+            let FrontState { spans, gateway, .. } = &mut self.front;
+            let context = gateway::Context { leaders: &self.replication, now };
+            spans.on_fragment_request((peer, message), &self.catalog, gateway, context).is_ok()
         } else {
-            self.spans.on_fragment_reply(message)
+            match job_of_message(message).filter(|job| self.front.id.owner_of(*job) > 0) {
+                Some(job) => {
+                    self.send_to_front(now, job, Inbound::FragmentReply(peer, message.to_vec()));
+                    true
+                }
+                None => self.front.spans.on_fragment_reply(message).is_ok(),
+            }
         };
-        if read.is_err() {
+        if !is_read {
             phantom_base::mark!("a_message_of_a_fragment_did_not_decode");
             self.disconnected(peer);
         }
@@ -108,9 +99,8 @@ impl NodeCore {
     pub(in crate::core) fn hurry_prepared_parts(&mut self, group: GroupId) {
         let has_decisions = self.replication.common_features() & DECISIONS != 0;
         if has_decisions && self.leaders.horizon().has_prepared(group) {
-            let context =
-                gateway::Context { leaders: &self.replication, now: self.clock.monotonic_ns() };
-            self.gateway.step(gateway::Input::Hurry(group), context);
+            let now = self.clock.monotonic_ns();
+            self.front().send(now, gateway::Input::Hurry(group));
         }
     }
 
@@ -123,15 +113,15 @@ impl NodeCore {
     }
 
     /// Carries out the coordinator's commands for each of some commits.
-    ///
-    /// # Errors
-    /// `22023` for commands that do not decode.
-    pub fn command_commits(&mut self, numbers: &[u64], commands: &[u8]) -> Result<(), Error> {
-        let now = self.clock.monotonic_ns();
-        let context = gateway::Context { leaders: &self.replication, now };
-        self.commits.command(numbers, commands, &mut self.gateway, context).map_err(|error| {
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("commands of a commit: {error}"))
-        })
+    pub fn command_commits(&mut self, numbers: &[u64], commands: &[u8]) {
+        let (now, id) = (self.clock.monotonic_ns(), self.front.id);
+        for numbers in numbers.chunk_by(|a, b| id.owner_of(*a) == id.owner_of(*b)) {
+            self.send_to_front(
+                now,
+                numbers[0],
+                Inbound::Commit(numbers.to_vec(), commands.to_vec()),
+            );
+        }
     }
 
     /// Collects the lock waits of all groups that have a leader; the result arrives in
@@ -140,7 +130,7 @@ impl NodeCore {
         let groups = self.replication.led_groups().into_iter();
         let requests = groups.map(|group| (group, Work::Shard(ShardWork::Waits))).collect();
         let job = Request::Each(Caller::default(), requests);
-        self.spans.submit(Owner::Control(token), job, &self.gateway);
+        self.front.spans.submit(Owner::Control(token), job, &self.front.gateway);
     }
 
     /// Fails a request with `40P01` if it still waits; the result arrives in `Effects::rows`.

@@ -10,11 +10,12 @@ use super::super::{SessionId, Sessions, TxnServices};
 
 /// A committed change that waits for indexes.
 pub struct BuildWait {
-    session: SessionId,
+    /// The session that waits.
+    pub session: SessionId,
     /// The number of its running statement.
     number: u64,
     /// The storage ids of the indexes.
-    indexes: Vec<u32>,
+    pub indexes: Vec<u32>,
 }
 
 /// The storage ids of the `hnsw` indexes that a change creates or moves.
@@ -40,30 +41,20 @@ impl Sessions {
                     of_vector_build(indexes[0], &self.catalog.snapshot()).map(Box::new);
                 self.build_waits.push(BuildWait { session: id, number: running.number, indexes });
             }
-            None => self.end_build(services, id),
+            None => self.on_commit_applied(services, id),
         }
     }
 
-    /// Whether any session waits for an index.
-    pub fn awaits_builds(&self) -> bool {
-        !self.build_waits.is_empty()
+    /// Takes the new waits. The caller passes each to `on_built` once its indexes are built.
+    pub fn take_build_waits(&mut self) -> Vec<BuildWait> {
+        std::mem::take(&mut self.build_waits)
     }
 
-    /// Takes the sessions whose indexes are built. The caller passes each to `end_build`.
-    pub fn take_built(&mut self, is_built: impl Fn(u32) -> bool) -> Vec<SessionId> {
-        let mut built = Vec::new();
-        self.build_waits.retain(|wait| {
-            let running = self.live.get(&wait.session).and_then(|session| session.running.as_ref());
-            let is_waiting = running.is_some_and(|running| running.number == wait.number);
-            let is_done = is_waiting && wait.indexes.iter().all(|index| is_built(*index));
-            built.extend(is_done.then_some(wait.session));
-            is_waiting && !is_done
-        });
-        built
-    }
-
-    /// Answers a session whose schema change has committed.
-    pub fn end_build(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        self.on_commit_applied(services, id);
+    /// Answers a session whose indexes are built, unless it has stopped waiting.
+    pub fn on_built(&mut self, services: &mut TxnServices<'_>, wait: &BuildWait) {
+        let running = self.live.get(&wait.session).and_then(|session| session.running.as_ref());
+        if running.is_some_and(|running| running.number == wait.number) {
+            self.on_commit_applied(services, wait.session);
+        }
     }
 }

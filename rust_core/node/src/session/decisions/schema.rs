@@ -13,7 +13,7 @@
 //!   control plane first waits for them too.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table};
 use phantom_replication::features::{
@@ -29,10 +29,11 @@ use phantom_txn::span::{Backfill, Request, Switch};
 use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
+use super::super::census::Census;
 use super::super::plans::Awaited;
 use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
-use super::super::state::{Again, Procedure, Session, Stage};
+use super::super::state::{Again, Procedure, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
 use super::backfill::{Filling, changed_tables};
 use super::cursors::check_unused;
@@ -93,6 +94,13 @@ impl Sessions {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(statement) = running.and_then(|running| running.statement.clone()) else { return };
         let Body::Schema(change) = &statement.body else { return };
+        let census = match change {
+            SchemaChange::Database(it) if it.requires_no_sessions() => {
+                self.census(id, Self::decide_change)
+            }
+            _ => Some(Census::default()),
+        };
+        let Some(census) = census else { return };
         let (catalog, database) = self.catalog_for(id, change);
         let resolved = match self.resolve_call(services, id, change, &catalog) {
             Ok(resolved) => resolved,
@@ -123,7 +131,7 @@ impl Sessions {
         }
         let role = role_of(&catalog, session.pg.settings().role());
         let may =
-            change.check_rights(&catalog, role).and_then(|()| self.check_empty(change, &catalog));
+            change.check_rights(&catalog, role).and_then(|()| census.check_empty(change, &catalog));
         let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return };
         let encoded = may.and_then(|()| encode(change, &catalog));
@@ -137,23 +145,6 @@ impl Sessions {
         running.procedure =
             Procedure::SchemaChange(Box::new(Change { catalog, database, ..Change::default() }));
         self.ask(id, "schema", body);
-    }
-
-    /// Refuses to drop or rename a database that sessions of this node use. Sessions of other nodes end once
-    /// their database is gone.
-    fn check_empty(&self, change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<()> {
-        let SchemaChange::Database(change) = change else { return Ok(()) };
-        let database =
-            catalog.database_named(&change.name).filter(|_| change.requires_no_sessions());
-        let Some(database) = database.map(|it| it.oid) else { return Ok(()) };
-        let is_inside = |it: &Session| it.pg.settings().other_database() == Some(database);
-        let detail = match self.live.values().filter(|it| is_inside(it)).count() {
-            0 => return Ok(()),
-            1 => "There is 1 other session using the database.".to_owned(),
-            count => format!("There are {count} other sessions using the database."),
-        };
-        let message = format!("database \"{}\" is being accessed by other users", change.name);
-        Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
     }
 
     /// Locks the schemas and types whose dependents a change moves or drops. Returns whether the session must

@@ -17,8 +17,9 @@ use phantom_txn::leader::work::Shown;
 use phantom_types::{Draws, EvalContext, Reach};
 
 use crate::health::time_of;
+use crate::session::census::Census;
+use crate::session::directory::Letter;
 use crate::session::roles::rights::role_of;
-use crate::session::state::{Running, Session};
 use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices, progress};
 
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
@@ -35,7 +36,7 @@ const ROW_MODES: [&str; 4] =
 
 impl Sessions {
     /// The evaluation context of a query that runs on this node, with the rows of the live system views it
-    /// reads.
+    /// reads. `census` has the sessions if the query `reads_sessions`.
     ///
     /// # Errors
     /// `54000` for data that does not fit in a row.
@@ -43,13 +44,14 @@ impl Sessions {
         &mut self,
         id: SessionId,
         planned: &Planned,
+        census: &Census,
     ) -> Result<EvalContext> {
         let catalog = self.catalog_of(id);
         let session = self.live.get(&id).expect("its statement runs");
         // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
-        let is_open = |other: &Session| {
-            let (asks, role) = (asks(), role_of(&catalog, other.pg.role()));
+        let is_open = |other: &str| {
+            let (asks, role) = (asks(), role_of(&catalog, other));
             catalog.is_superuser(asks) || asks == role || catalog.may_become(asks, role)
         };
         let mut eval = session.pg.eval();
@@ -65,10 +67,7 @@ impl Sessions {
             names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
-            let mut shown: Vec<_> =
-                self.live.values().filter(|session| !session.pg.role().is_empty()).collect();
-            shown.sort_unstable_by_key(|session| session.pg.identity().pid);
-            let shown = shown.into_iter().map(|session| session.activity(is_open(session)));
+            let shown = census.sessions.iter().map(|it| it.activity(is_open(&it.role)));
             names = names.with_rows(system::ACTIVITY, system::activity(&catalog, shown)?);
         }
         let others = if self.is_standby { &[] } else { self.profile.others.as_slice() };
@@ -76,13 +75,14 @@ impl Sessions {
             let rows = match table.oid {
                 system::REPLICATION => system::replication(others)?,
                 system::SLOTS => system::slots(others)?,
-                system::DATABASES => system::databases(&catalog, &self.all_usage(), self.started)?,
+                system::DATABASES => {
+                    system::databases(&catalog, &census.usage(&self.snapshot()), self.started)?
+                }
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
                     system::idle_process(table.oid, self.started)?
                 }
                 view if system::progress::VIEWS.contains(&view) => {
-                    let all =
-                        progress::operations(self.live.values().map(Box::as_ref), asks(), &catalog);
+                    let all = progress::operations(&census.sessions, asks(), &catalog);
                     system::progress::rows(view, &catalog, &all)?
                 }
                 _ => continue,
@@ -92,10 +92,11 @@ impl Sessions {
         format.names = names;
         let reach = planned.signals_sessions.then(|| {
             let own = self.pid_node() << SLOT_BITS..(self.pid_node() + 1) << SLOT_BITS;
-            let live = self.by_pid.keys().copied().collect();
-            let open = self.live.values().filter(|session| is_open(session));
-            let permitted = (!catalog.is_superuser(asks()))
-                .then(|| open.map(|session| session.pg.identity().pid).collect());
+            let listed = self.directory.listed.lock();
+            let live = listed.keys().copied().collect();
+            let open = listed.iter().filter(|(_, session)| is_open(&session.role));
+            let permitted =
+                (!catalog.is_superuser(asks())).then(|| open.map(|(pid, _)| *pid).collect());
             Arc::new(Reach { own, live, blocking: blocking(locks), permitted })
         });
         let draws = Draws::of(&mut self.random).at(self.clock_ms);
@@ -110,17 +111,6 @@ impl Sessions {
             running.progress =
                 progress::of_enforcement(planned, before, &self.catalog).map(Box::new);
         }
-    }
-
-    /// Usage counters since the node started, by database.
-    fn all_usage(&self) -> Map<u32, system::Usage> {
-        let (mut usage, catalog) = (self.usage.clone(), self.snapshot());
-        for session in self.live.values().filter(|session| !session.pg.role().is_empty()) {
-            if let Some(database) = catalog.database_named(session.pg.database()) {
-                *usage.entry(database.oid).or_default() += session.pg.usage();
-            }
-        }
-        usage
     }
 
     /// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
@@ -192,8 +182,9 @@ impl Sessions {
     /// Queues the signals that a statement has sent, and warns of pids that match no session.
     pub(in crate::session) fn note_signals(&mut self, id: SessionId, signals: &[(u32, bool)]) {
         for (pid, ends) in signals {
-            if pid >> SLOT_BITS == self.pid_node() && self.by_pid.contains_key(pid) {
-                self.signals.push((*pid, *ends));
+            if pid >> SLOT_BITS == self.pid_node() && self.directory.listed.lock().contains_key(pid)
+            {
+                self.post_signal(*pid, *ends);
             } else if pid >> SLOT_BITS != self.pid_node() && pid >> SLOT_BITS > 0 {
                 self.far_signals.push((pid >> SLOT_BITS, *pid, *ends));
             } else {
@@ -203,17 +194,18 @@ impl Sessions {
         }
     }
 
-    /// Delivers the pending signals. Returns whether there were any.
-    pub(in crate::session) fn on_signals(&mut self, services: &mut TxnServices<'_>) -> bool {
-        let signals = std::mem::take(&mut self.signals);
-        for (pid, ends) in &signals {
-            self.signal(services, *pid, *ends);
-        }
-        !signals.is_empty()
+    /// Passes a signal to the front of a session on this node.
+    pub fn post_signal(&self, pid: u32, ends: bool) {
+        self.post_to_pid(pid, Letter::Signal(pid, ends));
     }
 
-    /// Cancels the statement of the session with that pid, or terminates the session if `ends`.
-    pub fn signal(&mut self, services: &mut TxnServices<'_>, pid: u32, ends: bool) {
+    /// Cancels the statement of this front's session with that pid, or terminates the session if `ends`.
+    pub(in crate::session) fn signal(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        pid: u32,
+        ends: bool,
+    ) {
         let Some(id) = self.by_pid.get(&pid).copied() else { return };
         let error = if ends {
             let message = "terminating connection due to administrator command";
@@ -251,32 +243,9 @@ fn blocking(locks: &[(Vec<u8>, u64)]) -> Map<u32, Vec<u32>> {
     found
 }
 
-impl Session {
-    fn activity(&self, is_open: bool) -> system::Activity<'_> {
-        let (address, port) = match self.from.rsplit_once(':') {
-            Some((address, port)) => (Some(address), port.parse().ok()),
-            None => (None, None),
-        };
-        let (transaction, statement) = self.pg.times();
-        let state = self.pg.state();
-        let waits = match self.running.as_ref().and_then(Running::internal_wait) {
-            _ if state != "active" => Some(("Client", "ClientRead")),
-            None => self.timing.waits_for(),
-            internal_request => internal_request,
-        };
-        system::Activity {
-            pid: self.pg.identity().pid,
-            database: self.pg.database(),
-            role: self.pg.role(),
-            application: self.pg.settings().show("application_name").unwrap_or_default(),
-            address: address.map(|address| address.trim_matches(['[', ']'])),
-            port,
-            began: self.began,
-            transaction,
-            statement,
-            state,
-            waits,
-            query: if is_open { &self.text } else { "<insufficient privilege>" },
-        }
-    }
+/// Whether a query reads a view of the node's sessions.
+pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
+    let mut views =
+        [system::ACTIVITY, system::DATABASES].into_iter().chain(system::progress::VIEWS);
+    views.any(|view| planned.tables.iter().any(|table| table.oid == view))
 }

@@ -12,7 +12,7 @@
 //! keys      idempotency keys, which a transaction takes before it reads rows
 //! ```
 
-mod activity;
+pub mod activity;
 mod keys;
 pub mod locks;
 pub mod notifications;
@@ -49,7 +49,7 @@ impl Running {
     }
 
     /// The wait of an internal request, as the wait event type and name of `pg_stat_activity`.
-    fn internal_wait(&self) -> Option<(&'static str, &'static str)> {
+    pub(super) fn internal_wait(&self) -> Option<(&'static str, &'static str)> {
         match (self.internal_request()?, &self.stage) {
             (InternalRequest::Sleep(_), _) => Some(("Timeout", "PgSleep")),
             (_, Stage::InternalRequest) => Some(("Lock", "advisory")),

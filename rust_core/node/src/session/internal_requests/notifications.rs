@@ -5,6 +5,7 @@ use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_wire::pg::Notified;
 
+use crate::session::directory::Letter;
 use crate::session::{SessionId, Sessions};
 
 /// The sessions that listen on some channel, and the notifications for other nodes.
@@ -37,8 +38,19 @@ impl Sessions {
         self.listeners.outgoing.push(notified);
     }
 
-    /// Passes notifications to all sessions that listen, except their sender.
-    pub fn deliver(&mut self, notified: &Notified, from: Option<SessionId>) {
+    /// Passes notifications to the sessions of all fronts that listen, except their sender.
+    pub fn deliver(&mut self, notified: &Arc<Notified>, from: Option<SessionId>) {
+        if self.directory.fronts() == 1 {
+            return self.deliver_here(notified, from);
+        }
+        self.directory.post_to_all(|| Letter::Notified(Arc::clone(notified), from));
+    }
+
+    pub(in crate::session) fn deliver_here(
+        &mut self,
+        notified: &Notified,
+        from: Option<SessionId>,
+    ) {
         for id in self.listeners.sessions.iter().filter(|id| Some(**id) != from) {
             if self.live.get_mut(id).is_some_and(|session| session.pg.receive(notified)) {
                 self.ready.insert(*id);
@@ -46,8 +58,15 @@ impl Sessions {
         }
     }
 
-    /// Warns all sessions that listen that notifications were lost.
+    /// Warns the sessions of all fronts that listen that notifications were lost.
     pub fn miss_notifications(&mut self) {
+        if self.directory.fronts() == 1 {
+            return self.warn_listeners();
+        }
+        self.directory.post_to_all(|| Letter::Missed);
+    }
+
+    pub(in crate::session) fn warn_listeners(&mut self) {
         for id in &self.listeners.sessions {
             if let Some(session) = self.live.get_mut(id) {
                 session.pg.miss_notifications();

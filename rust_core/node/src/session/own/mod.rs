@@ -83,6 +83,7 @@ impl Sessions {
         let role = first.map_or(role, |role| role.name.as_str());
         let session = self.live.get_mut(&id).expect("it was just added");
         session.pg.serve_as(role, &timeout_ms.unwrap_or(TIMEOUT_MS).to_string());
+        session.list_role(&self.directory);
         self.own.open.insert(id, Box::default());
         id
     }
@@ -110,7 +111,7 @@ impl Sessions {
     /// Closes an internal session. A call in progress gets no result.
     pub fn close_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         if self.own.open.remove(&id).is_some() {
-            self.close(services, id);
+            self.remove(services, id);
         }
     }
 

@@ -7,7 +7,7 @@
 
 use std::net::SocketAddr;
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Map, Nanos, sqlstate};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role};
 use phantom_sql::settings::{LOGIN_FROM, Networks};
@@ -39,7 +39,8 @@ pub struct Logins {
     /// Seeds mock verifiers, which make names without a password look like others. It is the same on all
     /// nodes and never changes.
     cluster: Vec<u8>,
-    wrong: Map<(String, String), Wrong>,
+    /// All fronts share this.
+    wrong: Arc<Mutex<Map<(String, String), Wrong>>>,
 }
 
 /// The wrong passwords for one role from one host.
@@ -71,19 +72,27 @@ impl PendingLogin {
 impl Logins {
     /// Creates the state from a seed common to the cluster and a secret of this node.
     pub fn new(cluster: Vec<u8>, secret: [u8; 32]) -> Self {
-        Self { source: Source::new(secret), cluster, wrong: Map::new() }
+        Self { source: Source::new(secret), cluster, wrong: Arc::default() }
+    }
+
+    /// The state for another front of the node.
+    #[must_use]
+    pub fn fork(&mut self) -> Self {
+        let (cluster, wrong) = (self.cluster.clone(), Arc::clone(&self.wrong));
+        Self { source: self.source.fork(), cluster, wrong }
     }
 
     fn record_wrong_password(&mut self, place: String, role: String, now: Nanos) {
-        if self.wrong.len() >= PLACES_MAX {
-            self.wrong.retain(|_, wrong| now < wrong.last + REMEMBERED_NS);
+        let mut all = self.wrong.lock();
+        if all.len() >= PLACES_MAX {
+            all.retain(|_, wrong| now < wrong.last + REMEMBERED_NS);
         }
         let key = (place, role);
-        if self.wrong.len() >= PLACES_MAX && !self.wrong.contains_key(&key) {
+        if all.len() >= PLACES_MAX && !all.contains_key(&key) {
             // The table is full, as under an attack: evict one entry.
-            self.wrong.pop_first();
+            all.pop_first();
         }
-        let wrong = self.wrong.entry(key).or_insert(Wrong { count: 0, last: now, next: now });
+        let wrong = all.entry(key).or_insert(Wrong { count: 0, last: now, next: now });
         if now >= wrong.last + REMEMBERED_NS {
             wrong.count = 0;
         }
@@ -92,7 +101,8 @@ impl Logins {
 
     /// Schedules a password attempt, and returns the time at which it may proceed.
     fn may_ask_at(&mut self, place: String, role: String, now: Nanos) -> Nanos {
-        let Some(wrong) = self.wrong.get_mut(&(place, role)) else { return now };
+        let mut all = self.wrong.lock();
+        let Some(wrong) = all.get_mut(&(place, role)) else { return now };
         if wrong.count < FREE || now >= wrong.last + REMEMBERED_NS {
             return now;
         }
@@ -235,7 +245,7 @@ impl Sessions {
             return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
         }
         let limit = usize::try_from(role.connection_limit).ok()?;
-        let count = || self.live.values().filter(|session| session.pg.role() == name).count();
+        let count = || self.directory.listed.lock().values().filter(|it| it.role == *name).count();
         if role.has(Attribute::Superuser) || count() < limit {
             return None;
         }
@@ -332,6 +342,6 @@ mod tests {
         for number in 0..2 * PLACES_MAX {
             logins.record_wrong_password("here".to_owned(), number.to_string(), 0);
         }
-        assert_eq!(logins.wrong.len(), PLACES_MAX);
+        assert_eq!(logins.wrong.lock().len(), PLACES_MAX);
     }
 }

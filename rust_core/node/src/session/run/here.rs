@@ -10,6 +10,8 @@ use phantom_txn::leader::cancelled;
 use phantom_types::{EvalContext, Meter, QueryMemory};
 use phantom_wire::pg::Outcome;
 
+use crate::session::census::Census;
+use crate::session::internal_requests::activity::reads_sessions;
 use crate::session::slow::Wait;
 use crate::session::state::{Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
@@ -64,7 +66,13 @@ impl Sessions {
     pub(super) fn run_here(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
-        let eval = match self.eval_here(id, &planned) {
+        let census = if reads_sessions(&planned) {
+            self.census(id, Self::run_here)
+        } else {
+            Some(Census::default())
+        };
+        let Some(census) = census else { return };
+        let eval = match self.eval_here(id, &planned, &census) {
             Ok(eval) => eval,
             Err(error) => return self.fail_running(services, id, error),
         };

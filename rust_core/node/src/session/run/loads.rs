@@ -47,7 +47,7 @@ impl Sessions {
         let earlier = session.parsed_round.take().filter(|_| writes);
         assert_eq!(earlier.is_some(), writes, "a session keeps a round for its next step");
         session.timing.begin(services.now, &statement.text);
-        if self.statistics.is_on() && !session.from.is_empty() {
+        if self.tracks_statements && !session.from.is_empty() {
             session.timing.track(statement);
         }
         let mut parameters: Arc<[Datum]> = vec![Datum::Null; statement.parameters.len()].into();

@@ -37,6 +37,7 @@ use phantom_txn::span::Request;
 use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
+use super::census::Census;
 use super::decisions::routes::Route;
 use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
@@ -67,7 +68,7 @@ impl Sessions {
         session.timing.begin(services.now, &statement.text);
         session.timing.wait(services.now, None);
         // Internal sessions have no address.
-        if self.statistics.is_on() && !session.from.is_empty() {
+        if self.tracks_statements && !session.from.is_empty() {
             session.timing.track(&statement);
         }
         let mut extended = parameters.clone();
@@ -282,7 +283,7 @@ impl Sessions {
         parameters: &[Datum],
         rows: &OwnRows,
     ) {
-        let eval = match self.eval_here(id, planned) {
+        let eval = match self.eval_here(id, planned, &Census::default()) {
             Ok(eval) => EvalContext { meter: Meter::brief(), ..eval },
             Err(error) => return self.fail_running(services, id, error),
         };

@@ -159,6 +159,7 @@ impl Sessions {
         {
             let deadline = running.deadline;
             session.running = None;
+            session.transaction.iter().for_each(|it| it.publish_snapshot());
             let how = match &end {
                 Outcome::Done { rows, .. } | Outcome::Loaded { rows, .. } => Ok(*rows),
                 Outcome::Failed(error) => Err(error.sqlstate),

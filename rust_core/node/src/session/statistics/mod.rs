@@ -31,7 +31,7 @@ pub struct Execution {
     pub rows_read: u64,
 }
 
-#[derive(Default, Encode)]
+#[derive(Clone, Default, Encode)]
 struct Entry {
     #[n(0)]
     role: u32,
@@ -63,7 +63,19 @@ struct Entry {
     weight: u64,
 }
 
-/// The counters of a node's statements.
+impl Entry {
+    fn add(&mut self, other: &Self) {
+        self.calls += other.calls;
+        self.errors += other.errors;
+        self.rows = self.rows.saturating_add(other.rows);
+        self.rows_read = self.rows_read.saturating_add(other.rows_read);
+        self.total_ns = self.total_ns.saturating_add(other.total_ns);
+        (self.min_ns, self.max_ns) = (self.min_ns.min(other.min_ns), self.max_ns.max(other.max_ns));
+        self.squares += other.squares;
+    }
+}
+
+/// The counters of a front's statements.
 #[derive(Default)]
 pub struct Statistics {
     entries_max: usize,
@@ -87,6 +99,17 @@ impl Statistics {
 
     pub fn reset(&mut self) {
         *self = Self::new(self.entries_max);
+    }
+
+    /// Adds the counters of another front, for `encode`.
+    pub fn merge(&mut self, other: &Self) {
+        self.evicted += other.evicted;
+        for (key, entry) in &other.entries {
+            self.entries
+                .entry(*key)
+                .and_modify(|it| it.add(entry))
+                .or_insert_with(|| entry.clone());
+        }
     }
 
     /// Counts an execution, which has returned or changed `rows`, or has failed.

@@ -49,7 +49,7 @@ impl Sessions {
             return self.resume(id, done);
         }
         let session = self.live.get_mut(&id).expect("it commits");
-        if self.statistics.is_on() && !session.from.is_empty() {
+        if self.tracks_statements && !session.from.is_empty() {
             session.timing.track_commit();
         }
         let procedure = if transaction.changes_catalog {

@@ -1,12 +1,43 @@
 //! `pg_export_snapshot()` and SET TRANSACTION SNAPSHOT, with which `pg_dump -j` reads one state through several
 //! sessions. A snapshot can be imported on the exporter's node, while the exporting transaction is open.
 
-use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::sync::{Arc, Mutex};
+use phantom_base::{Error, Map, Result, Timestamp, sqlstate};
 use phantom_sql::settings::Isolation;
 
-use super::Snapshot;
+use super::{Snapshot, Transaction};
 use crate::session::{SessionId, Sessions, TxnServices};
+
+/// The snapshots that the transactions of all fronts have exported and taken, by identifier.
+pub type Exports = Arc<Mutex<Map<String, (Timestamp, Option<Snapshot>)>>>;
+
+/// A transaction's entry in `Exports`, which ends with it.
+pub struct Export {
+    name: String,
+    all: Exports,
+}
+
+impl Drop for Export {
+    fn drop(&mut self) {
+        self.all.lock().remove(&self.name);
+    }
+}
+
+impl Transaction {
+    /// Lets other sessions import the snapshot, if it is exported and taken. Call after each statement.
+    pub fn publish_snapshot(&self) {
+        if let (Some(Export { name, all }), Some(read_ts)) = (&self.exported, self.state.read_ts) {
+            let shared = || (read_ts, self.snapshot.as_ref().map(Snapshot::again));
+            all.lock().entry(name.clone()).or_insert_with(shared);
+        }
+    }
+}
+
+impl Snapshot {
+    fn again(&self) -> Self {
+        Self { reading: self.reading.again(), catalog: Arc::clone(&self.catalog) }
+    }
+}
 
 impl Sessions {
     /// Returns the identifier of a session's snapshot. The calling statement takes the snapshot, if none has.
@@ -26,7 +57,10 @@ impl Sessions {
             .with_hint("Use BEGIN ISOLATION LEVEL REPEATABLE READ."));
         }
         let name = format!("{:016X}-1", self.transaction_number(services, id, true));
-        self.transaction(services, id).exported = Some(name.clone());
+        let all = Arc::clone(&self.directory.exports);
+        self.transaction(services, id)
+            .exported
+            .get_or_insert_with(|| Export { name: name.clone(), all });
         Ok(name)
     }
 
@@ -61,22 +95,15 @@ impl Sessions {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
-        let mut transactions =
-            self.live.values().filter_map(|session| session.transaction.as_deref());
-        let exporter = transactions
-            .find(|it| it.exported.as_deref() == Some(name) && it.state.read_ts.is_some());
-        let Some(exporter) = exporter else {
+        let share =
+            |(at, snapshot): &(_, Option<Snapshot>)| (*at, snapshot.as_ref().map(Snapshot::again));
+        let Some((read_ts, snapshot)) = self.directory.exports.lock().get(name).map(share) else {
             let message = format!("invalid snapshot identifier: \"{name}\"");
             return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                 .with_hint("The exporting transaction must be open, on the same node."));
         };
-        let read_ts = exporter.state.read_ts;
-        let snapshot = exporter
-            .snapshot
-            .as_ref()
-            .map(|it| Snapshot { reading: it.reading.again(), catalog: Arc::clone(&it.catalog) });
         let transaction = self.transaction(services, id);
-        (transaction.state.read_ts, transaction.snapshot) = (read_ts, snapshot);
+        (transaction.state.read_ts, transaction.snapshot) = (Some(read_ts), snapshot);
         Ok(name.to_owned())
     }
 }

@@ -28,6 +28,7 @@ use phantom_txn::leader::work::{Kept, Level};
 use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
+pub(super) use self::exports::Exports;
 pub use self::writes::{Snapshot, Transaction};
 use super::decisions::schema::Change;
 use super::state::Session;
@@ -191,8 +192,7 @@ impl Sessions {
         }
         let own = own_objects(rows).expect("what was decoded before it was written");
         let own = seen_from(database.unwrap_or(FIRST_DATABASE), &own);
-        self.own_catalogs += 1;
-        let catalog = applied.with(self.own_catalogs, own);
+        let catalog = applied.with(self.front.take(&mut self.own_catalogs), own);
         let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
         transaction.catalog = Some((basis, Arc::clone(&catalog)));
         pg.see(catalog_view(Arc::clone(&catalog)));

@@ -25,8 +25,8 @@ pub struct Transaction {
     pub(super) has_begun: bool,
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
-    /// The identifier by which other sessions can import the snapshot.
-    pub(super) exported: Option<String>,
+    /// Set if other sessions can import the snapshot.
+    pub(super) exported: Option<super::exports::Export>,
     /// The tables that it has written, by the group of the writes.
     pub(super) tables: Vec<(GroupId, BoundTable)>,
     /// The transaction-level advisory locks.

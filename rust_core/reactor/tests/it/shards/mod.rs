@@ -71,8 +71,17 @@ pub fn distribution(count: u32) -> Distribution {
 
 #[test]
 fn workloads_across_shards_show_no_anomaly_that_their_level_forbids() {
-    let run = |seed| scenario::run_with(seed, 2 + (seed % 3) as u32).1;
-    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "across_shards", SEEDS, run);
+    run_seeds("across_shards", 0);
+}
+
+#[test]
+fn session_threads_show_no_such_anomaly_either() {
+    run_seeds("no_such_anomaly", 2);
+}
+
+fn run_seeds(test: &str, session_threads: u8) {
+    let run = |seed| scenario::run_with(seed, 2 + (seed % 3) as u32, session_threads).1;
+    let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), test, SEEDS, run);
     let reached = MARKS.map(|name| (name, marks::count(name)));
     println!("{} {total:?}\n{reached:?}", scenario::KINDS);
     let is_enough = !scenario::is_little(seeds, &total) && reached.iter().all(|(_, n)| *n > 0);

@@ -101,7 +101,7 @@ impl Client {
 
     /// Cancels the running statement, as a cancel request does.
     pub fn cancel(&self, cluster: &mut Cluster) {
-        cluster.core(self.node).cancel_by_key(self.received.key.0, self.received.key.1);
+        cluster.core(self.node).front().cancel_by_key(self.received.key.0, self.received.key.1);
         // Make the node run a turn.
         let token = cluster.token();
         cluster.post(self.node, Command::Look(token));

@@ -5,7 +5,7 @@
 //! PHANTOM_SEED=7 cargo test -p phantom_reactor --test it scenario
 //! ```
 
-use phantom_base::{GroupId, Nanos, NodeId, Random};
+use phantom_base::{GroupId, Nanos, NodeId, Random, marks};
 use phantom_reactor::traffic::Command;
 use phantom_replication::features::{DECISIONS, NUMBERED_PARTS, TABLE_QUEUES};
 use phantom_sim::seeds::{self, sometimes};
@@ -15,7 +15,7 @@ use phantom_sim::{MS, Simulation};
 use super::control;
 use super::judges::Judges;
 use super::workload::{Workload, prepare};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Plan};
 use crate::shards;
 
 const NODES: u32 = 3;
@@ -29,6 +29,8 @@ const LINKS_ARE_EMPTY_NS: Nanos = 11_000 * MS;
 const SQL_WAITS_MAX: Nanos = 6_000 * MS;
 /// The longest that a coordinator hangs: recovery has taken over meanwhile.
 const COORDINATOR_WAITS_MAX: Nanos = 3_000 * MS;
+/// The longest stall of the reactor's thread or of the session threads: longer than a lease.
+const STALL_MAX: Nanos = 3_000 * MS;
 /// Faults are this many times rarer with shards, or hardly any transaction would find all of its leaders.
 const SHARDED_RARITY: u64 = 4;
 
@@ -47,11 +49,14 @@ struct Run {
     slow_workers: u64,
     /// A node's commit coordinator hangs for a while once in this many ticks.
     slow_coordinator: u64,
+    /// One kind of a node's threads stalls while the other runs, once in this many ticks.
+    stall: u64,
 }
 
 impl Run {
-    fn new(seed: u64, shards: u32) -> Self {
-        let mut cluster = Cluster::new(seed, NODES);
+    fn new(seed: u64, shards: u32, session_threads: u8) -> Self {
+        let mut cluster =
+            Cluster::formed(Plan { seed, session_threads, ..Plan::of(NODES as usize) });
         cluster.shards = shards;
         cluster.has_detours = seed % 5 == 4;
         if seed % 7 == 6 {
@@ -78,6 +83,7 @@ impl Run {
             judges = Judges::named(["Bank", "Relations"]);
         }
         judges.relations.allows_duplicates = has_reference;
+        let stall = if session_threads > 0 { rarity * strength(random, 50, 500) } else { 0 };
         Self {
             cluster,
             workload,
@@ -88,6 +94,7 @@ impl Run {
             stop,
             slow_workers,
             slow_coordinator,
+            stall,
         }
     }
 
@@ -129,6 +136,13 @@ impl Run {
         if sometimes(&mut cluster.random, self.slow_coordinator) {
             let waits = cluster.random.below(COORDINATOR_WAITS_MAX);
             cluster.hosts[n].coordinator_waits_until = cluster.now() + waits;
+        }
+        if sometimes(&mut cluster.random, self.stall) {
+            let until = cluster.now() + (STALL_MAX >> cluster.random.below(8));
+            let is_core = cluster.random.one_in(2);
+            let host = &mut cluster.hosts[n];
+            *(if is_core { &mut host.core_waits_until } else { &mut host.threads_wait_until }) =
+                until;
         }
     }
 
@@ -176,13 +190,13 @@ pub fn is_little(seeds: u64, total: &Counts) -> bool {
 }
 
 /// Runs one seed; returns its trace.
-pub fn run(seed: u64) -> (u64, Counts) {
-    run_with(seed, 0)
+pub fn run(seed: u64, session_threads: u8) -> (u64, Counts) {
+    run_with(seed, 0, session_threads)
 }
 
 /// The same with tables that are distributed over this many shards.
-pub fn run_with(seed: u64, shards: u32) -> (u64, Counts) {
-    let mut run = Run::new(seed, shards);
+pub fn run_with(seed: u64, shards: u32, session_threads: u8) -> (u64, Counts) {
+    let mut run = Run::new(seed, shards, session_threads);
     // A transaction across shards takes several times as many messages.
     let ticks = (600 + run.cluster.random.below(900)) * if shards > 0 { 4 } else { 1 };
     (0..ticks).for_each(|_| run.tick());
@@ -204,11 +218,26 @@ pub fn run_with(seed: u64, shards: u32) -> (u64, Counts) {
 #[test]
 fn every_statement_ends_with_a_correct_answer() {
     let (seeds, total) =
-        seeds::run_all(env!("CARGO_PKG_NAME"), "statements", SEEDS, |seed| run(seed).1);
+        seeds::run_all(env!("CARGO_PKG_NAME"), "statements", SEEDS, |seed| run(seed, 0).1);
     println!("{KINDS} {total:?}");
     // A few seeds may have little of some kind.
     let is_little = is_little(seeds, &total);
     // This event is rare: a client must miss the outcome of a commit, and retry.
     let is_little = is_little || seeds >= SEEDS_FOR_RARE_EVENTS && total[TOLD_LATER] == 0;
     assert!(seeds < SEEDS || !is_little, "too little happened: {total:?}");
+}
+
+#[test]
+fn every_statement_ends_with_a_correct_answer_on_session_threads() {
+    const MARKS: [&str; 3] = [
+        "a_front_reads_under_a_lease",
+        "a_gate_refuses_a_read",
+        "a_request_for_a_closed_link_is_dropped",
+    ];
+    let (seeds, total) =
+        seeds::run_all(env!("CARGO_PKG_NAME"), "on_session_threads", SEEDS, |seed| run(seed, 2).1);
+    let reached = MARKS.map(|name| (name, marks::count(name)));
+    println!("{KINDS} {total:?}\n{reached:?}");
+    let is_enough = !is_little(seeds, &total) && reached.iter().all(|(_, count)| *count > 0);
+    assert!(seeds < SEEDS || is_enough, "too little happened: {total:?} {reached:?}");
 }

@@ -25,12 +25,15 @@
 mod peers;
 mod physical;
 mod promises;
+mod shared;
 
-use phantom_base::{Clock, ClockAhead, Hlc, Lsn, Nanos, NodeId, OFFSET_MAX_MS, Timestamp, mark};
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, ClockAhead, Lsn, Nanos, NodeId, OFFSET_MAX_MS, Timestamp, mark};
 use phantom_raft::Network;
 
 pub use peers::{ClockReport, Voters};
 pub use promises::{encode_support, read_support};
+pub use shared::SharedClock;
 
 use peers::PeerClocks;
 use physical::{Physical, Slew};
@@ -92,7 +95,7 @@ pub enum ClockEvent {
 /// The clock and its durable bound.
 #[derive(Debug)]
 pub struct Stamps {
-    hlc: Hlc,
+    shared: Arc<SharedClock>,
     physical: Physical,
     slew: Slew,
     peers: PeerClocks,
@@ -127,7 +130,7 @@ impl Stamps {
             wait_ns: bound.slack_ms.saturating_mul(MS),
         });
         Self {
-            hlc: Hlc::default(),
+            shared: Arc::default(),
             physical: Physical::starting_at(begin, clock),
             slew: Slew::Hold,
             peers: PeerClocks::default(),
@@ -150,7 +153,8 @@ impl Stamps {
         if clock.monotonic_ns() >= self.next_judgement {
             self.judge(clock);
         }
-        let physical_ms = self.physical_ms(clock);
+        let physical = self.physical.look(clock, self.slew);
+        let physical_ms = physical / MS;
         if self.former.is_some_and(|former| physical_ms > former.ms()) {
             self.former = None;
             self.events.push(ClockEvent::Settled);
@@ -158,10 +162,12 @@ impl Stamps {
         if let Some((_, bound)) = self.pending.take_if(|(end, _)| *end <= durable) {
             self.bound = self.bound.max(bound);
         }
+        let issued_below = if self.is_settled() { self.bound } else { Timestamp::MIN };
+        self.shared.publish(physical, self.physical.looked_at(), issued_below);
         if !self.is_settled() || self.pending.is_some() {
             return None;
         }
-        let now_ms = self.hlc.look(physical_ms).ms();
+        let now_ms = self.shared.hlc.look(physical_ms).ms();
         let ahead_ms = self.ahead_ms();
         let short = self.bound.ms() < now_ms + ahead_ms / 2;
         let at = Timestamp::from_ms(now_ms + ahead_ms);
@@ -210,13 +216,14 @@ impl Stamps {
     /// not durable.
     pub fn tick(&mut self, clock: &dyn Clock) -> Option<Timestamp> {
         let physical_ms = self.look_if_issuing(clock)?;
-        Some(self.hlc.tick(physical_ms))
+        // Another thread may have moved the clock meanwhile.
+        Some(self.shared.hlc.tick(physical_ms)).filter(|stamp| *stamp <= self.bound)
     }
 
     /// The current timestamp, without ticking; `None` unless the clock is settled and below its
     /// durable bound.
     pub fn present(&mut self, clock: &dyn Clock) -> Option<Timestamp> {
-        self.look_if_issuing(clock).map(|_| self.hlc.last())
+        self.look_if_issuing(clock).map(|_| self.last()).filter(|last| *last < self.bound)
     }
 
     /// Physical time, if stamps may be issued at it.
@@ -225,7 +232,7 @@ impl Stamps {
             return None;
         }
         let physical_ms = self.physical_ms(clock);
-        (self.hlc.look(physical_ms) < self.bound).then_some(physical_ms)
+        (self.shared.hlc.look(physical_ms) < self.bound).then_some(physical_ms)
     }
 
     /// Merges the stamp of a frame; refuses one too far ahead.
@@ -235,13 +242,13 @@ impl Stamps {
             // A new node's physical time may still be set back, but the hybrid clock never can.
             physical_ms = physical_ms.min(stamp.ms());
         }
-        self.hlc.merge(stamp, physical_ms)
+        self.shared.hlc.merge(stamp, physical_ms)
     }
 
     /// The current time for local use; the durable bound may not cover it.
     pub fn now(&mut self, clock: &dyn Clock) -> Timestamp {
         let physical_ms = self.physical_ms(clock);
-        self.hlc.look(physical_ms)
+        self.shared.hlc.look(physical_ms)
     }
 
     /// How far other nodes' clocks may be ahead: the measured lead, plus the largest step that
@@ -253,7 +260,12 @@ impl Stamps {
     /// The bound to store at a clean shutdown; `None` if the clock is not settled, so the stored
     /// bound must stay.
     pub fn last_bound(&self) -> Option<Bound> {
-        self.is_settled().then(|| Bound { at: self.hlc.last(), slack_ms: 0 })
+        self.is_settled().then(|| Bound { at: self.shared.hlc.last(), slack_ms: 0 })
+    }
+
+    /// The clock for other threads.
+    pub fn shared(&self) -> Arc<SharedClock> {
+        Arc::clone(&self.shared)
     }
 
     /// The durable bound.
@@ -263,7 +275,7 @@ impl Stamps {
 
     /// The newest stamp issued, merged or looked at.
     pub fn last(&self) -> Timestamp {
-        self.hlc.last()
+        self.shared.hlc.last()
     }
 
     /// Takes the events since the last call.
@@ -380,7 +392,7 @@ impl Stamps {
     /// Takes the majority's time, and is silent until that has passed the last stamp.
     fn wait(&mut self, reached: Nanos) {
         mark!("waits_for_the_time_of_a_majority");
-        let last = self.hlc.last();
+        let last = self.shared.hlc.last();
         self.former = Some(last);
         self.slew = Slew::Hold;
         self.physical.put(reached);

@@ -50,6 +50,11 @@ impl Physical {
         self.now_ns
     }
 
+    /// The monotonic time of the last `look`.
+    pub fn looked_at(&self) -> Nanos {
+        self.looked_at
+    }
+
     /// Steps the time to `now_ns`.
     pub fn put(&mut self, now_ns: Nanos) {
         self.now_ns = now_ns;

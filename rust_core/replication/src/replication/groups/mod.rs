@@ -136,11 +136,15 @@ impl Replication {
 
     /// Records a replica's applied mark and floor, or that its rows must not be read.
     pub(super) fn set_readable(&mut self, gid: GroupId, state: Option<(Mark, Timestamp)>) {
+        if let Some(shared) = self.shared_marks.get(&gid) {
+            shared.set(state.map(|(mark, _)| mark));
+        }
         if let Some((mark, floor)) = state {
             self.marks.insert(gid, mark);
             self.floors.insert(gid, floor);
         } else {
             self.marks.remove(&gid);
+            self.shared_marks.remove(&gid);
             self.floors.remove(&gid);
             if self.frontiers.forget_replica(gid) {
                 self.log_frontiers();

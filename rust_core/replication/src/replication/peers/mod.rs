@@ -212,9 +212,7 @@ impl Replication {
     /// Whether a frame has arrived from the peer within `patience`.
     #[inline]
     pub fn hears(&self, peer: NodeId, patience: Nanos) -> bool {
-        let now = self.clock.monotonic_ns();
-        let heard_at = self.links.get(&peer).and_then(Link::heard_at);
-        heard_at.is_some_and(|at| now.saturating_sub(at) < patience)
+        self.silence_ns(peer).is_some_and(|silence_ns| silence_ns < patience)
     }
 
     /// Whether the link to the peer is up.

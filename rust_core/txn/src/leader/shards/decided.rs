@@ -121,11 +121,7 @@ impl GroupLeader {
         prepared.commit = Some(commit);
         let (owner, record) = (prepared.owner, prepared.record.clone());
         if !mutant!("decision_is_no_recent_write") {
-            self.recent.wrote(
-                commit,
-                prepared.part().rows.iter().map(|(key, _)| key),
-                context.shared,
-            );
+            self.recent.wrote(commit, prepared.keys(), context.shared);
         }
         self.shards.newest_decision = self.shards.newest_decision.max(commit);
         let entry = self.lazy_resolution(txn, &record, commit);

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Timestamp, mark, mutant};
 use phantom_mvcc::{DecidedRows, Owner, View};
@@ -26,13 +27,20 @@ pub struct Prepared {
     pub commit: Option<Timestamp>,
     /// Whether a reader of a replica waits for its resolution.
     pub is_awaited: bool,
+    /// Its keys, which session threads must not read until it is resolved.
+    pub raised: Option<Raised>,
 }
 
 impl Prepared {
     /// An undecided part. `reads` is `None` if a former leader has logged it.
     pub fn new(owner: Owner, record: Arc<Record>, reads: Option<ReadSet>) -> Self {
         let is_in_flight = reads.is_some();
-        Self { owner, record, reads, is_in_flight, commit: None, is_awaited: false }
+        Self { owner, record, reads, is_in_flight, commit: None, is_awaited: false, raised: None }
+    }
+
+    /// The keys of the rows in its record.
+    pub fn keys(&self) -> impl ExactSizeIterator<Item = &Vec<u8>> {
+        self.part().rows.iter().map(|(key, _)| key)
     }
 
     pub fn part(&self) -> &Part {
@@ -86,7 +94,7 @@ impl PreparedParts {
 
     /// The keys that decided parts write.
     pub fn decided_keys(&self) -> impl Iterator<Item = &Vec<u8>> {
-        self.decided().flat_map(|(_, prepared)| &prepared.part().rows).map(|(key, _)| key)
+        self.decided().flat_map(|(_, prepared)| prepared.keys())
     }
 
     /// Whether a decided part writes a key.

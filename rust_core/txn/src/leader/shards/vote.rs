@@ -15,7 +15,6 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
 use phantom_lsm::Batch;
-use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Asked, Mode, Owner, intents};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
@@ -25,6 +24,7 @@ use super::prepared::Prepared;
 use crate::commit_records::{Part, Record, write_resolution};
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
+use crate::leader::transactions::schema::is_schema_key;
 use crate::leader::transactions::snapshots::changed_reads;
 use crate::leader::transactions::{OWNERS, ReadSet};
 use crate::leader::work::{Level, PartState, Resolution, ShardReply, ShardWork};
@@ -77,7 +77,11 @@ impl GroupLeader {
         active.stage = Stage::Proposed(Answer::default(), vote);
         self.admissions.proposed(owner, vote, is_wide);
         let reads = Some(self.take_reads(txn));
-        self.shards.prepared.insert(txn, Prepared::new(owner, record, reads));
+        let mut prepared = Prepared::new(owner, record, reads);
+        if !mutant!("gate_open_for_a_prepared_part") {
+            prepared.raised = self.raise(prepared.keys(), is_wide);
+        }
+        self.shards.prepared.insert(txn, prepared);
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
 
@@ -248,7 +252,7 @@ impl GroupLeader {
         let mut intents = Set::new();
         for (txn, record) in records {
             let request = context.shared.next_request();
-            let prepared = Prepared::new(request | OWNERS, record, None);
+            let mut prepared = Prepared::new(request | OWNERS, record, None);
             let (owner, part) = (prepared.owner, prepared.part());
             let locks =
                 if mutant!("prepared_locks_lost") { Vec::new() } else { part.locks.clone() };
@@ -257,6 +261,9 @@ impl GroupLeader {
             let is_wide = blocks_all_reads(part) || part.has_unlisted_locks();
             self.admissions.proposed(owner, prepared.record.stamp, is_wide);
             intents.extend(&part.intents);
+            if !mutant!("gate_open_for_a_restored_part") {
+                prepared.raised = self.raise(prepared.keys(), is_wide);
+            }
             self.shards.prepared.insert(txn, prepared);
         }
         intents
@@ -337,10 +344,6 @@ impl Forgotten {
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.
 fn blocks_all_reads(part: &Part) -> bool {
     !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
-}
-
-fn is_schema_key(key: &[u8]) -> bool {
-    RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set))
 }
 
 /// The error for a Prepare whose transaction the leader no longer has.

@@ -33,6 +33,11 @@ pub fn schema_key_in(set: u32, oid: u32) -> Vec<u8> {
     RelationId::schema(set).key(&number_key(oid))
 }
 
+/// Whether a whole key is the schema key of some table.
+pub fn is_schema_key(key: &[u8]) -> bool {
+    RelationId::parse(key).is_some_and(|(of, _)| of == RelationId::schema(of.set))
+}
+
 /// The locks on schema keys, from the point of view of one owner.
 #[derive(Clone, Copy)]
 pub struct SchemaLocks<'a> {

@@ -36,6 +36,8 @@
 //! keyless                                 the table loses its primary key; statements need of=99
 //! intents BYTES                           the size from which a transaction's writes become intents
 //! memory BYTES                            the memory limit of all statements
+//! gate                                    the gate opens for session threads, if the leader is ready
+//! peek 0 [of=VERSION] SQL..               a session thread tries to answer a read by itself
 //! hold                                    prints the number of requests and the memory that they hold
 //! locks                                   prints the number of locked keys, and of keys read from storage
 //! ```
@@ -45,6 +47,7 @@ mod words;
 use std::collections::VecDeque;
 use std::path::Path;
 
+use phantom_base::read_gate::KeyTable;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
 use phantom_lsm::{Engine, EngineOptions};
@@ -61,9 +64,10 @@ use phantom_vfs::SimFs;
 use super::{KEYLESS, Scene, named, number, table, table_of};
 use crate::catalog::Catalog;
 use crate::intent_records::RecordWatcher;
-use crate::leader::work::{Grant, Held, Kept, Origin, Reply};
+use crate::leader::work::{Grant, Held, Kept, Origin, Reply, Rows};
 use crate::leader::{
-    ABORTS, Context, Effect, GroupLeader, Input, READY, Replica, Shared, Task, Turn, Worked,
+    ABORTS, Context, Effect, GroupLeader, Input, KEY_SLOTS, LeaseReads, READY, ReadClock, Replica,
+    Shared, Task, Turn, Worked,
 };
 use words::{fragment, refusal, shown};
 
@@ -119,7 +123,19 @@ impl Replica for FakeReplica {
     }
 }
 
+impl ReadClock for FakeReplica {
+    fn last(&self) -> Timestamp {
+        Timestamp(self.last)
+    }
+
+    fn present(&self) -> Option<Timestamp> {
+        (!self.is_stuck).then(|| self.last())
+    }
+}
+
 pub struct LeaderScene {
+    /// A session thread, from the first `gate` on.
+    reads: Option<LeaseReads>,
     leader: GroupLeader,
     shared: Shared,
     engine: Arc<Engine>,
@@ -157,6 +173,7 @@ impl Scene for LeaderScene {
         catalog.show_schema(table().oid, 1);
         let shared = Self::shared(&engine, &catalog, 1 << 20);
         Self {
+            reads: None,
             leader: GroupLeader::new(GROUP),
             shared,
             engine,
@@ -211,6 +228,15 @@ impl Scene for LeaderScene {
                 let (locks, read) = (self.leader.locked_keys(), self.engine.stats().keys_read);
                 seen.push(format!("{locks} keys locked, {read} read"));
             }
+            "gate" => {
+                let reads =
+                    self.reads.get_or_insert_with(|| LeaseReads::new(&mut self.shared).unwrap());
+                if let Some(gate) = self.leader.read_gate(Term(self.term)) {
+                    gate.open(Timestamp::MAX);
+                    reads.add_gate(GROUP, Arc::clone(gate));
+                }
+            }
+            "peek" => seen.push(self.peek(words)),
             "hold" => {
                 let account = self.shared.memory.account.as_ref().expect("the scene has one");
                 let (held, len) = (account.held(), self.leader.count());
@@ -227,7 +253,19 @@ impl Scene for LeaderScene {
 impl LeaderScene {
     fn shared(engine: &Arc<Engine>, catalog: &Catalog, bytes: usize) -> Shared {
         let memory = QueryMemory::new(bytes, Account::new(bytes));
-        Shared::new(OWN, Arc::clone(engine), catalog.clone(), Arc::default(), memory)
+        let mut shared =
+            Shared::new(OWN, Arc::clone(engine), catalog.clone(), Arc::default(), memory);
+        shared.keys_in_flight = Some(KeyTable::new(KEY_SLOTS));
+        shared
+    }
+
+    fn peek(&mut self, words: &[&str]) -> String {
+        let mut fragment = fragment(Origin { gateway: OWN, flow: 0 }, words, None, None);
+        let reads = self.reads.as_mut().expect("`gate` comes first");
+        let answer = reads.answer(&mut fragment, &self.replica);
+        reads.release();
+        let shown = answer.map(|(rows, _)| shown(&Reply::Rows(Rows::Local(rows))));
+        format!("peek: {}", shown.as_deref().unwrap_or("left to the leader"))
     }
 
     fn input(&mut self, words: &[&str]) -> Input {
@@ -306,6 +344,7 @@ impl LeaderScene {
         let applied = Applied { gid: GROUP, index, term, batch, seen_from };
         let horizon = Arc::clone(&self.shared.horizon);
         RecordWatcher(horizon, Arc::clone(&self.shared.commits)).applied(&applied);
+        self.shared.records.applied(&applied);
     }
 
     /// The advisory locks of the transaction that the option `held` names.

@@ -26,10 +26,10 @@ impl Outbox {
     pub fn send(&mut self, flows: &mut Flows<'_, '_>) {
         let mut loads: Map<NodeId, usize> = Map::new();
         for group in &flows.job.in_flight {
-            *loads.entry(flows.context.replication.leader(*group)).or_default() += 1;
+            *loads.entry(flows.context.cluster.leader(*group)).or_default() += 1;
         }
         self.0.retain(|group, requests| {
-            let load = loads.entry(flows.context.replication.leader(*group)).or_default();
+            let load = loads.entry(flows.context.cluster.leader(*group)).or_default();
             let is_light = matches!(requests.front(), Some(Work::Shard(ShardWork::Apply(..))));
             if !flows.job.in_flight.contains(group)
                 && (is_light || *load < HEAVY_MAX)

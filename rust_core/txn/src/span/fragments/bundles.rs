@@ -9,7 +9,7 @@ use phantom_replication::frame::Section;
 
 use super::TaskEvent;
 use super::wire::{Reply, Request};
-use crate::gateway::{Leaders, TaskId};
+use crate::gateway::TaskId;
 use crate::leader::work::{ShardWork, Work};
 use crate::span::Flows;
 
@@ -29,15 +29,15 @@ pub struct Bundles {
 impl Bundles {
     /// Sends fences that belong to no transaction.
     pub(in crate::span) fn send(fences: Fences, flows: &mut Flows<'_, '_>) -> Self {
-        let replication = &*flows.context.replication;
+        let cluster = &*flows.context.cluster;
         let mut by_leader: Map<NodeId, Fences> = Map::new();
         for (group, fence) in fences {
-            by_leader.entry(Leaders::leader(replication, group)).or_default().push((group, fence));
+            by_leader.entry(cluster.leader(group)).or_default().push((group, fence));
         }
-        let has_feature = replication.common_features() & PINNED != 0;
+        let has_feature = cluster.common_features() & PINNED != 0;
         let mut sent = Map::new();
         for (peer, fences) in by_leader {
-            if !has_feature || fences.len() == 1 || !flows.context.replication.is_connected(peer) {
+            if !has_feature || fences.len() == 1 || !flows.context.cluster.is_connected(peer) {
                 send_each(fences, flows);
                 continue;
             }

@@ -82,7 +82,7 @@ impl Drop for Gather {
 fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
     let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
-    if flows.context.replication.common_features() & FRAGMENTS == 0 {
+    if flows.context.cluster.common_features() & FRAGMENTS == 0 {
         Some("a node of the cluster runs an older release")
     } else if written.any(Written::has_rows) {
         Some("the transaction has uncommitted writes")
@@ -112,7 +112,7 @@ impl Gather {
         };
         let mut gather = Self {
             job: flows.id,
-            here: flows.context.replication.node(),
+            here: flows.context.cluster.node(),
             plan: Arc::clone(plan),
             input: input.clone(),
             shards: Arc::clone(shards),
@@ -204,7 +204,7 @@ impl Gather {
             TaskEvent::Check => {
                 let nodes = self.tasks.values().map(|task| task.node);
                 let is_silent = |node: &NodeId| {
-                    *node != self.here && !flows.context.replication.hears(*node, SILENCE_NS)
+                    *node != self.here && !flows.context.cluster.hears(*node, SILENCE_NS)
                 };
                 for node in nodes.filter(is_silent).collect::<Set<_>>() {
                     self.lose_node(node, "It has stopped responding.", flows);
@@ -260,7 +260,7 @@ impl Gather {
     fn place(&mut self, at: usize, sets: &[u32], flows: &mut Flows<'_, '_>) {
         let FragmentPlan { tasks_max, workers_max, .. } = *self.fragment(at);
         let shares = if self.may_leave {
-            assign(sets, tasks_max, &self.lost, flows.context.replication)
+            assign(sets, tasks_max, &self.lost, flows.context.cluster)
         } else {
             Map::from([(self.here, sets.to_vec())])
         };
@@ -309,7 +309,7 @@ impl Gather {
             // An older peer cannot read these settings.
             Arc::make_mut(&mut eval.format).hnsw = phantom_types::vector::SearchSettings::default();
         }
-        let features = flows.context.replication.common_features();
+        let features = flows.context.cluster.common_features();
         if features & phantom_replication::features::INVERTED == 0 {
             Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
         }

@@ -30,7 +30,7 @@ use phantom_runtime::{Mailbox, Runtime};
 pub(super) use self::bundles::Bundles;
 pub(super) use self::gather::Gather;
 pub use self::plan::{Plan, encode_facts};
-pub use self::wire::is_fragment_message;
+pub use self::wire::{is_fragment_message, job_of_message};
 use crate::gateway::TaskId;
 use crate::leader::Stepped;
 

@@ -7,11 +7,10 @@ use phantom_base::{Map, Nanos, NodeId, Set};
 use phantom_lsm::{Engine, Keyspace};
 use phantom_mvcc::key::{DATA, RelationId, group_of_set};
 use phantom_query::catalog::Table;
-use phantom_replication::Replication;
 use phantom_types::codec::key::column_len;
 
 use super::storage::KeyRange;
-use crate::gateway::Leaders;
+use crate::cluster::Cluster;
 
 /// A node that has sent nothing for this long gets no task, and loses those that it has.
 pub const SILENCE_NS: Nanos = 3_000_000_000;
@@ -22,25 +21,23 @@ pub fn assign(
     sets: &[u32],
     tasks_max: usize,
     lost: &Set<NodeId>,
-    replication: &Replication,
+    cluster: &dyn Cluster,
 ) -> Map<NodeId, Vec<u32>> {
-    let here = replication.node();
+    let here = cluster.node();
     let is_usable = |node: &NodeId| {
-        !lost.contains(node)
-            && replication.is_connected(*node)
-            && replication.hears(*node, SILENCE_NS)
+        !lost.contains(node) && cluster.is_connected(*node) && cluster.hears(*node, SILENCE_NS)
     };
-    let leader = |set: u32| Leaders::leader(replication, group_of_set(set));
+    let leader = |set: u32| cluster.leader(group_of_set(set));
     let leaders: Set<NodeId> = sets.iter().map(|set| leader(*set)).collect();
     let mut shares: Map<NodeId, Vec<u32>> = Map::new();
     for set in sets {
         let group = group_of_set(*set);
-        let is_here = replication.is_readable(group);
+        let is_here = cluster.is_readable(group);
         let node = match leader(*set) {
             _ if is_here && leaders.len() > tasks_max => here,
             leader if leader == here || is_usable(&leader) => leader,
             _ if is_here => here,
-            _ => Leaders::voters(replication, group).into_iter().find(is_usable).unwrap_or(here),
+            _ => cluster.voters(group).into_iter().find(is_usable).unwrap_or(here),
         };
         shares.entry(node).or_default().push(*set);
     }

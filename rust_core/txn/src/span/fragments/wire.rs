@@ -98,6 +98,11 @@ fn encode(
     bytes
 }
 
+/// The gateway's job that a message about a fragment belongs to; `None` if it does not decode.
+pub fn job_of_message(content: &[u8]) -> Option<u64> {
+    open(content).ok().map(|(id, ..)| id.job)
+}
+
 /// Reads a message's head: the task, the tag, and the number of further fields.
 fn open(content: &[u8]) -> Read<(TaskId, (u8, u64), Decoder<'_>)> {
     let mut input = Decoder::new(content.get(1..).unwrap_or_default());

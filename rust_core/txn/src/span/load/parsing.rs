@@ -68,8 +68,8 @@ impl Parsing {
         while self.submitted - self.encoded.len() < running_max
             && let Some(chunk) = self.waiting.front().cloned()
         {
-            let replication = &mut *flows.context.replication;
-            let Some(ids) = hidden_keys(replication.node(), replication, &query.planned) else {
+            let cluster = &mut *flows.context.cluster;
+            let Some(ids) = hidden_keys(cluster.node(), || cluster.tick(), &query.planned) else {
                 return flows.wait(Wait::Stamps);
             };
             self.waiting.pop_front();
@@ -89,7 +89,7 @@ impl Parsing {
         hidden_keys: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> FragmentInput {
-        let clock_ms = flows.context.replication.clock_now().ms();
+        let clock_ms = flows.context.cluster.clock_now().ms();
         let node = &mut *flows.context.node;
         let clock = Some(Arc::clone(&node.clock));
         let draws = Draws::of(&mut node.random).at(clock_ms).with_clock(clock.clone());

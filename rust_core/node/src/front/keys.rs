@@ -2,24 +2,25 @@
 //!
 //! A lookup is the leader's point read without its bookkeeping. It answers only where that read
 //! would not wait: under a lease, with no commit in flight on the key, and from memory. In every
-//! other case the shortcut runs the statement.
+//! other case the shortcut runs the statement. The core's front asks the leader for these facts, and a
+//! session thread asks the leader's gate.
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Term, Timestamp};
+use phantom_base::{GroupId, Random, Timestamp};
 use phantom_lsm::Cached;
-use phantom_mvcc::Reader;
 use phantom_mvcc::key::group_of_set;
+use phantom_mvcc::{Reader, Row};
 use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, layout_of};
 use phantom_raft::BarrierOutcome;
 use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
-use phantom_txn::leader::whole_key_of;
+use phantom_txn::leader::{ReadClock, whole_key_of};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, Right, TypeId, codec};
 use phantom_wire::caller::{Called, Caller, Parameter};
 use phantom_wire::resp::{Binding, Entry, Mode, Store};
 
-use super::NodeCore;
+use super::{Front, Host};
 use crate::session::{Recipient, SessionId};
 
 /// The first columns of a table of keys.
@@ -52,7 +53,7 @@ impl KeyAccess {
         Self { is_lane: true, ..Self::default() }
     }
 
-    /// The internal session. The connection must close it with `NodeCore::close_own_session`.
+    /// The internal session. The connection must close it with `Front::close_own_session`.
     pub fn session(&self) -> Option<SessionId> {
         self.session.as_ref().map(|(id, _)| *id)
     }
@@ -60,10 +61,12 @@ impl KeyAccess {
 
 /// A connection's use of the node during one step.
 pub struct KeyStore<'a> {
-    core: &'a mut NodeCore,
+    front: Front<'a>,
     access: &'a mut KeyAccess,
     /// The groups whose leases were checked in this step, which began after its commands arrived.
     opened: Vec<(GroupId, Opened)>,
+    /// On a session thread, the time of this step.
+    now: Option<Timestamp>,
     is_resolved: bool,
     has_started: bool,
 }
@@ -74,15 +77,16 @@ struct Opened {
     reader: Reader,
 }
 
-impl NodeCore {
-    /// Lends the node to a connection of the Redis listener.
-    pub fn key_store<'a>(&'a mut self, access: &'a mut KeyAccess) -> KeyStore<'a> {
-        KeyStore { core: self, access, opened: Vec::new(), is_resolved: false, has_started: false }
+impl<'a> Front<'a> {
+    /// Lends the front to a connection of the Redis listener.
+    pub fn key_store(self, access: &'a mut KeyAccess) -> KeyStore<'a> {
+        let (opened, now, is_resolved, has_started) = Default::default();
+        KeyStore { front: self, access, opened, now, is_resolved, has_started }
     }
 
     /// The tables with key prefixes, unless the catalog is still at `version`, which is updated.
     pub fn key_bindings(&self, version: &mut u64) -> Option<Vec<Binding>> {
-        let catalog = self.catalog.snapshot();
+        let catalog = self.state.resources.catalog.snapshot();
         let is_new = std::mem::replace(version, catalog.version()) != catalog.version();
         is_new.then(|| catalog.tables().filter_map(|table| binding(&catalog, table)).collect())
     }
@@ -90,25 +94,15 @@ impl NodeCore {
     /// Executes a command of the control plane for one of its sessions. Returns the result if it
     /// is known at once; otherwise that arrives in `Effects::results`.
     pub fn command_session(&mut self, token: u64, command: &[u8]) -> Option<Vec<u8>> {
-        self.replication.clock_now();
-        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+        self.host.cluster().clock_now();
+        let (sessions, mut services) = self.split(self.now());
         sessions.command_own(&mut services, token, command)
     }
 
     /// Closes the internal session of a connection.
     pub fn close_own_session(&mut self, id: SessionId) {
-        let (sessions, mut services) = self.split(self.clock.monotonic_ns());
+        let (sessions, mut services) = self.split(self.now());
         sessions.close_own(&mut services, id);
-    }
-
-    /// Opens a read of a table's rows in a group, if that needs no wait.
-    fn open_at_once(&mut self, group: GroupId, table: &Table) -> Option<Opened> {
-        let (stamp, term): (Timestamp, Term) = match self.replication.barrier_by_lease(group)? {
-            BarrierOutcome::Open { stamp, term, .. } => (stamp, term),
-            BarrierOutcome::Refused(_) => return None,
-        };
-        let (leader, shared) = self.leaders.get(group)?;
-        Some(Opened { stamp, reader: leader.reader_at_once(shared, table, (stamp, term))? })
     }
 }
 
@@ -123,7 +117,7 @@ impl KeyStore<'_> {
         if std::mem::replace(&mut self.is_resolved, true) {
             return;
         }
-        let catalog = self.core.catalog.snapshot();
+        let catalog = self.front.state.resources.catalog.snapshot();
         let is_same = |(version, of): &(u64, Mode)| *version == catalog.version() && of == mode;
         if !self.access.resolved.as_ref().is_some_and(is_same) {
             self.access.resolved = Some((catalog.version(), mode.clone()));
@@ -136,14 +130,35 @@ impl KeyStore<'_> {
         let (table, layout) = self.access.table.as_ref()?;
         let key = whole_key_of(table, &codec::key::lookup(&[Datum::Bytes(id.into())])?);
         let group = group_of_set(u32::from_be_bytes(*key.first_chunk()?));
-        if self.opened.iter().all(|(of, _)| *of != group) {
-            self.opened.push((group, self.core.open_at_once(group, table)?));
-        }
-        let (_, Opened { stamp, reader }) = self.opened.iter().find(|(of, _)| *of == group)?;
-        if self.core.leaders.get(group)?.0.is_committing(&key, *stamp) {
-            return None;
-        }
-        let Cached::Hit(row) = reader.get_cached(&key).ok()? else { return None };
+        let (row, stamp): (Option<Row>, _) = match &mut self.front.host {
+            Host::Core(replication, leaders) => {
+                let (leader, shared) = leaders.get(group)?;
+                if self.opened.iter().all(|(of, _)| *of != group) {
+                    let BarrierOutcome::Open { stamp, term, .. } =
+                        replication.barrier_by_lease(group)?
+                    else {
+                        return None;
+                    };
+                    let reader = leader.reader_at_once(shared, table, (stamp, term))?;
+                    self.opened.push((group, Opened { stamp, reader }));
+                }
+                let (_, Opened { stamp, reader }) =
+                    self.opened.iter().find(|(of, _)| *of == group)?;
+                if leader.is_committing(&key, *stamp) {
+                    return None;
+                }
+                let Cached::Hit(row) = reader.get_cached(&key).ok()? else { return None };
+                (row, *stamp)
+            }
+            Host::Thread(view, reads) => {
+                let now = *self.now.insert(self.now.or_else(|| view.present())?);
+                let Cached::Hit(row) = reads.get((group, table), &key, (&**view, now)) else {
+                    return None;
+                };
+                self.front.state.lease_reads += 1;
+                (row, now)
+            }
+        };
         let Some(row) = row else {
             found(None);
             return Some(());
@@ -168,7 +183,7 @@ impl Store for KeyStore<'_> {
     fn start(&mut self, role: &str, text: &str, parameters: &[Parameter<'_>]) -> bool {
         self.has_started = true;
         self.opened.clear();
-        let (sessions, mut services) = self.core.split(self.core.clock.monotonic_ns());
+        let (sessions, mut services) = self.front.split(self.front.now());
         let is_unusable =
             |(id, of): &mut (SessionId, String)| of != role || sessions.is_closing(*id);
         if let Some((id, _)) = self.access.session.take_if(is_unusable) {
@@ -190,7 +205,7 @@ impl Store for KeyStore<'_> {
     }
 
     fn take_result(&mut self) -> Option<Called> {
-        self.core.sessions.take_called(self.access.session()?)
+        self.front.state.sessions.take_called(self.access.session()?)
     }
 
     fn look_up(
@@ -213,7 +228,7 @@ impl Store for KeyStore<'_> {
     }
 
     fn draw(&mut self) -> u64 {
-        self.core.random.next_u64()
+        self.front.state.resources.random.next_u64()
     }
 }
 

@@ -146,6 +146,11 @@ impl Leaders {
         self.busy().find(|(_, leader)| leader.has(origin)).map(|(group, _)| group)
     }
 
+    /// Sends the reads of session threads to the leaders, until their next barriers.
+    pub fn close_read_gates(&self) {
+        self.groups.all().values().for_each(GroupLeader::close_read_gate);
+    }
+
     /// The link to a gateway is gone.
     pub fn gateway_gone(&mut self, replica: &mut dyn Replica, gateway: NodeId) {
         self.effects.retain(|effect| match effect {

@@ -1,0 +1,82 @@
+//! The calls with which connections open, feed and close their sessions.
+
+use phantom_base::{Error, Random};
+use phantom_wire::pg::{Admission, Identity};
+
+use super::Front;
+use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
+
+impl Front<'_> {
+    /// Opens a session of the given protocol for a client at address `from`.
+    ///
+    /// # Errors
+    /// `53300` beyond the limit, `57P03` while the node lacks the catalog and so the roles.
+    pub fn open_session(&mut self, protocol: Protocol, from: &str) -> Result<SessionId, Error> {
+        if self.host.is_installing_catalog() {
+            let message = "the node is installing a snapshot of the catalog";
+            let error = Error::new(phantom_base::sqlstate::CANNOT_CONNECT_NOW, message);
+            return Err(
+                error.with_hint("Connect to another node, or wait until this one is ready.")
+            );
+        }
+        let secret = (self.state.resources.random.next_u64() >> 32) as u32;
+        self.state.sessions.open(protocol, from, secret)
+    }
+
+    /// Restricts the roles that a new session may log in as; without this call there is no
+    /// restriction.
+    pub fn admit_to_session(&mut self, id: SessionId, admission: Admission) {
+        self.state.sessions.admit(id, admission);
+    }
+
+    /// Starts processing a client's bytes, and returns how many were consumed. The next `poll`
+    /// sends the work of all clients to the groups together.
+    pub fn feed_session(&mut self, id: SessionId, bytes: &[u8]) -> usize {
+        // The node may have slept, and a statement without tables reads the clock at once.
+        self.host.cluster().clock_now();
+        let (sessions, mut services) = self.split(self.now());
+        sessions.feed(&mut services, id, bytes)
+    }
+
+    /// Bytes for a client.
+    pub fn take_session_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
+        let out = self.state.sessions.take_out(id, max)?;
+        if out.goes_on {
+            let (sessions, mut services) = self.split(self.now());
+            sessions.go_on(&mut services, id);
+        }
+        Some(out)
+    }
+
+    /// Whether a connection is to be closed once its output is sent.
+    pub fn session_is_closing(&self, id: SessionId) -> bool {
+        self.state.sessions.is_closing(id)
+    }
+
+    /// Whether a session's client has not authenticated yet.
+    pub fn session_is_starting(&self, id: SessionId) -> bool {
+        self.state.sessions.is_starting(id)
+    }
+
+    /// Takes the next event of a session that needs a decision.
+    pub fn next_session_event(&mut self, id: SessionId) -> Option<SessionEvent> {
+        self.state.sessions.next_event(id)
+    }
+
+    /// Ends a session with 57P01 if no statement runs in it.
+    pub fn end_idle_session(&mut self, id: SessionId) {
+        let (sessions, mut services) = self.split(self.now());
+        sessions.end_if_idle(&mut services, id);
+    }
+
+    /// Ends the running statement of a session of this node, if the secret is right.
+    pub fn cancel_by_key(&mut self, pid: u32, secret: u32) {
+        self.state.sessions.post_cancel(Identity { pid, secret });
+    }
+
+    /// Closes a session and drops its running work.
+    pub fn close_session(&mut self, id: SessionId) {
+        let (sessions, mut services) = self.split(self.now());
+        sessions.close(&mut services, id);
+    }
+}

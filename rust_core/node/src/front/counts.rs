@@ -1,0 +1,51 @@
+//! The counters of fronts, which add up to those of their node.
+
+use super::FrontState;
+use crate::health::Tally;
+
+const COUNTERS: usize = 15;
+
+/// The counters of one front, or their sum over several.
+#[derive(Clone)]
+pub struct Counts {
+    /// By their names in the node's statistics.
+    pub numbers: [(&'static str, u64); COUNTERS],
+    pub tally: Tally,
+}
+
+impl Counts {
+    pub fn of(front: &FrontState) -> Self {
+        let FrontState { sessions, gateway, spans, commits, .. } = front;
+        let ((statements, slow), tally) = (sessions.counts(), sessions.tally().clone());
+        let (running, retries) = spans.fragment_counts();
+        let numbers = [
+            ("statement_repeats", front.resources.repeats),
+            ("commits_by_one_group", gateway.commits()),
+            ("commits_by_several_groups", commits.counts().commits),
+            ("commit_recoveries", commits.counts().recoveries),
+            ("leader_requests", gateway.sent()),
+            ("remote_shard_reads", front.remote_reads.sent()),
+            ("query_plans", sessions.plan_requests()),
+            ("fragments_running", running),
+            ("fragment_retries", retries),
+            ("statements", statements),
+            ("slow_statements", slow),
+            ("transactions_by_commit", tally.commits),
+            ("transactions_by_rollback", tally.rollbacks),
+            ("flows", gateway.len() as u64),
+            ("session_thread_reads", front.lease_reads),
+        ];
+        Self { numbers, tally }
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        self.numbers.iter_mut().zip(other.numbers).for_each(|(sum, (_, more))| sum.1 += more);
+        self.tally.merge(&other.tally);
+    }
+
+    /// The counter with this name.
+    pub fn get_mut(&mut self, name: &str) -> &mut u64 {
+        let found = self.numbers.iter_mut().find(|(of, _)| *of == name);
+        &mut found.expect("`of` lists the counter").1
+    }
+}

@@ -1,0 +1,137 @@
+//! The state that the sessions of all fronts of a node share, and the letters between fronts.
+//!
+//! A statement by key locks nothing here but its own front's statistics. Facts that change with
+//! every statement are not shared at all: `census` asks for them.
+
+use std::sync::OnceLock;
+
+use phantom_base::Map;
+use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
+use phantom_runtime::{Mailbox, Runtime};
+use phantom_wire::pg::{Identity, Notified};
+
+use super::census::{Census, Questioner};
+use super::statistics::Statistics;
+use super::transaction::Exports;
+use super::{SessionId, Sessions, TxnServices};
+
+/// A message for the sessions of one front.
+pub(super) enum Letter {
+    /// A client's request to cancel a statement.
+    Cancel(Identity),
+    /// A signal for the session with this pid, and whether it terminates the session.
+    Signal(u32, bool),
+    /// Notifications, and the session of this node that sent them.
+    Notified(Arc<Notified>, Option<SessionId>),
+    /// Notifications of another node were lost.
+    Missed,
+    /// A request for a census, and its answer.
+    Count(Questioner),
+    Counted(Questioner, Census),
+}
+
+/// An open session.
+pub(super) struct Listed {
+    pub id: SessionId,
+    /// Empty until the client has logged in.
+    pub role: String,
+}
+
+/// All sessions of a node.
+pub struct Directory {
+    /// The sessions by pid.
+    pub(super) listed: Mutex<Map<u32, Listed>>,
+    clients: AtomicUsize,
+    pub(super) exports: Exports,
+    /// The node's start time, in microseconds since 2000-01-01 UTC.
+    pub(super) started: OnceLock<i64>,
+    /// Each front's share of `pg_stat_statements`.
+    pub(super) statistics: Vec<Mutex<Statistics>>,
+    inboxes: Vec<Mailbox<Letter>>,
+    /// Held while a letter goes to all fronts, so that they receive such letters in one order.
+    broadcast: Mutex<()>,
+}
+
+impl Directory {
+    /// A directory for fronts with these runtimes. Each front tracks up to `tracked_statements`.
+    pub fn new(runtimes: &[Arc<Runtime>], tracked_statements: usize) -> Arc<Self> {
+        let statistics = runtimes.iter().map(|_| Mutex::new(Statistics::new(tracked_statements)));
+        Arc::new(Self {
+            listed: Mutex::default(),
+            clients: AtomicUsize::new(0),
+            exports: Exports::default(),
+            started: OnceLock::new(),
+            statistics: statistics.collect(),
+            inboxes: runtimes.iter().map(|it| it.mailbox()).collect(),
+            broadcast: Mutex::default(),
+        })
+    }
+
+    /// The number of client sessions.
+    pub fn clients(&self) -> usize {
+        self.clients.load(Ordering::Relaxed)
+    }
+
+    /// The counters of `pg_stat_statements` as CBOR. With `resets`, they are discarded first.
+    pub fn statement_statistics(&self, resets: bool) -> Vec<u8> {
+        let mut all = Statistics::default();
+        for of_front in &self.statistics {
+            let mut of_front = of_front.lock();
+            if resets {
+                of_front.reset();
+            }
+            all.merge(&of_front);
+        }
+        all.encode()
+    }
+
+    /// Counts a new client, unless there are `limit` already.
+    pub(super) fn admit_client(&self, limit: usize) -> bool {
+        let admit = |count| (count < limit).then_some(count + 1);
+        self.clients.fetch_update(Ordering::Relaxed, Ordering::Relaxed, admit).is_ok()
+    }
+
+    pub(super) fn client_left(&self) {
+        self.clients.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn fronts(&self) -> usize {
+        self.inboxes.len()
+    }
+
+    /// Posts a letter, unless there is no such front: a client may name any pid.
+    pub(super) fn post(&self, front: usize, letter: Letter) {
+        if let Some(inbox) = self.inboxes.get(front) {
+            inbox.post(letter);
+        }
+    }
+
+    pub(super) fn post_to_all(&self, letter: impl Fn() -> Letter) {
+        let _in_order = self.broadcast.lock();
+        self.inboxes.iter().for_each(|inbox| inbox.post(letter()));
+    }
+}
+
+impl Sessions {
+    /// Handles the letters for this front. Returns whether there were any.
+    pub fn read_letters(&mut self, services: &mut TxnServices<'_>) -> bool {
+        let letters = self.directory.inboxes[self.front.index()].take();
+        let has_any = !letters.is_empty();
+        for letter in letters {
+            match letter {
+                Letter::Cancel(session) => self.cancel_by_key(services, session),
+                Letter::Signal(pid, ends) => self.signal(services, pid, ends),
+                Letter::Notified(notified, from) => self.deliver_here(&notified, from),
+                Letter::Missed => self.warn_listeners(),
+                Letter::Count(questioner) => self.censuses.note_request(questioner),
+                Letter::Counted(questioner, census) => self.on_census(services, questioner, census),
+            }
+        }
+        has_any
+    }
+
+    /// Posts a letter to the front of a pid of this node.
+    pub(super) fn post_to_pid(&self, pid: u32, letter: Letter) {
+        self.directory.post(self.front.owner_of(pid.into()), letter);
+    }
+}

@@ -1,0 +1,207 @@
+//! Reads by key that a session thread answers by itself, under the lease of a leader on its node.
+//!
+//! The leader keeps a `Gate` (`phantom_base::read_gate`) by these rules, each of which has a mutant:
+//!
+//! - The gate opens only once the leader is ready, and so has restored its prepared parts. It stays
+//!   open for less than the lease lasts.
+//! - It closes before another node can learn of a step-down or of a change of members.
+//! - A commit raises its keys before it is proposed, and lowers them once it is applied. A prepared
+//!   part keeps them raised until it is resolved.
+//! - A commit of intents or of a schema change raises all keys of the group.
+//!
+//! A read that the gate does not admit goes to the leader, whose next barrier renews the gate. So
+//! does a read that fails or needs the disk: only the leader reports errors and uses workers.
+
+use phantom_base::panics::contain;
+use phantom_base::read_gate::{Gate, KeyTable, Raised, Version};
+use phantom_base::sync::Arc;
+use phantom_base::{Clock, GroupId, Map, SecureRandom, Term, Timestamp, mark, mutant};
+use phantom_exec::StoredRow;
+use phantom_lsm::{Cached, Engine};
+use phantom_mvcc::key::set_of_group;
+use phantom_mvcc::{Horizon, Overlay, Reader, Row};
+use phantom_query::catalog::Table;
+use phantom_sql::statement::Planned;
+use phantom_types::{Batch, Datum, Draws, EvalContext, Meter};
+
+use super::rows::HERE_BYTES_MAX;
+use super::storage::whole_key_of;
+use super::work::{Call, Fragment, Work};
+use super::{GroupLeader, Shared};
+use crate::catalog::Catalog;
+
+/// The slots for the keys of commits in flight. A thousand such keys send one read in 16 to a leader.
+pub const KEY_SLOTS: usize = 1 << 14;
+
+impl GroupLeader {
+    /// The gate, if this node has session threads and leads the group in `term`, ready for reads.
+    pub fn read_gate(&self, term: Term) -> Option<&Arc<Gate>> {
+        self.read_gate.as_ref().filter(|_| self.is_ready && self.term == Some(term))
+    }
+
+    /// Sends the reads of session threads to this leader, until the gate is opened again.
+    pub fn close_read_gate(&self) {
+        self.read_gate.iter().for_each(|gate| gate.close());
+    }
+
+    /// Keeps session threads from reading the keys of a commit, until the result is dropped.
+    pub(super) fn raise<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Vec<u8>>,
+        is_wide: bool,
+    ) -> Option<Raised> {
+        Some(self.read_gate.as_ref()?.raise(keys.map(Vec::as_slice), is_wide))
+    }
+}
+
+/// The node's hybrid clock, on a session thread.
+pub trait ReadClock {
+    /// The newest timestamp that the node has issued or seen.
+    fn last(&self) -> Timestamp;
+    /// The current time; `None` while the clock cannot be trusted.
+    fn present(&self) -> Option<Timestamp>;
+}
+
+/// One session thread's access to the rows of the groups that its node leads.
+pub struct LeaseReads {
+    keys: Arc<KeyTable>,
+    gates: Map<GroupId, Arc<Gate>>,
+    engine: Arc<Engine>,
+    horizon: Arc<Horizon>,
+    catalog: Catalog,
+    clock: Option<Arc<dyn Clock>>,
+    random: SecureRandom,
+    snapshot: Option<Snapshot>,
+}
+
+/// The rows as of one moment. Reads share it, so that they seldom take the node's locks.
+struct Snapshot {
+    version: Version,
+    at: Timestamp,
+    /// A reader for each table that was found current, by group, OID and version.
+    readers: Vec<((GroupId, u32, u32), Reader)>,
+}
+
+impl LeaseReads {
+    /// Starts without gates; `None` on a node without session threads.
+    pub fn new(leaders: &mut Shared) -> Option<Self> {
+        Some(Self {
+            keys: leaders.keys_in_flight.clone()?,
+            gates: Map::new(),
+            engine: Arc::clone(&leaders.engine),
+            horizon: Arc::clone(&leaders.horizon),
+            catalog: leaders.catalog.clone(),
+            clock: leaders.clock.clone(),
+            random: SecureRandom::drawn(&mut leaders.random),
+            snapshot: None,
+        })
+    }
+
+    /// Takes the gate of a group's leader, in place of any earlier one.
+    pub fn add_gate(&mut self, group: GroupId, gate: Arc<Gate>) {
+        self.gates.insert(group, gate);
+    }
+
+    /// Drops the snapshot. Keeping it is safe, but it holds back collection and serves ever fewer keys.
+    pub fn release(&mut self) {
+        self.snapshot = None;
+    }
+
+    /// The newest row under a whole key, if that is known without the leader and without the disk.
+    /// `now` is from after the read's arrival. All rows that are found between two calls of `release` are of one snapshot.
+    pub fn get(
+        &mut self,
+        (group, table): (GroupId, &Table),
+        key: &[u8],
+        (hlc, now): (&dyn ReadClock, Timestamp),
+    ) -> Cached<Option<Row>> {
+        let reader = self.reader((group, table), key, (hlc, now));
+        reader.and_then(|reader| reader.get_cached(key).ok()).unwrap_or(Cached::Miss)
+    }
+
+    fn reader(
+        &mut self,
+        (group, table): (GroupId, &Table),
+        key: &[u8],
+        (hlc, now): (&dyn ReadClock, Timestamp),
+    ) -> Option<&Reader> {
+        let gate = self.gates.get(&group)?;
+        let Snapshot { version, at, readers } = self.snapshot.get_or_insert_with(|| {
+            // The clock has passed all commits that were lowered up to the version.
+            let version = self.keys.version();
+            Snapshot { version, at: hlc.last(), readers: Vec::new() }
+        });
+        if !self.keys.is_current(key, *version) || !gate.admits(now, *version) {
+            mark!("a_gate_refuses_a_read");
+            return None;
+        }
+        let name = (group, table.oid, table.version);
+        let known = readers.iter().position(|(of, _)| *of == name);
+        if let Some(place) = known {
+            return Some(&readers[place].1);
+        }
+        let stored =
+            self.catalog.schema_version(set_of_group(group), table.oid, &Overlay::default());
+        if stored != Some(table.version) && !mutant!("gate_read_of_a_former_schema") {
+            return None;
+        }
+        let of_intents =
+            if mutant!("gate_read_sees_open_intents") { GroupId::SYSTEM } else { group };
+        let register = || self.horizon.read(of_intents, *at, &Arc::default());
+        let reader = Reader::registered_after(Arc::clone(&self.engine), register)?;
+        // The schema and the intents were read after the first check.
+        gate.admits(now, *version).then(|| readers.push((name, reader)))?;
+        readers.last().map(|(_, reader)| reader)
+    }
+
+    /// The rows of a request and their count, if it is a plain read by key that needs no leader.
+    pub fn answer(&mut self, fragment: &mut Fragment, hlc: &dyn ReadClock) -> Option<(Batch, u64)> {
+        let is_plain = fragment.is_autocommit() && fragment.held.is_none();
+        let Work::Query(query) = &mut fragment.work else { return None };
+        let Call::Local { planned, parameters } = &query.call else { return None };
+        if !is_plain || !query.is_point || planned.takes_locks() || !planned.sequences.is_empty() {
+            return None;
+        }
+        let now = hlc.present()?;
+        if self.gates.get(&fragment.group)?.until() == Timestamp::MIN {
+            return None;
+        }
+        let eval = &mut query.eval;
+        eval.draws = Draws::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
+        let meter = std::mem::replace(&mut eval.meter, Meter::brief());
+        let answer = self.evaluate((fragment.group, (hlc, now)), planned, parameters, eval);
+        let is_whole = !eval.meter.ran_out() && eval.draws.side_effects().is_empty();
+        eval.meter = meter;
+        answer.filter(|_| is_whole).inspect(|_| mark!("a_front_reads_under_a_lease"))
+    }
+
+    fn evaluate(
+        &mut self,
+        (group, time): (GroupId, (&dyn ReadClock, Timestamp)),
+        planned: &Planned,
+        parameters: &[Datum],
+        eval: &EvalContext,
+    ) -> Option<(Batch, u64)> {
+        let point = planned.point.as_ref().filter(|it| !it.watches_locks)?;
+        let [table] = planned.tables.as_slice() else { return None };
+        let run = point.run(parameters, eval);
+        let touched = contain("computation of keys", || run.touches(&[], false)).ok()?;
+        let (set, mut size_bytes) = (set_of_group(group).to_be_bytes(), 0);
+        let mut found = Vec::with_capacity(touched.keys().len());
+        for (of, key, _) in point.places(&touched) {
+            let key = Some(whole_key_of(of, key)).filter(|key| key.starts_with(&set))?;
+            let Cached::Hit(row) = self.get((group, table), &key, time) else { return None };
+            size_bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+            if size_bytes > HERE_BYTES_MAX {
+                return None;
+            }
+            found.push(row.map(|it| StoredRow { bytes: it.bytes().to_vec(), version: it.version }));
+        }
+        // Without keys nothing has checked the lease or the schema.
+        if found.is_empty() {
+            return None;
+        }
+        let effect = contain("point plan", || run.effect(&touched, &found)).ok()?;
+        Some((effect.rows, effect.count))
+    }
+}
