@@ -82,8 +82,9 @@ def node(shared_node: NodeProcess) -> Iterator[NodeProcess]:
 
 @pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Run three nodes with all listeners, for all tests that do them no harm."""
-    with lent_cluster(tmp_path_factory.mktemp("three"), nodes=3, **ALL_LISTENERS) as cluster:
+    """Run three nodes with all listeners and session threads, for all tests that do no harm."""
+    options = {"command": (*processes.COMMAND, "--session-threads", "2"), **ALL_LISTENERS}
+    with lent_cluster(tmp_path_factory.mktemp("three"), nodes=3, **options) as cluster:
         yield cluster
 
 

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 _TICK_S = 1 / os.sysconf("SC_CLK_TCK")
@@ -37,6 +37,16 @@ def used_s(pids: list[int]) -> float:
             if (stat := _stat(member)) is not None:
                 total += sum(map(int, stat[11:15]))
     return total * _TICK_S
+
+
+def threads_s(pid: int) -> dict[tuple[int, str], float]:
+    """Return the processor time of each thread of a process, in seconds, by its id and name."""
+    found = {}
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):
+            name, used_ns = (thread / "comm").read_text(), (thread / "schedstat").read_text()
+            found[int(thread.name), name.strip()] = int(used_ns.split()[0]) / 1e9
+    return found
 
 
 @contextmanager
