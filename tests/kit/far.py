@@ -27,6 +27,8 @@ _TUNSETIFF, _IFF_TAP, _IFF_NO_PI = 0x400454CA, 0x0002, 0x1000
 #: The largest frame: offloads are off, so it is one of 1,500 bytes and its head.
 _FRAME_BYTES_MAX = 1_600
 _ANYBODY = b"\xff" * 6
+#: No real host is in 240.0.0.0/8, so a client that outlives a test's network reaches none.
+_RESERVED = 240
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +139,7 @@ def far_places(
 ) -> Iterator[list[FarPlace]]:
     """Make so many places, with this between any two that are not in the same region."""
     mark = os.getpid() % 10_000
-    network = f"10.{64 + mark % 64}.{mark // 64}"
+    network = f"{_RESERVED}.{64 + mark % 64}.{mark // 64}"
     with ExitStack() as stack:
         devices, places = [], []
         for number in range(count + 1):
@@ -168,7 +170,7 @@ def far_places(
 def near_places(count: int) -> Iterator[list[FarPlace]]:
     """Make places that the kernel connects: no delay or loss, and no work for this process."""
     mark = os.getpid() % 10_000
-    network, hub = f"10.{128 + mark % 64}.{mark // 64}", f"near{mark}"
+    network, hub = f"{_RESERVED}.{128 + mark % 64}.{mark // 64}", f"near{mark}"
     with ExitStack() as stack:
         _ip("netns", "add", hub)
         stack.callback(_ip, "netns", "del", hub)
