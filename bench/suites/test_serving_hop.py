@@ -1,6 +1,4 @@
-"""The cost of running Redis and search in a child process, against a release that has none.
-
-    PHANTOMDB_BENCH_BEFORE=OLD_VENV/bin/python pytest -s bench/suites/test_serving_hop.py
+"""The cost of running Redis and search in a child process, against running them in the node's own.
 
 The measure is the processor time of a node and its children for one request. Both nodes run at
 once and take turns, and the median ratio of the rounds counts.
@@ -8,16 +6,16 @@ once and take turns, and the median ratio of the rounds counts.
 
 import json
 import subprocess
+import sys
 from functools import partial
 
 import pytest
-from kit.builds import BEFORE, compare
+from kit import one_process
+from kit.builds import compare
 from kit.cluster import running_cluster
 from kit.search import client_of, corpus, load, send
 from kit.searching import QUERIES, hammer
 from kit.targets import verdict
-
-from phantomdb.tools.processes import COMMAND
 
 REQUESTS = 1_000
 BULK = "".join(f'{{"index":{{}}}}\n{json.dumps(it)}\n' for it in corpus(500).values())
@@ -55,12 +53,11 @@ LOADS = {
 }
 
 
-@pytest.mark.skipif(not BEFORE, reason="PHANTOMDB_BENCH_BEFORE names no earlier release")
 @pytest.mark.timeout(1_800)
 def test_the_hop_to_the_serving_process(tmp_path):
     start = partial(running_cluster, nodes=1, serves_resp=True, serves_search=True)
     with (
-        start(tmp_path / "before", command=(BEFORE, *COMMAND[1:])) as before,
+        start(tmp_path / "before", command=(sys.executable, "-P", one_process.__file__)) as before,
         start(tmp_path / "after") as after,
     ):
         nodes = before.nodes + after.nodes
