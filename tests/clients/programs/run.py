@@ -90,24 +90,35 @@ def install(name: str, top: Path) -> str | Path:
     return python
 
 
+def check(name: str, top: Path, servers: list[tuple[str, int]]) -> bool:
+    """Install a program and run it on each server. Return whether it passed."""
+    printed, step = [], "its installation"
+    try:
+        interpreter = install(name, top)
+        for step, port in servers[name in NOT_ON_POSTGRESQL :]:
+            with fresh_database(port) as database:
+                output = run(interpreter, SCRIPTS[name], database.url, folder=top)
+            printed.append(output.splitlines())
+            sys.stdout.write(f"{name} on {step}: passed\n")
+    except subprocess.SubprocessError as error:
+        sys.stdout.write(f"{name} on {step}: FAILED: {error}\n")
+        return False
+    differences = list(unified_diff(*printed, lineterm="")) if name in COMPARED else []
+    sys.stdout.writelines(f"{line}\n" for line in differences)
+    return not differences
+
+
 def main() -> None:
-    """Install and run the programs; fails with the first that does."""
+    """Run all the programs, and fail if any does."""
     with TemporaryDirectory(prefix="programs-") as directory:
         top = Path(shutil.copytree(HERE, Path(directory, "programs")))
-        interpreters = {name: install(name, top) for name in sys.argv[1:] or SCRIPTS}
         with postgres() as oracle, running_cluster(top / "cluster") as cluster:
             leader = leader_of(cluster, ROWS_GROUP)
             follower = next(node for node in cluster.nodes if node is not leader)
-            for name, interpreter in interpreters.items():
-                printed = []
-                servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]
-                for server, port in servers[name in NOT_ON_POSTGRESQL :]:
-                    with fresh_database(port) as database:
-                        output = run(interpreter, SCRIPTS[name], database.url, folder=top)
-                    printed.append(output.splitlines())
-                    sys.stdout.write(f"{name} on {server}: passed\n")
-                if name in COMPARED and printed[0] != printed[1]:
-                    sys.exit("\n".join(unified_diff(printed[0], printed[1], lineterm="")))
+            servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]
+            failed = [name for name in sys.argv[1:] or SCRIPTS if not check(name, top, servers)]
+    if failed:
+        sys.exit(f"failed: {', '.join(failed)}")
 
 
 if __name__ == "__main__":
