@@ -28,7 +28,8 @@ def run(command, **variables):
 
 
 def collected(command, **variables):
-    done = run([*command, "--collect-only", "-q"], **variables)
+    # pytest-benchmark warns if it finds the variables of an xdist worker, unless it is disabled.
+    done = run([*command, "--collect-only", "--benchmark-disable", "-q"], **variables)
     assert done.returncode == 0, done.stdout + done.stderr
     return set(re.findall(r"(?m)^(?:tests|bench)/\S+::.*$", done.stdout))
 
