@@ -1,5 +1,6 @@
 """The lanes that the scripts in ci/ run hold every Python and Rust test, each exactly once."""
 
+import ast
 import os
 import re
 import subprocess
@@ -40,9 +41,11 @@ def test_the_lanes_together_collect_every_test_once():
 
 def test_every_python_test_in_the_sources_is_collected():
     written = {
-        (path.relative_to(ROOT).as_posix(), name)
+        (path.relative_to(ROOT).as_posix(), node.name)
         for path in (ROOT / "tests").rglob("*.py")
-        for name in re.findall(r"(?m)^ *(?:async )?def (test_\w+)", path.read_text())
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        and node.name.startswith("test_")
     }
     ids = (test.partition("[")[0].split("::") for test in collected() if test.startswith("tests/"))
     assert written == {(parts[0], parts[-1]) for parts in ids}
