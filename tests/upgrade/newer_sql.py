@@ -30,8 +30,11 @@ STATEMENTS = [
     *(it.format(t=table) for table in ("mixed", "mixed_shards") for it in _OF_EACH_TABLE),
     "CREATE TABLE payments (amount int REFERENCES amounts)",
 ]
-#: Each needs one of the feature bits 2^54 to 2^57.
-TABLE_STATEMENTS = [
+#: Each needs one of the feature bits 2^44, 2^48, and 2^54 to 2^57.
+LATER_STATEMENTS = [
+    "SELECT CASE floor(random() * 2) WHEN 0 THEN k WHEN 1 THEN -k END FROM mixed",
+    "SELECT pg_get_function_sqlbody(k) FROM mixed",
+    "SELECT ARRAY[k]::halfvec IS NULL FROM mixed",
     "ALTER TABLE mixed ENABLE ROW LEVEL SECURITY",
     "CREATE POLICY own ON mixed_shards USING (k = 1)",
     "CREATE VIEW invoked WITH (security_invoker) AS TABLE mixed",

@@ -15,14 +15,14 @@ import pathlib, sys
 from phantomdb import core
 from phantomdb.cli import main
 if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
-    core.FEATURES &= ~(67108864 | 3 << 38 | 15 << 54)
+    core.FEATURES &= ~(67108864 | 3 << 38 | 1 << 44 | 1 << 48 | 15 << 54)
 main()
 """
 
 
 @pytest.mark.slow
 def test_newer_functions_hints_and_foreign_keys_wait_for_the_last_node(tmp_path):
-    statements = newer_sql.STATEMENTS + newer_sql.TABLE_STATEMENTS
+    statements = newer_sql.STATEMENTS + newer_sql.LATER_STATEMENTS
     (is_old := tmp_path / "old").touch()
     command = (sys.executable, "-P", "-c", START, str(is_old), "start")
     with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:

@@ -68,6 +68,9 @@ fn additions(expr: &Expr) -> u64 {
         if matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. }) {
             bits |= Addition::RowKeys.bit();
         }
+        if matches!(it.kind, ExprKind::Pure(..)) {
+            bits |= Addition::Routines.bit();
+        }
         if let ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } = it.kind {
             bits |= catalog::addition_of(procedure).map_or(0, Addition::bit);
         }
@@ -118,4 +121,27 @@ fn conjuncts(condition: &Expr) -> &[Expr] {
 
 fn reads_any(expr: &Expr, relations: &Set<u16>) -> bool {
     expr.any(&mut |it| matches!(it.kind, ExprKind::Column { relation, .. } if relations.contains(&relation)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_function_that_the_last_release_lacks_needs_a_feature() {
+        let released: Set<u32> = include_str!("../../../../tests/upgrade/487e69d7/procedures.txt")
+            .split_whitespace()
+            .map(|oid| oid.parse().unwrap())
+            .collect();
+        let scalars = catalog::PROCEDURES.iter().map(|it| (it.oid, [it.args, &[it.ret]].concat()));
+        let sets = catalog::SET_PROCEDURES.iter().map(|it| (it.oid, it.args.to_vec()));
+        let unguarded: Vec<u32> = scalars
+            .chain(sets)
+            .filter(|(_, types)| !types.iter().any(|ty| ty.addition().is_some() || ty.has_rows()))
+            .map(|(oid, _)| oid)
+            .filter(|oid| !released.contains(oid) && !came_with_key_casts(*oid))
+            .filter(|oid| catalog::addition_of(*oid).is_none())
+            .collect();
+        assert_eq!(unguarded, [0; 0]);
+    }
 }

@@ -258,9 +258,12 @@ pub fn addition_of(oid: u32) -> Option<Addition> {
     match oid {
         9575..=SET_LIMIT => Some(Addition::Inverted),
         3209 | 3475 | 3960 | 3961 | 9670..=POPULATE_ROWS => Some(Addition::RangesAndPaths),
-        3760 => Some(Addition::TextSearch),
+        3716 | 3760 => Some(Addition::TextSearch),
+        2256..=2261 | 3163 | 3808 | 6197 => Some(Addition::Routines),
+        9442..=9446 => Some(Addition::SearchTypes),
+        LOCK_TOKEN => Some(Addition::RowKeys),
         3298 | 3299 | POLICY | REQUIRE => Some(Addition::RowSecurity),
-        3408 | 3424 | PARTITION_OF..=PARTITION_HASH => Some(Addition::Partitions),
+        3408 | 3423 | 3424 | PARTITION_OF..=PARTITION_HASH => Some(Addition::Partitions),
         MAKE_ROW..=DOMAIN_TEST => Some(Addition::UserTypes),
         _ => None,
     }

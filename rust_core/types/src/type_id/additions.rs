@@ -8,6 +8,10 @@ const SHOWN_OFFSET: u32 = 6_000;
 /// A group of types and functions. Its number is that of its feature bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addition {
+    /// `halfvec`, `sparsevec` and the `ruvector_` names of vector functions.
+    SearchTypes = 44,
+    /// Routines, and the functions that describe them.
+    Routines = 48,
     /// Row values and domains.
     UserTypes = 49,
     /// Row security and MERGE.
@@ -22,7 +26,7 @@ pub enum Addition {
     TextSearch = 51,
     /// Network addresses and bit strings.
     AddressesAndBits = 52,
-    /// The keys of rows as values, and domains in the signatures of routines.
+    /// The keys and lock tokens of rows as values, and domains in the signatures of routines.
     RowKeys = 58,
     /// Ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`.
     RangesAndPaths = 59,
@@ -117,6 +121,7 @@ impl TypeId {
     /// The addition that brought this type, or its element type.
     pub fn addition(self) -> Option<Addition> {
         match self.element().unwrap_or(self) {
+            Self::HALFVEC | Self::SPARSEVEC => Some(Addition::SearchTypes),
             Self::TSVECTOR | Self::TSQUERY | Self::REGCONFIG => Some(Addition::TextSearch),
             Self::INET | Self::CIDR | Self::MACADDR | Self::BIT | Self::VARBIT => {
                 Some(Addition::AddressesAndBits)

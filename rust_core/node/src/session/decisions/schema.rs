@@ -402,13 +402,9 @@ fn has_other_partitions(
     }
 }
 
-/// `SEARCH_TYPES`, if a table needs it. The mapping's format is its first member.
+/// `SEARCH_TYPES`, if a table's mapping or indexes need it. The mapping's format is its first member.
 fn search_types(table: &phantom_query::catalog::Table) -> u64 {
     let has_new = table.search_mapping.as_ref().is_some_and(|it| it.starts_with(r#"{"format":"#))
-        || table
-            .columns
-            .iter()
-            .any(|it| it.ty.has_vectors() && it.ty.element().unwrap_or(it.ty).is_packed())
         || table.indexes.iter().any(|index| index.method.hnsw().is_some_and(|it| !it.is_plain()));
     if has_new { phantom_replication::features::SEARCH_TYPES } else { 0 }
 }
