@@ -2,13 +2,13 @@
 //! descriptors are written.
 //!
 //! Small tables are filled afterwards by ordinary writes, which commit in one entry. So are all tables
-//! while a member runs a release without runs.
+//! while a member runs a release that lacks a feature of backfills.
 
 use phantom_base::sync::Arc;
 use phantom_exec::Fill;
 use phantom_query::catalog::{CatalogSnapshot, Index, NO_COLOCATION, Object, Table};
 use phantom_replication::entry::BoundTable;
-use phantom_replication::features::RUNS;
+use phantom_replication::features::{RUNS, TABLE_QUEUES};
 use phantom_sql::schema::SchemaChange;
 use phantom_txn::catalog::{Catalog, OwnObjects};
 
@@ -17,12 +17,14 @@ use crate::session::state::Session;
 
 /// A table is large from this fraction of the size at which a transaction writes intents.
 const LARGE_FRACTION: usize = 8;
+/// A backfill writes runs. It must also lock its tables in their shards, or it would miss their last writes.
+const BACKFILLS: u64 = RUNS | TABLE_QUEUES;
 
 /// The circumstances of a schema change that decide how it fills storage.
 pub(super) struct Filling {
     sizes: Catalog,
     large_bytes: u64,
-    has_runs: bool,
+    is_allowed: bool,
     /// Whether the transaction has written nothing. An online change reads only committed rows.
     is_first_write: bool,
 }
@@ -32,7 +34,7 @@ impl Filling {
         Self {
             sizes: sizes.clone(),
             large_bytes: (services.spans.intents_from_bytes() / LARGE_FRACTION) as u64,
-            has_runs: services.leaders.common_features() & RUNS != 0,
+            is_allowed: services.leaders.common_features() & BACKFILLS == BACKFILLS,
             is_first_write: session.transaction.as_ref().is_none_or(|it| !it.has_written()),
         }
     }
@@ -45,7 +47,7 @@ impl Filling {
 
     /// Whether a change of distribution moves these tables' rows online.
     pub fn moves_online(&self, change: &SchemaChange, tables: &[Arc<Table>]) -> bool {
-        self.has_runs && self.is_first_write && (change.is_alone() || self.is_large(tables))
+        self.is_allowed && self.is_first_write && (change.is_alone() || self.is_large(tables))
     }
 
     /// The storage that a backfill fills, and whether it does so online.
@@ -62,7 +64,7 @@ impl Filling {
             let Some(Object::Table(target)) = object else { return None };
             let source = catalog.table_by_oid(*oid)?;
             let is_filled = if source.storage_id == target.storage_id {
-                self.has_runs && (is_online || self.is_large([source]))
+                self.is_allowed && (is_online || self.is_large([source]))
             } else {
                 // Otherwise steps copy the rows, from a hidden table with the old storage.
                 is_move && tables().all(|it| it.storage_id != source.storage_id)

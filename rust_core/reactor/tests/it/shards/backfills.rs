@@ -2,6 +2,7 @@
 //! beside an online build.
 
 use phantom_base::marks;
+use phantom_replication::features::TABLE_QUEUES;
 use phantom_sim::Simulation;
 use phantom_vfs::Crash;
 
@@ -118,7 +119,17 @@ fn build_beside(bank: &mut Bank, build: &str, write: &str) -> (Client, Client) {
 
 #[test]
 fn an_online_build_has_the_writes_that_commit_while_it_waits_for_its_lock() {
-    let mut bank = open();
+    check_writes_beside_a_build(open());
+}
+
+#[test]
+fn a_build_has_those_writes_too_while_a_member_lacks_queues_for_table_locks() {
+    let mut cluster = Cluster::new(SEED, 3);
+    cluster.features &= !TABLE_QUEUES;
+    check_writes_beside_a_build(Bank::on(cluster));
+}
+
+fn check_writes_beside_a_build(mut bank: Bank) {
     bank.session(GATEWAY, &load());
     let write = "UPDATE accounts SET v = 5 WHERE id = 1001; DELETE FROM accounts WHERE id = 1002";
     let (mut builder, mut writer) = build_beside(&mut bank, BUILD, write);
