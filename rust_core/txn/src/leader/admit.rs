@@ -578,7 +578,7 @@ fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
 }
 
 /// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
-fn snapshot_too_old() -> Error {
+pub(crate) fn snapshot_too_old() -> Error {
     let message = "could not serialize access: the transaction's snapshot is no longer there";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
         .with_detail("Its leader was lost, and versions that it may see are collected.")

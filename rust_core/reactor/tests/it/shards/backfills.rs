@@ -192,3 +192,18 @@ fn an_online_build_fails_if_a_leader_has_lost_its_entries() {
     let all: Vec<i64> = (1_000..1_000 + ROWS).collect();
     assert_eq!(with_balance(&mut bank, 2, (1_000, 2_000)), all);
 }
+
+#[test]
+fn an_online_build_can_be_retried_if_its_snapshot_is_collected_while_its_gateway_pauses() {
+    // The gateway reads the rows of a global index by the read of changes.
+    let build = "CREATE UNIQUE INDEX CONCURRENTLY accounts_v ON accounts (v)";
+    let mut bank = open();
+    bank.session(GATEWAY, &bank.add(0, 1));
+    let mut builder = connected(&mut bank.cluster, GATEWAY);
+    builder.query(build);
+    assert_eq!(small_steps(&mut bank.cluster, &mut builder, 7), None);
+    bank.cluster.nodes[GATEWAY].paused_until = bank.cluster.now() + 3_000 * phantom_sim::MS;
+    let (code, message) = bank.answer(&mut builder).error.expect("the build fails");
+    assert!(code == "40001" && message.contains("snapshot"), "{code}: {message}");
+    bank.session(GATEWAY, build);
+}

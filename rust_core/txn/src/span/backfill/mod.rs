@@ -26,7 +26,7 @@ use std::collections::VecDeque;
 
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, Map, Result, Timestamp, mutant};
+use phantom_base::{Error, GroupId, Map, Result, Timestamp, mutant, sqlstate};
 use phantom_exec::{CatchUp, Fill, RowCopy};
 use phantom_mvcc::Reading;
 use phantom_mvcc::key::{RelationId, group_of_set};
@@ -42,10 +42,10 @@ pub use self::switch::Switch;
 use self::switch::Switching;
 use super::{Flows, Wait};
 use crate::gateway::{FillPhase, FlowEvent, Spanned};
-use crate::leader::run_bytes;
 use crate::leader::work::{
     Call, FlowId, Kept, Level, Query, RowCounts, ShardReply, ShardWork, Verdict, Work,
 };
+use crate::leader::{run_bytes, snapshot_too_old};
 
 /// An online job locks its tables once a round of catching up has found no more changes than this,
 const CHANGES_FEW: u64 = 1_000;
@@ -314,6 +314,10 @@ impl Backfill {
     ) -> Result<()> {
         match (self.steps.front().copied(), event) {
             (Some(Step::Lock), event) => return self.on_lock_answer(group, event, flows),
+            // A leader has restarted, or has not heard of the pin in time. Unlike a feed, the job can start again.
+            (_, FlowEvent::Failed(error)) if error.sqlstate == sqlstate::SNAPSHOT_TOO_OLD => {
+                return Err(snapshot_too_old());
+            }
             (_, FlowEvent::Failed(error)) => return Err(error),
             (Some(Step::Stamp), FlowEvent::Shard(ShardReply::Newest(_, at))) => {
                 self.window.1 = self.window.1.max(at);
