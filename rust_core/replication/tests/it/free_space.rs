@@ -283,19 +283,28 @@ fn fill_and_empty(seed: u64) -> u64 {
         world.nodes[n].fs.set_faults(FaultScript::default());
         world.leave_free(n, PLENTY);
     }
-    // A node that found its disk full may keep running until it applies the next entry.
     settle(&mut world, 1_000);
+    start_the_stopped(&mut world);
+    // A node that found its disk full may keep running until it applies the next entry.
+    world.propose(leader(&world, ROWS), ROWS, 100).expect("it leads and has space");
+    settle(&mut world, 1_000);
+    if world.nodes.iter().any(|node| node.up.is_none()) {
+        start_the_stopped(&mut world);
+    }
+    let lead = leader(&world, ROWS);
+    write(&mut world, lead, 3);
+    world.judge_contents();
+    world.common.judge.lock().kept[&ROWS].len() as u64
+}
+
+fn start_the_stopped(world: &mut World) {
     for n in 0..3 {
         if world.nodes[n].up.is_none() {
             world.start(n);
         }
     }
-    settle(&mut world, 15_000);
+    settle(world, 15_000);
     assert!(world.has_converged(), "everything goes on by itself");
-    let lead = leader(&world, ROWS);
-    write(&mut world, lead, 3);
-    world.judge_contents();
-    world.common.judge.lock().kept[&ROWS].len() as u64
 }
 
 #[test]
