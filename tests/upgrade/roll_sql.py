@@ -19,8 +19,8 @@ from kit.distributing import Distributor
 from kit.edge_values import VALUES
 from kit.frontend import Frontend, message, query
 from kit.servers import postgres
+from kit.signatures import calls
 from kit.sqlfile import brief, statements
-from sql.test_sweep import calls
 from upgrade.roll import START
 
 SQL = Path(__file__).parents[1] / "sql"
