@@ -1,9 +1,11 @@
-"""TPC-C beside PostgreSQL 15 with two synchronous standbys and a quorum of one.
+"""TPC-C beside PostgreSQL 15, alone and with two synchronous standbys and a quorum of one.
 
-Both keep three copies, and answer a commit once two of them are on disk. Eight clients run the five
-transactions in the standard mix on four warehouses, without think times, so the figures are not
-comparable to published ones. Afterwards all consistency conditions must hold. A second database
-of the same cluster has the tables distributed by warehouse over 32 shards.
+The latter, like three nodes, answers a commit once two of three copies are on disk. Eight clients
+run the five transactions in the standard mix on four warehouses, without think times, so the
+figures are not comparable to published ones.
+
+Afterwards all consistency conditions must hold. A second database of the same cluster has the
+tables distributed by warehouse over 32 shards.
 
 `PHANTOMDB_BENCH_S` is how long a cell takes, 10 s by default. `PHANTOMDB_BENCH_TINY=1` shrinks the
 data to check the suite itself; its figures mean nothing.
@@ -17,10 +19,12 @@ import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.cpu import used_s
 from kit.endpoints import (
+    PEER,
     REPLICATED,
     Endpoint,
     connect,
     measure,
+    peer_endpoint,
     replicated_endpoint,
 )
 from kit.spread import start_shard_groups
@@ -40,6 +44,7 @@ CACHE_MIB = 1_024
 def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Endpoint]]:
     directory = tmp_path_factory.mktemp("tpcc")
     with (
+        peer_endpoint(shared_buffers=f"{CACHE_MIB}MB", autovacuum="on") as alone,
         replicated_endpoint(shared_buffers=f"{CACHE_MIB}MB", autovacuum="on") as peer,
         running_cluster(directory, memory_bytes=CACHE_MIB << 20) as three,
     ):
@@ -48,13 +53,13 @@ def endpoints(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, En
         with connect(leader) as db:
             db.execute(f"CREATE DATABASE {DISTRIBUTED}")
         distributed = replace(leader, database=DISTRIBUTED)
-        for endpoint in (leader, distributed, peer):
+        for endpoint in (leader, distributed, peer, alone):
             with connect(endpoint) as db:
                 data.create(db)
                 if endpoint is distributed:
                     data.distribute(db)
                 data.load(db, SCALE)
-        yield {REPLICATED: peer, "leader": leader, DISTRIBUTED: distributed}
+        yield {PEER: alone, REPLICATED: peer, "leader": leader, DISTRIBUTED: distributed}
 
 
 @pytest.mark.timeout(1800)
