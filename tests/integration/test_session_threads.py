@@ -11,6 +11,7 @@ import psycopg
 import pytest
 import redis
 from kit.cluster import WAIT_S, running_cluster, session, wait_until
+from kit.frontend import Frontend
 from kit.gauges import metric
 from kit.resp import client
 from kit.waiting import blocked, connections, result
@@ -182,19 +183,21 @@ def test_only_the_temporary_tables_of_closed_sessions_are_dropped(threaded, pair
 def test_a_stopping_node_waits_for_the_transactions_of_all_threads(tmp_path):
     with running_cluster(tmp_path, **THREADS) as cluster, ExitStack() as stack:
         [node] = cluster.nodes
-        *busy, idle = (stack.enter_context(session(node)) for _ in range(3))
+        busy = [stack.enter_context(session(node)) for _ in range(2)]
+        # libpq would take the final error for a notice, if it arrived along with a result.
+        idle = stack.enter_context(Frontend.connect(node.pg.port))
         cache = stack.enter_context(client(node))
         assert {thread_of(db) for db in busy} == {1, 2}
-        idle.execute("CREATE TABLE t (k int PRIMARY KEY)")
+        busy[0].execute("CREATE TABLE t (k int PRIMARY KEY)")
         assert cache.ping()
         for key, db in enumerate(busy):
             db.execute(f"BEGIN; INSERT INTO t VALUES ({key})")
         with ThreadPoolExecutor(1) as thread:
             ending = thread.submit(node.stop)
             deadline = time.monotonic() + WAIT_S
-            while (answer := result(idle, "SELECT 1")) == [(1,)]:
+            while not (answer := idle.query("SELECT 1")).errors:
                 assert time.monotonic() < deadline
-            assert answer == "57P01"
+            assert answer.sqlstate == "57P01"
             assert [result(db, "COMMIT") for db in busy] == ["COMMIT"] * 2
             assert ending.result() == 0
         with pytest.raises(redis.ConnectionError):
