@@ -32,6 +32,9 @@ def test_copy_routes_rows_and_parameters_prune_partitions(node, made, is_distrib
         if is_distributed:
             db.execute("SELECT create_distributed_table('events', 'id', shard_count => 2)")
         db.execute(ATTACH)
+        # An automatic ANALYZE would add its reads to the node's count.
+        for partition in ("early", "late", "rest"):
+            db.execute(f"ALTER TABLE {partition} SET (autovacuum_enabled = false)")
         with db.cursor().copy("COPY events FROM STDIN") as copy:
             for number in range(2000):
                 copy.write_row((number, number % 200))

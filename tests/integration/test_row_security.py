@@ -37,6 +37,7 @@ def cluster_db(shared_cluster):
 
 
 def test_a_prepared_statement_reads_only_the_keys_of_the_current_tenant(node, db):
+    db.execute("ANALYZE notes")  # Otherwise an automatic one would read the table meanwhile.
     db.execute(AS_TENANT)
     for tenant in (1, 2, 3):
         db.execute(f"SET app.tenant = {tenant}")
