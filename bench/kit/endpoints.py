@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import psycopg
+from kit.cells import rounds
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.servers import (
     ATTEMPT_S,
@@ -23,7 +24,7 @@ from pytest_benchmark.fixture import BenchmarkFixture
 PEER = "postgres"
 #: PostgreSQL with as many copies as three nodes keep.
 REPLICATED = "postgres with standbys"
-ROUNDS = 3
+ROUNDS = rounds(3)
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """The Redis commands that Python serves, beside Redis 7 with `appendfsync always`.
 
-    PHANTOMDB_BENCH_REQUESTS=20000 pytest -s bench/suites/test_cache_commands.py
-
 redis-benchmark's 50 clients connect to one node. The second test shows
 whether such load delays an election, which Python's one thread also schedules.
 """
@@ -12,8 +10,8 @@ import subprocess
 import time
 from contextlib import ExitStack, contextmanager
 
+from kit import redis_load
 from kit.cluster import LOOK_S, ROWS_GROUP, leader_of, running_cluster, wait_caught_up, wait_until
-from kit.cpu import used_s
 from kit.gauges import metric
 from kit.resp import Raw, redis_server
 from kit.table import Cell, row
@@ -21,7 +19,8 @@ from kit.targets import verdict
 
 from phantomdb.client import view
 
-REQUESTS = int(os.environ.get("PHANTOMDB_BENCH_REQUESTS", "20000"))
+BATCH = 5_000
+SPREAD = ("-r", 1_000)
 KILLS = int(os.environ.get("PHANTOMDB_BENCH_KILLS", "5"))
 VALUE = "x" * 64
 #: In this order, since the reads need the writes' data. `__rand_int__` takes 1,000 values.
@@ -38,16 +37,13 @@ COMMANDS = {
 }
 
 
-def benchmark(port, *words):
-    return ["redis-benchmark", "-p", str(port), "-r", "1000", "--csv", *words]
-
-
 def measure(port, pid, words):
-    before = used_s([pid])
-    command = benchmark(port, "-n", str(REQUESTS), *words)
-    out = subprocess.run(command, check=True, capture_output=True, text=True, timeout=600).stdout
-    rate = float(out.splitlines()[-1].split('","')[1])
-    return Cell([rate], [(used_s([pid]) - before) / REQUESTS * 1e6])
+    def prepare():
+        # Otherwise the list could run empty.
+        if words[0] == "RPOP":
+            redis_load.run(port, BATCH, *COMMANDS["LPUSH, one list"])
+
+    return redis_load.take(port, [pid], BATCH, *SPREAD, *words, prepare=prepare)
 
 
 def test_commands_served_by_python(tmp_path):
@@ -63,12 +59,14 @@ def test_commands_served_by_python(tmp_path):
         print("\n| Commands per second | Redis 7 | one node |")
         rates = []
         for name, words in COMMANDS.items():
-            cells = {it: measure(*server, words) for it, server in servers.items()}
+            taken = {it: measure(*server, words) for it, server in servers.items()}
+            cells = {server: Cell([it.rate], [it.cpu_us]) for server, it in taken.items()}
             print(row(name, "Redis 7", cells))
             rates.append(cells["one node"].rate)
         print(verdict("cache_commands", "slowest command, per second", min(rates)))
         with Raw(node.resp.port) as raw:
-            assert sum(map(int, raw("MGET", *raw("KEYS", "n:*")))) == REQUESTS
+            # The last command was the script.
+            assert sum(map(int, raw("MGET", *raw("KEYS", "n:*")))) == taken["one node"].requests
 
 
 @contextmanager
@@ -77,7 +75,7 @@ def loaded(nodes):
     with ExitStack() as stack:
         for node in nodes:
             for words in (COMMANDS["EVAL of one INCR"], ("-P", "16", "CLIENT", "INFO")):
-                command = benchmark(node.resp.port, "-l", *words)
+                command = redis_load.command(node.resp.port, *SPREAD, "-l", *words)
                 load = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL))
                 stack.callback(load.kill)
         time.sleep(0.5)

@@ -1,7 +1,5 @@
 """GET, SET and a long LRANGE beside Redis 7 with `appendfsync always`, by redis-benchmark.
 
-    PHANTOMDB_BENCH_REQUESTS=200000 pytest -s bench/suites/test_cache_shortcut.py
-
 There are 50 clients, values of 64 bytes, and 100,000 keys, which all exist. Three nodes keep three
 copies, and the clients connect to one of them, which may or may not lead the keys' shard.
 `PHANTOMDB_BENCH_NODES=1` leaves them out.
@@ -9,28 +7,26 @@ copies, and the clients connect to one of them, which may or may not lead the ke
 
 import os
 import random
-import subprocess
 from contextlib import ExitStack
 
 import pytest
+from kit import redis_load
 from kit.cluster import running_cluster
-from kit.cpu import used_s
 from kit.endpoints import ROUNDS
 from kit.resp import Raw, redis_server
 from kit.table import Cell, figures, row, times_figures, times_row
 from kit.targets import DECLARED, verdict
 
-REQUESTS = int(os.environ.get("PHANTOMDB_BENCH_REQUESTS", "200000"))
 NODES = int(os.environ.get("PHANTOMDB_BENCH_NODES", "3"))
-KEYS = min(100_000, REQUESTS)
+KEYS = 100_000
 ELEMENTS = 100_000
 PEER = "Redis 7"
-#: redis-benchmark's test, the depth of its pipelines, and the requests as a multiple of `REQUESTS`.
+#: redis-benchmark's test, the depth of its pipelines, and the requests of one run of it.
 CASES = {
-    "GET": ("get", 1, 1),
-    "GET, pipelines of 16": ("get", 16, 4),
-    "SET": ("set", 1, 0.5),
-    "SET, pipelines of 16": ("set", 16, 0.5),
+    "GET": ("get", 1, 50_000),
+    "GET, pipelines of 16": ("get", 16, 400_000),
+    "SET": ("set", 1, 25_000),
+    "SET, pipelines of 16": ("set", 16, 50_000),
 }
 
 
@@ -59,14 +55,10 @@ def servers(tmp_path_factory):
         yield found
 
 
-def take(port, pids, test, depth, share):
+def take(port, pids, test, depth, batch):
     """Return the commands per second, and the server's microseconds of processor time for each."""
-    requests = int(REQUESTS * share)
-    options = f"-p {port} -c 50 -d 64 -r {KEYS} -n {requests} -P {depth} -t {test} --csv"
-    before = used_s(pids)
-    # redis-benchmark fails at the first error reply.
-    out = subprocess.check_output(["redis-benchmark", *options.split()], text=True, timeout=600)
-    return float(out.splitlines()[-1].split('","')[1]), (used_s(pids) - before) / requests * 1e6
+    options = f"-c 50 -d 64 -r {KEYS} -P {depth} -t {test}"
+    return redis_load.take(port, pids, batch, *options.split())[:2]
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -88,7 +80,7 @@ def test_commands_of_the_shortcut(benchmark, servers, case):
 
 
 def test_lrange_of_a_long_list(benchmark, servers):
-    """One client reads 100,000 numbers, ten times in each round."""
+    """One client reads 100,000 numbers again and again."""
     times = {name: [] for name in servers}
     for port, _ in servers.values():
         with Raw(port) as raw:
@@ -98,10 +90,8 @@ def test_lrange_of_a_long_list(benchmark, servers):
 
     def one_round():
         for name in random.sample(list(servers), len(servers)):
-            command = f"redis-benchmark -p {servers[name][0]} -c 1 -n 10 --csv LRANGE list 0 -1"
-            out = subprocess.check_output(command.split(), text=True, timeout=600)
-            # Its latencies end at a reply's first byte, so the rate gives the whole time.
-            times[name].append(1_000 / float(out.splitlines()[-1].split('","')[1]))
+            taken = redis_load.take(*servers[name], 5, "-c", 1, "LRANGE", "list", 0, -1)
+            times[name].append(1_000 / taken.rate)
 
     benchmark.pedantic(one_round, rounds=ROUNDS, iterations=1)
     benchmark.extra_info.update(found := times_figures(PEER, times))

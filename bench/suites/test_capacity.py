@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import pytest
+from kit.cells import SECONDS
 from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.endpoints import ROUNDS, Endpoint, connect
@@ -28,7 +29,6 @@ from phantomdb.tools.processes import Cluster
 
 pytestmark = pytest.mark.timeout(1800)
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 CLIENTS = 6 if os.environ.get("PHANTOMDB_BENCH_TINY") == "1" else 48
 #: Three nodes and six lead equal shares of them.
 SHARDS = 30

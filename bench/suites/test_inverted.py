@@ -2,24 +2,24 @@
 
 Both servers have one copy. One client sends prepared queries, each of which finds about 20 rows.
 
-PHANTOM_DOCUMENTS is the number of rows, and PHANTOM_DOCUMENT_QUERIES that of queries in a round.
+PHANTOM_DOCUMENTS is the number of rows, and PHANTOM_DOCUMENT_QUERIES that of different queries.
 """
 
 import hashlib
 import os
 import statistics
-import time
+from functools import partial
 
 import pytest
+from kit.cells import elapsed_ms, median_ms, repeat
 from kit.cluster import running_cluster
-from kit.endpoints import Endpoint, connect
+from kit.endpoints import ROUNDS, Endpoint, connect
 from kit.servers import DURABLE, postgres_server
 from kit.targets import verdict
 
 ROWS = int(os.environ.get("PHANTOM_DOCUMENTS", "200000"))
 QUERIES = int(os.environ.get("PHANTOM_DOCUMENT_QUERIES", "200"))
 TOPICS = max(ROWS // 20, 1)
-ROUNDS = 5
 PEER_SETTINGS = DURABLE | {"shared_buffers": "1GB", "maintenance_work_mem": "256MB"}
 LOAD = f"""
     CREATE EXTENSION pg_trgm;
@@ -38,15 +38,16 @@ CASES = {
 }
 
 
-def seconds(work, *arguments):
-    began = time.perf_counter()
-    work(*arguments)
-    return time.perf_counter() - began
+def build_s(db, name, key):
+    """Build an index again and again for one cell, and return the median seconds."""
 
+    def build():
+        db.execute(f"DROP INDEX IF EXISTS by_{name}")
+        return elapsed_ms(
+            partial(db.execute, f"CREATE INDEX by_{name} ON documents USING gin ({key})")
+        )
 
-def build(db, name, key):
-    db.execute(f"DROP INDEX IF EXISTS by_{name}")
-    return seconds(db.execute, f"CREATE INDEX by_{name} ON documents USING gin ({key})")
+    return statistics.median(repeat(build)) / 1e3
 
 
 def ask(db, topics):
@@ -59,13 +60,13 @@ def compare(what, sides, key, condition):
     """Print the times of both sides, and return the ratios of the build and of the queries."""
     digests = (hashlib.md5(str(n % TOPICS).encode()).hexdigest() for n in range(QUERIES))
     topics = [f"x{digest[:9]}".encode() for digest in digests]
-    rounds = [[build(db, what, key) for db in sides] for _ in range(ROUNDS)]
+    rounds = [[build_s(db, what, key) for db in sides] for _ in range(ROUNDS)]
     builds = [statistics.median(times) for times in zip(*rounds, strict=True)]
     for db in sides:
         db.execute("VACUUM ANALYZE")
         db.pgconn.prepare(b"", f"SELECT id FROM documents WHERE {condition}".encode())
-    rounds = [[seconds(ask, db, topics) for db in sides] for _ in range(ROUNDS)]
-    queries = [statistics.median(times) / QUERIES * 1e6 for times in zip(*rounds, strict=True)]
+    rounds = [[median_ms(partial(ask, db, topics)) for db in sides] for _ in range(ROUNDS)]
+    queries = [statistics.median(times) / QUERIES * 1e3 for times in zip(*rounds, strict=True)]
     print(f"\n{what}: built in {builds[1]:.2f} s, PostgreSQL in {builds[0]:.2f} s;", end=" ")
     print(f"a query takes {queries[1]:,.0f} us, PostgreSQL's {queries[0]:,.0f} us")
     return {f"{what} build": builds[1] / builds[0], f"{what} query": queries[1] / queries[0]}

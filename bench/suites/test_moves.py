@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from kit.cells import SECONDS
 from kit.cluster import LOOK_S, running_cluster, session, wait_caught_up, wait_until
 from kit.targets import verdict
 
@@ -26,7 +27,6 @@ from phantomdb.client import view
 
 pytestmark = pytest.mark.timeout(3_600)
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 SHARD_MIB = int(os.environ.get("PHANTOMDB_BENCH_SHARD_MIB", "1024"))
 ROW_BYTES = 4_096
 ROWS = (SHARD_MIB << 20) // ROW_BYTES

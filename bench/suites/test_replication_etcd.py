@@ -31,6 +31,7 @@ from typing import Protocol
 import psycopg
 import pytest
 from kit.acks import Acks, sql_ticks
+from kit.cells import SECONDS
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_caught_up, wait_ready
 from kit.cpu import used_s
 from kit.etcd import VALUE_BYTES, Etcd, Member, running_etcd
@@ -42,7 +43,6 @@ from phantomdb.base.world import Address
 from phantomdb.tools.processes import Cluster, NodeProcess
 
 ROUNDS = 3
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 RUNS = int(os.environ.get("PHANTOMDB_BENCH_RUNS", "10"))
 KEYS = 10_000
 #: The rest of a row after two 4-byte numbers. Its digits are random, to limit compression.

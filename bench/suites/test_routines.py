@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from kit.cells import SECONDS, rate_and_cpu
 from kit.cpu import used_s
 from kit.endpoints import REPLICATED, connect, measure, replicated_endpoint, three_endpoints
 from kit.pgbench import pgbench
@@ -20,7 +21,6 @@ from kit.targets import verdict
 from kit.tpcc import data
 from kit.tpcc.terminal import ByFunction, RowByRow
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 IS_TINY = os.environ.get("PHANTOMDB_BENCH_TINY") == "1"
 SCALE = data.Scale(1, items=500, customers=30) if IS_TINY else data.Scale(1)
 STEPS = 500_000 if IS_TINY else 5_000_000
@@ -96,12 +96,13 @@ def test_a_loop_of_arithmetic(benchmark, endpoints):
         with connect(endpoint) as db:
             db.execute(LOOP)
 
+    def loop(db):
+        assert db.execute(f"SELECT residues({STEPS})").fetchone() == (expected,)
+        return STEPS
+
     def take(endpoint):
         with connect(endpoint) as db:
-            before, began = used_s(endpoint.pids), time.monotonic()
-            assert db.execute(f"SELECT residues({STEPS})").fetchone() == (expected,)
-            took_s = time.monotonic() - began
-            return STEPS / took_s, (used_s(endpoint.pids) - before) / STEPS * 1e6
+            return rate_and_cpu(endpoint.pids, lambda: loop(db))
 
     cells = measure(benchmark, endpoints, "iterations a second", take, peer=REPLICATED)
     print(verdict("routines", "time of a loop", cells[REPLICATED].rate / cells["leader"].rate))

@@ -7,10 +7,9 @@ DBOS takes its fastest path: the threads call workflows directly, with no queue,
 and with a connection each. PhantomDB's sagas go through a worker process, and the threads poll for
 their end. Processor time is that of the server, the worker and the threads together.
 
-`PHANTOMDB_BENCH_S` is how long a cell takes, 4 s by default.
+`PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default.
 """
 
-import os
 import runpy
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +18,7 @@ from contextlib import contextmanager
 import pytest
 from dbos import DBOS, SQLAlchemyDatasource
 from kit.applications import SagaWorker
+from kit.cells import SECONDS
 from kit.cpu import used_s
 from kit.endpoints import PEER, Endpoint, connect, measure, one_endpoint, peer_endpoint
 from kit.pgbench import WORKLOADS
@@ -26,7 +26,6 @@ from sqlalchemy import create_engine
 
 import phantomdb
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "4"))
 AT_ONCE = 64
 MODULE = WORKLOADS / "counting_sagas.py"
 WORKLOAD = runpy.run_path(str(MODULE))

@@ -10,6 +10,7 @@ import statistics
 import time
 
 import pytest
+from kit.cells import SECONDS
 from kit.cluster import running_cluster
 from kit.cpu import used_s
 from kit.opensearch import opensearch
@@ -20,7 +21,6 @@ from kit.targets import known_miss, verdict
 pytestmark = pytest.mark.timeout(1_800)
 
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 #: A warm-up ends once so many slices in a row have gained less than a share, or after the most.
 SLICE_S, STEADY_SLICES, SLICES_MAX, GAIN = 2, 3, 20, 0.03
 NAMES = ("PhantomDB", "OpenSearch")

@@ -11,6 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
+from kit.cells import SECONDS
 from kit.search import corpus
 from kit.searching import hammer
 from kit.targets import verdict
@@ -19,7 +20,6 @@ from kit.validation.search import MIXED, fill, nodes_of
 pytestmark = pytest.mark.timeout(1_800)
 
 DOCUMENTS = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 
 
 def test_growth(tmp_path):

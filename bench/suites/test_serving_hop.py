@@ -5,12 +5,11 @@ once and take turns, and the median ratio of the rounds counts.
 """
 
 import json
-import subprocess
 import sys
 from functools import partial
 
 import pytest
-from kit import one_process
+from kit import one_process, redis_load
 from kit.builds import compare
 from kit.cluster import running_cluster
 from kit.search import client_of, corpus, load, send
@@ -23,13 +22,12 @@ BULK = "".join(f'{{"index":{{}}}}\n{json.dumps(it)}\n' for it in corpus(500).val
 
 def redis(words, clients, node):
     count = REQUESTS * (1 if clients == 1 else 3)
-    command = ["redis-benchmark", "-p", node.resp.port, "-r", 1_000, "-c", clients, "-n", count]
-    subprocess.run([*map(str, command), *words], check=True, capture_output=True, timeout=600)
+    redis_load.run(node.resp.port, count, "-r", 1_000, "-c", clients, *words)
     return count
 
 
 def search(clients, node):
-    return len(hammer([node], "read", QUERIES["term"], seconds=2, clients=clients).latencies_s)
+    return len(hammer([node], "read", QUERIES["term"], seconds=1, clients=clients).latencies_s)
 
 
 def bulk(node):

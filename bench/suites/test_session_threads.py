@@ -7,7 +7,6 @@ are those of the leader of three nodes, to which 64 clients connect.
 `PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default.
 """
 
-import os
 import random
 import statistics
 from collections.abc import Iterator
@@ -15,6 +14,7 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 import pytest
+from kit.cells import SECONDS, rounds
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.cpu import threads_s, used_s
 from kit.endpoints import Endpoint, connect
@@ -25,8 +25,7 @@ from phantomdb.tools.processes import COMMAND
 
 pytestmark = pytest.mark.timeout(1800)
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
-ROUNDS = int(os.environ.get("PHANTOMDB_BENCH_ROUNDS", "5"))
+ROUNDS = rounds(5)
 CLIENTS = 64
 LOADS = {
     "select by key": lambda port: pgbench(port, "tenants/read", clients=CLIENTS, seconds=SECONDS),
@@ -93,8 +92,8 @@ def test_the_busiest_thread(benchmark, leaders: dict[int, Endpoint], load: str) 
         print(f"| {threads} | {' | '.join(f'{it:,.1f}' for it in medians)} |")
     for name in ("busiest", "total"):
         # The machine's speed drifts, so each round is compared within itself.
-        rounds = zip(taken[2], taken[0], strict=True)
-        ratios = [getattr(two, name) / getattr(none, name) for two, none in rounds]
+        pairs = zip(taken[2], taken[0], strict=True)
+        ratios = [getattr(two, name) / getattr(none, name) for two, none in pairs]
         benchmark.extra_info[name] = round(statistics.median(ratios), 3)
         print(verdict("session_threads", f"{load}: {name}", statistics.median(ratios)))
         print(f"    rounds: {min(ratios):.2f} to {max(ratios):.2f}")

@@ -12,13 +12,13 @@ import os
 import random
 import statistics
 import time
-import timeit
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
 import pytest
+from kit.cells import SECONDS, median_ms, repeat
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.copying import copy, rows_of
 from kit.cpu import used_s
@@ -42,7 +42,6 @@ from phantomdb.tools.processes import Cluster
 
 pytestmark = pytest.mark.timeout(900)
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 IS_TINY = os.environ.get("PHANTOMDB_BENCH_TINY") == "1"
 SCALE = 1 if IS_TINY else 10
 INDEXED_ROWS = 2_000 if IS_TINY else 1_000_000
@@ -120,6 +119,11 @@ def time_in_turns(benchmark, what: str, cases: dict[str, Callable[[], float]]) -
     return {name: statistics.median(taken) for name, taken in times.items()}
 
 
+def median_of_cell(run: Callable[[Endpoint], float], endpoint: Endpoint) -> float:
+    """Repeat an operation that times itself, and return its median."""
+    return statistics.median(repeat(partial(run, endpoint)))
+
+
 def test_idle(benchmark, peer, tmp_path):
     """First, so that no other cluster is running yet."""
     with running_cluster(tmp_path) as idle:
@@ -174,7 +178,7 @@ def test_two_updates(benchmark, peer, replicated, cluster):
         create(endpoint, "wallets", columns, by="owner", rows=rows)
     booked = dict.fromkeys(endpoints, 0)
 
-    def median_ms(name: str, script: str) -> float:
+    def latency_ms(name: str, script: str) -> float:
         at = endpoints[name]
         ran = pgbench(
             at.port, script, clients=1, seconds=SECONDS, with_times=True, database=at.database
@@ -183,11 +187,11 @@ def test_two_updates(benchmark, peer, replicated, cluster):
         return ran.p50_us / 1e3
 
     cases = {
-        PEER: partial(median_ms, PEER, "two_shards"),
-        REPLICATED: partial(median_ms, REPLICATED, "two_shards"),
-        LOCAL: partial(median_ms, LOCAL, "two_shards"),
-        "one shard": partial(median_ms, DISTRIBUTED, "one_shard"),
-        "two shards": partial(median_ms, DISTRIBUTED, "two_shards"),
+        PEER: partial(latency_ms, PEER, "two_shards"),
+        REPLICATED: partial(latency_ms, REPLICATED, "two_shards"),
+        LOCAL: partial(latency_ms, LOCAL, "two_shards"),
+        "one shard": partial(latency_ms, DISTRIBUTED, "one_shard"),
+        "two shards": partial(latency_ms, DISTRIBUTED, "two_shards"),
     }
     took = time_in_turns(benchmark, "two UPDATEs", cases)
     report(
@@ -233,7 +237,9 @@ def test_copy(benchmark, peer, cluster):
             assert db.execute(FLIGHTS.count()).fetchone() == (count,)
         return seconds * 1e3
 
-    cases = {name: partial(copy_ms, endpoint) for name, endpoint in endpoints.items()}
+    cases = {
+        name: partial(median_of_cell, copy_ms, endpoint) for name, endpoint in endpoints.items()
+    }
     took = time_in_turns(benchmark, f"COPY of {count:,} flights", cases)
     report(benchmark, "copy", "local / postgres", took[LOCAL] / took[PEER])
     report(benchmark, "copy", "distributed / postgres", took[DISTRIBUTED] / took[PEER])
@@ -259,7 +265,9 @@ def test_index_builds(benchmark, peer, cluster):
             db.execute("CREATE INDEX by_token ON events (token)")
             return (time.perf_counter() - began) * 1e3
 
-    cases = {name: partial(build_ms, endpoint) for name, endpoint in endpoints.items()}
+    cases = {
+        name: partial(median_of_cell, build_ms, endpoint) for name, endpoint in endpoints.items()
+    }
     took = time_in_turns(benchmark, f"two indexes on {INDEXED_ROWS:,} rows", cases)
     report(benchmark, "index builds", "local / postgres", took[LOCAL] / took[PEER])
     report(benchmark, "index builds", "distributed / postgres", took[DISTRIBUTED] / took[PEER])
@@ -279,10 +287,8 @@ def test_group_by(benchmark, peer, cluster):
             db.execute("VACUUM ANALYZE flights")
         answers = [sorted(db.execute(GROUP_BY)) for db in sessions.values()]
         assert all(answer == answers[0] for answer in answers)
-
-        def median_ms(db) -> float:
-            return statistics.median(timeit.repeat(lambda: db.execute(GROUP_BY), number=1)) * 1e3
-
-        cases = {name: partial(median_ms, db) for name, db in sessions.items()}
+        cases = {
+            name: partial(median_ms, partial(db.execute, GROUP_BY)) for name, db in sessions.items()
+        }
         took = time_in_turns(benchmark, "group by carrier", cases)
     report(benchmark, "group_by", "distributed / postgres", took[DISTRIBUTED] / took[PEER])

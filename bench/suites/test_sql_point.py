@@ -10,14 +10,14 @@ depend on thread scheduling).
 everything on one core.
 """
 
-import os
 import random
-import time
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
+from functools import partial
 
 import psycopg
 import pytest
+from kit.cells import SECONDS, rate_and_cpu
 from kit.cpu import one_core, used_s
 from kit.endpoints import (
     PEER,
@@ -33,7 +33,6 @@ from kit.endpoints import measure as measure_endpoints
 from kit.pgbench import pgbench as run_pgbench
 from pytest_benchmark.fixture import BenchmarkFixture
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 ACCOUNTS = 10_000
 #: Rows of one INSERT, and of one result.
 BULK_ROWS = 1_000
@@ -84,16 +83,16 @@ def pgbench(endpoint: Endpoint, script: str, clients: int) -> tuple[float, float
     return ran.rate, (used_s(endpoint.pids) - before) / ran.count * 1e6
 
 
-def loop(endpoint: Endpoint, run: Callable[[psycopg.Connection, int], None]) -> tuple[float, float]:
+def loop(endpoint: Endpoint, run: Callable[[psycopg.Connection], None]) -> tuple[float, float]:
     """Run something again and again on one connection: times a second, CPU of each."""
+
+    def once(db: psycopg.Connection) -> int:
+        run(db)
+        return 1
+
     with connect(endpoint) as db:
-        run(db, 0)
-        before, start, count = used_s(endpoint.pids), time.perf_counter(), 0
-        while time.perf_counter() - start < SECONDS:
-            count += 1
-            run(db, count)
-        rate = count / (time.perf_counter() - start)
-        return rate, (used_s(endpoint.pids) - before) / count * 1e6
+        run(db)
+        return rate_and_cpu(endpoint.pids, partial(once, db))
 
 
 def measure(
@@ -131,7 +130,7 @@ def test_statements_a_second(
 def test_an_insert_of_a_thousand_rows(
     benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint]
 ) -> None:
-    def insert(db: psycopg.Connection, _: int) -> None:
+    def insert(db: psycopg.Connection) -> None:
         first = random.randrange(1 << 62)
         rows = ", ".join(f"({first + k}, {k}, 'row {k}')" for k in range(BULK_ROWS))
         assert db.execute(f"INSERT INTO bulk VALUES {rows}").rowcount == BULK_ROWS
@@ -146,7 +145,7 @@ def test_an_insert_of_a_thousand_rows(
 
 @pytest.mark.timeout(900)
 def test_a_full_result(benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint]) -> None:
-    def select(db: psycopg.Connection, _: int) -> None:
+    def select(db: psycopg.Connection) -> None:
         # The rows are counted where they come in: the client's own time is in both.
         found = db.pgconn.exec_(b"SELECT k, v, t FROM result")
         assert found.ntuples == RESULT_ROWS, found.error_message

@@ -7,20 +7,20 @@ same one. The figures are medians of milliseconds, and their ratio to PostgreSQL
 """
 
 import random
-import time
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
+from kit.cells import median_ms
 from kit.copying import copy, rows_of
-from kit.endpoints import PEER, Endpoint, connect, peer_endpoint, three_endpoints
+from kit.endpoints import PEER, ROUNDS, Endpoint, connect, peer_endpoint, three_endpoints
 from kit.table import times_figures, times_row
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from phantomdb.tools.demo import flights
 
-ROUNDS = 7
 #: How often the flights are copied in.
-COPIES = 3
+COPIES = 5
 
 QUERIES = {
     "count(*)": "SELECT count(*) FROM flights",
@@ -96,14 +96,12 @@ def test_a_query(benchmark: BenchmarkFixture, endpoints: dict[str, Endpoint], wh
     answers: dict[str, list[tuple[object, ...]]] = {}
     connections = {name: connect(endpoint) for name, endpoint in endpoints.items()}
 
-    def ask(name: str) -> float:
-        before = time.perf_counter()
+    def ask(name: str) -> None:
         answers[name] = connections[name].execute(QUERIES[what]).fetchall()
-        return (time.perf_counter() - before) * 1e3
 
     def one_round() -> None:
         for name in random.sample(list(endpoints), len(endpoints)):
-            times[name].append(ask(name))
+            times[name].append(median_ms(partial(ask, name)))
 
     for name in endpoints:
         ask(name)

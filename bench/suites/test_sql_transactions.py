@@ -9,10 +9,10 @@ lost or ran twice.
 `PHANTOMDB_BENCH_S` is how long a cell takes, 5 s by default.
 """
 
-import os
 from collections.abc import Iterator
 
 import pytest
+from kit.cells import SECONDS
 from kit.cpu import used_s
 from kit.endpoints import (
     PEER,
@@ -27,7 +27,6 @@ from kit.endpoints import (
 from kit.pgbench import SUMS, builtin, initialize
 from pytest_benchmark.fixture import BenchmarkFixture
 
-SECONDS = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
 SCALE = 10
 
 

@@ -3,21 +3,22 @@
 PostgreSQL 15 has one copy, the same keys and indexes, its default parallel workers and `work_mem`,
 and as much buffer memory as a node has block cache. PhantomDB has local tables, then distributed
 ones. Both have answered each query before it is timed, and the answers must be equal. The figures
-are medians of milliseconds; the endpoints take turns.
+are medians of milliseconds; each endpoint repeats each query for one cell.
 
-PHANTOM_TPCH_SCALE is the scale factor, PHANTOM_TPCH_NODES the number of nodes, and
-PHANTOM_TPCH_ROUNDS the number of timed runs of each query.
+PHANTOM_TPCH_SCALE is the scale factor, and PHANTOM_TPCH_NODES the number of nodes.
 """
 
 import os
 import statistics
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import psycopg
 import pytest
 from kit import tpch
+from kit.cells import repeat
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.endpoints import PEER, Endpoint, connect, peer_endpoint
 from kit.table import times_row
@@ -26,7 +27,6 @@ from pytest_benchmark.fixture import BenchmarkFixture
 
 SCALE = os.environ.get("PHANTOM_TPCH_SCALE", "0.1")
 NODES = int(os.environ.get("PHANTOM_TPCH_NODES", "3"))
-ROUNDS = int(os.environ.get("PHANTOM_TPCH_ROUNDS", "3"))
 SHARDS = 6
 #: What a node has by default on a machine with 24 GiB; half of it is block cache.
 MEMORY_BYTES = 3 << 30
@@ -81,8 +81,8 @@ def test_tpch(
         print(f"\n{times_row('indexes', PEER, {PEER: [peer_indexes_ms], OWN: [indexes_ms]})}")
         for name, query in tpch.queries(SCALE).items():
             assert tpch.answer(ours, query) == tpch.answer(theirs, query), name
-            rounds = [(timed(theirs, query), timed(ours, query)) for _ in range(ROUNDS)]
-            times = dict(zip((PEER, OWN), zip(*rounds, strict=True), strict=True))
+            sides = {PEER: theirs, OWN: ours}
+            times = {side: repeat(partial(timed, db, query)) for side, db in sides.items()}
             ratios[name] = statistics.median(times[OWN]) / statistics.median(times[PEER])
             print(times_row(name, PEER, times), flush=True)
     mean, worst = statistics.geometric_mean(ratios.values()), max(ratios, key=ratios.__getitem__)

@@ -5,7 +5,7 @@ worker for each core. For each filter, each side gets the least `hnsw.ef_search`
 reaches 0.98; pgvector scans iteratively, in its faster order.
 One client sends prepared queries with binary vectors.
 
-PHANTOM_VECTORS is the number of rows, and PHANTOM_VECTOR_QUERIES that of queries in a round.
+PHANTOM_VECTORS is the number of rows, and PHANTOM_VECTOR_QUERIES that of different queries.
 """
 
 import os
@@ -14,8 +14,9 @@ import time
 
 import pytest
 from kit import cpu
+from kit.cells import rate_and_cpu
 from kit.cluster import running_cluster
-from kit.endpoints import Endpoint, connect
+from kit.endpoints import ROUNDS, Endpoint, connect
 from kit.servers import DURABLE, postgres_server
 from kit.targets import verdict
 from kit.vectors import BUCKETS, INDEX, TABLE, Embeddings, Items, binary, pgvector_programs, top_10
@@ -24,7 +25,6 @@ ROWS = int(os.environ.get("PHANTOM_VECTORS", "100000"))
 QUERIES = int(os.environ.get("PHANTOM_VECTOR_QUERIES", "200"))
 RECALL = 0.98
 EF_SEARCH = (10, 15, 20, 25, 30, 40, 50, 60, 80, 100, 150, 200, 400, 1_000)
-ROUNDS = 3
 PEER_SETTINGS = DURABLE | {
     "shared_buffers": "1GB",
     "maintenance_work_mem": "1GB",
@@ -59,6 +59,10 @@ class Side:
         assert not result.error_message
         return [int(result.get_value(row, 0)) for row in range(result.ntuples)]
 
+    def take(self, queries):
+        """Repeat the queries for one cell, and return their rate and the processor time of each."""
+        return rate_and_cpu(self._pids, lambda: len([*map(self.ask, queries)]))
+
     def tune(self, buckets, queries, truth):
         """Set the least `ef_search` that reaches the recall, and return both."""
         for ef_search in EF_SEARCH:
@@ -75,15 +79,13 @@ def compare(what, sides, buckets, items, points):
     queries = [binary(it) for it in points]
     truth = [{*items.nearest(it, buckets)} for it in points]
     tuned = [side.tune(buckets, queries, truth) for side in sides]
-    rounds = [
-        [it.timed(lambda it=it: [*map(it.ask, queries)]) for it in sides] for _ in range(ROUNDS)
-    ]
+    rounds = [[side.take(queries) for side in sides] for _ in range(ROUNDS)]
     rates, costs = [], []
-    for side, (ef_search, recall), times in zip(
+    for side, (ef_search, recall), cells in zip(
         sides, tuned, zip(*rounds, strict=True), strict=True
     ):
-        rates.append(len(queries) / statistics.median(wall for wall, _ in times))
-        costs.append(statistics.mean(used for _, used in times) / len(queries) * 1e6)
+        rates.append(statistics.median(rate for rate, _ in cells))
+        costs.append(statistics.median(cpu_us for _, cpu_us in cells))
         setting = f"ef_search {ef_search}, recall {recall:.3f}"
         print(f"  {side.name}: {rates[-1]:,.0f}/s, {costs[-1]:,.0f} us, {setting}")
     print(

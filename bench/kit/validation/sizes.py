@@ -3,6 +3,8 @@
 import os
 from dataclasses import dataclass
 
+from kit.cells import SECONDS
+
 Figures = dict[str, float]
 
 
@@ -10,7 +12,7 @@ Figures = dict[str, float]
 class Sizes:
     """`seconds` is the length of one measurement. The defaults are the full size."""
 
-    seconds: float = float(os.environ.get("PHANTOMDB_BENCH_S", "5"))
+    seconds: float = SECONDS
     documents: int = int(os.environ.get("PHANTOMDB_BENCH_DOCUMENTS", "100000"))
     rows: int = int(os.environ.get("PHANTOMDB_BENCH_ROWS", "500000"))
     moved_mib: int = int(os.environ.get("PHANTOMDB_BENCH_SHARD_MIB", "256"))
