@@ -175,3 +175,16 @@ def test_a_node_that_restarts_during_a_cut_finds_the_detour(tmp_path):
             b.wait_ready()
             assert wait_for_relay([a, b, c], a, b) is c
             check_reports(a, b, c)
+
+
+def test_two_nodes_keep_a_quorum_when_their_relay_hangs_after_the_cut_has_healed(tmp_path):
+    with separate_nodes(tmp_path, 3) as place_of:
+        a, b, c = place_of
+        create_probes([a, b, c])
+        with cut(place_of, (a, b), (b, a)):
+            wait_for_relay([a, b, c], a, b)
+        c.pause()
+        try:
+            seconds_until_all_serve([a, b])
+        finally:
+            c.resume()

@@ -60,6 +60,8 @@ class Ends:
 
     def __init__(self):
         self.is_cut, self.via, self.dials = False, DIRECT, []
+        #: Whether node 3 hangs, and whether the open connection to node 2 carries nothing.
+        self.is_third_silent = self.is_stale = False
         node = SimpleNamespace(
             id=1, cluster=7, members=dict.fromkeys([1, 2, 3]), send_control=Mock()
         )
@@ -70,17 +72,19 @@ class Ends:
         return self.connected
 
     def routes(self, _silent_s):
-        return {3: DIRECT} | ({} if self.is_cut and self.via == DIRECT else {2: self.via})
+        is_silent = self.is_stale or (self.is_cut if self.via == DIRECT else self.is_third_silent)
+        return ({} if self.is_third_silent else {3: DIRECT}) | ({} if is_silent else {2: self.via})
 
     def addresses(self, peer):
         return [peer]
 
-    async def ask(self, _address, probe):
-        return await trio.sleep_forever() if self.is_cut else probe
+    async def ask(self, address, probe):
+        is_silent = self.is_cut if address == 2 else self.is_third_silent
+        return await trio.sleep_forever() if is_silent else probe
 
     async def connect(self, _peer, via):
         self.dials.append(via)
-        self.via = via
+        self.via, self.is_stale = via, False
 
     async def stay(self, seconds, *, is_cut):
         self.is_cut = is_cut
@@ -113,3 +117,25 @@ async def test_without_a_relay_the_link_is_kept_and_shown_if_its_peer_lives(
     ends.detours.on_report(3, LinkReport(third, []))
     await ends.stay(60, is_cut=True)
     assert (ends.dials, ends.detours.impaired()) == ([], shown)
+
+
+@pytest.mark.parametrize("healed_s", [0, 4], ids=["healed later", "healed before"])
+async def test_a_detour_ends_once_its_relay_hangs_and_the_direct_path_works(
+    ends, healed_s, autojump_clock
+):
+    await ends.stay(5, is_cut=True)
+    await ends.stay(healed_s, is_cut=False)
+    ends.is_third_silent = True
+    if not healed_s:
+        await ends.stay(60, is_cut=True)
+        assert ends.dials == [3]
+    await ends.stay(4, is_cut=False)
+    assert ends.dials == [3, DIRECT]
+
+
+async def test_a_dead_connection_is_replaced_although_no_member_hears_its_peer(
+    ends, autojump_clock
+):
+    ends.is_third_silent = ends.is_stale = True
+    await ends.stay(60, is_cut=False)
+    assert (ends.dials, ends.detours.impaired()) == ([DIRECT], [])

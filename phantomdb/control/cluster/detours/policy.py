@@ -1,9 +1,9 @@
 """Chooses the route of a link. Pure.
 
 Replacing a link aborts the transactions that are open across it. So a link is replaced only when
-another member shows that the peer is alive, and a detour ends only after the direct path has worked
-for a while. Both ends decide, because a fault may show at only one. The end with the higher ID
-waits longer, so that they seldom dial at once.
+another member or a probe shows that the peer is alive, and a working detour ends only after the
+direct path has worked for a while. Both ends decide, because a fault may show at only one. The end
+with the higher ID waits longer, so that they seldom dial at once.
 """
 
 from collections.abc import Mapping, Sequence
@@ -56,7 +56,11 @@ def choose(link: LinkState, relays: Sequence[int]) -> int | None:
     if link.broken_s is None:
         wanted_s = factor * min(RETURN_S * (1 << link.relapses), RETURN_MAX_S)
         return DIRECT if (link.reachable_s or 0) >= wanted_s else None
-    if not relays or link.broken_s < factor * BROKEN_S:
+    if not relays:
+        # An open link is never redialled otherwise, even if its relay hangs.
+        is_dead = link.is_open and (link.reachable_s or 0) >= factor * BROKEN_S
+        return DIRECT if is_dead else None
+    if link.broken_s < factor * BROKEN_S:
         return None
     if link.reachable_s is not None and not link.is_open and link.broken_s < REDIAL_S:
         return None

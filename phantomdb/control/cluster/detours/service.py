@@ -85,17 +85,14 @@ class Detours:
         async with trio.open_nursery() as nursery:
             while True:
                 await trio.sleep(CHECK_S)
-                now, reports = trio.current_time(), self._current_reports()
-                own = reports[self._node.id]
+                now, own = trio.current_time(), self._current_reports()[self._node.id]
                 if own != sent or now - sent_at >= _REPEAT_S:
                     sent, sent_at = own, now
                     for peer in self._links.reading(DETOURS):
                         self._node.send_control(peer, messages.encode(own))
-                alive = {peer for report in reports.values() for peer in report.routes}
-                alive &= self._node.members.keys() - {self._node.id}
-                down = alive - own.routes.keys()
+                down = self._heard_members() - own.routes.keys()
                 self._down_since = {peer: self._down_since.get(peer, now) for peer in down}
-                for peer in sorted(alive - self._repairing):
+                for peer in sorted(self._watched_members() - self._repairing):
                     if own.routes.get(peer) != DIRECT:
                         self._repairing.add(peer)
                         nursery.start_soon(self._repair, peer)
@@ -108,8 +105,17 @@ class Detours:
         reports = {peer: report for peer, report in self._reports.items() if peer in routes}
         return reports | {self._node.id: LinkReport(routes, sorted(down - routes.keys()))}
 
+    def _heard_members(self) -> set[int]:
+        """Return the other members that this node, or one of its peers, receives from."""
+        heard = {peer for report in self._current_reports().values() for peer in report.routes}
+        return heard & (self._node.members.keys() - {self._node.id})
+
+    def _watched_members(self) -> set[int]:
+        """Return those, and the members with an open link, which nothing else would redial."""
+        return self._heard_members() | (self._node.members.keys() & self._links.reading(DETOURS))
+
     async def _repair(self, peer: int) -> None:
-        """Probe and dial a peer until its link is direct and works, or no member reaches it."""
+        """Probe and dial a peer until its link is direct and works, or is no longer watched."""
         relapses, restored_at = self._restored.get(peer, (0, -math.inf))
         relapses = relapses + 1 if trio.current_time() - restored_at < policy.RETURN_MAX_S else 0
         attempts, was_replaced = 0, False
@@ -118,7 +124,7 @@ class Detours:
             is_reachable = await self._probe(peer)
             now, via = trio.current_time(), self.routes().get(peer)
             routes = {node: report.routes for node, report in self._current_reports().items()}
-            if via == DIRECT or all(peer not in it for it in routes.values()):
+            if via == DIRECT or peer not in self._watched_members():
                 break
             was_replaced |= via is not None
             reachable_since = (reachable_since or now) if is_reachable else None
