@@ -111,7 +111,7 @@ class Detours:
         return heard & (self._node.members.keys() - {self._node.id})
 
     def _watched_members(self) -> set[int]:
-        """Return those, and the members with an open link, which nothing else would redial."""
+        """Return the members whose links may need repair: those that are heard or still linked."""
         return self._heard_members() | (self._node.members.keys() & self._links.reading(DETOURS))
 
     async def _repair(self, peer: int) -> None:
