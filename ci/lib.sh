@@ -48,11 +48,11 @@ sync_mirror() {
 
 # stage NAME COMMAND..: runs a command, and records its time and result for the summary.
 stage() {
-    local name=$1 status=0 TIMEFORMAT='%0R %0U %0S'
+    local name=$1 status=0 TIMEFORMAT='%0R %0U %0S' times="$CI_STAGES.$BASHPID"
     shift
     printf '\n== %s\n' "$name"
-    { time "$@" 2>&3 3>&-; } 3>&2 2>"$CI_STAGES.time" || status=$?
-    echo "$(tail -n 1 "$CI_STAGES.time") $status $name" >>"$CI_STAGES"
+    { time "$@" 2>&3 3>&-; } 3>&2 2>"$times" || status=$?
+    echo "$(tail -n 1 "$times") $status $name" >>"$CI_STAGES"
     return "$status"
 }
 
@@ -78,7 +78,7 @@ summarize() {
     [ "$1" = 0 ] || result=FAILED
     printf '\n%s %s in %d s, with %d s of CPU time' "$0" "$result" "$SECONDS" "$cpu"
     echo "${budget_s:+ (budget with a warm cache: $budget_s s)}"
-    rm -f "$CI_STAGES" "$CI_STAGES.time"
+    rm -f "$CI_STAGES" "$CI_STAGES".*
 }
 
 # run_tests NAME [PYTEST ARGUMENTS..]: runs Python and Rust tests, and keeps their times under that name.

@@ -20,8 +20,8 @@ import pytest
 ROOT = Path(__file__).parents[2]
 #: Seeds of each simulation, unless `PHANTOM_SEEDS` is set.
 SEEDS = 10
-#: Generous, because one test may run hundreds of seeds.
-TIMEOUT_S = 3_600
+#: Generous, because one test may run hundreds of seeds, on the processor time that others leave.
+TIMEOUT_S = 10_800
 #: An ignored function that is no test by itself: tests/fault/test_workloads.py drives it.
 DRIVEN_BY_PYTHON = "clients_of_processes_get_correct_answers"
 #: Cargo's arguments for each build, by the prefix of its programs' names. Selecting the whole
