@@ -1,11 +1,11 @@
 """`db.run` while the nodes under it are killed or frozen."""
 
 import random
-import threading
 from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
 
 import pytest
-from kit.applications import dsn_of, eventually
+from kit.applications import dsn_of
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 
 import phantomdb
@@ -39,36 +39,37 @@ def transfer(connection, number):
 def test_keyed_transfers_happen_once_while_leaders_and_gateways_die(
     tmp_path, record_property, count, kills
 ):
-    receipts, allowed = {}, threading.Semaphore(0)
+    receipts, victims, killed = {}, {}, SimpleQueue()
     with (
         running_cluster(tmp_path) as cluster,
         phantomdb.connect(dsn_of(cluster.nodes), load_balance_hosts="random") as db,
         ThreadPoolExecutor(CLIENTS) as threads,
     ):
+        gateways = {node.pg.port: node for node in cluster.nodes}
+
+        def attempt(connection, number):
+            nonce = transfer(connection, number)
+            if number in victims:
+                victim = victims.pop(number) or gateways[connection.info.port]
+                victim.kill()
+                killed.put(victim)
+            return nonce
 
         def send(number):
-            allowed.acquire()
-            receipts[number] = db.run(lambda it: transfer(it, number), key=f"transfer {number}")
+            receipts[number] = db.run(lambda it: attempt(it, number), key=f"transfer {number}")
 
         db.run(lambda it: it.execute(TABLES), key="tables")
-        sending = [threads.submit(send, number) for number in range(count)]
         batch = count // kills
-        try:
-            for turn in range(kills):
-                leader = leader_of(cluster, ROWS_GROUP)
-                others = [node for node in cluster.nodes if node is not leader]
-                victim = random.choice(others) if turn % 2 else leader
-                # Each kill falls into a batch of its own.
-                allowed.release(batch)
-                eventually(lambda turn=turn: len(receipts) > turn * batch + batch // 10)
-                victim.kill()
-                victim.start()
-                victim.wait_ready()
-                eventually(lambda turn=turn: len(receipts) == (turn + 1) * batch, 120)
-        finally:
-            allowed.release(count)
-        for future in sending:
-            future.result(120)
+        # One transfer of each batch kills a node before it commits: the leader, or its own gateway.
+        killers = range(batch // 10, count, batch)
+        for turn, killer in enumerate(killers):
+            victims[killer] = None if turn % 2 else leader_of(cluster, ROWS_GROUP)
+            sending = [threads.submit(send, turn * batch + at) for at in range(batch)]
+            victim = killed.get(timeout=120)
+            victim.start()
+            victim.wait_ready()
+            for future in sending:
+                future.result(120)
 
         booked = db.read("SELECT number, nonce FROM transfers ORDER BY number")
         assert booked == [(number, receipts[number].value) for number in range(count)]
@@ -78,9 +79,9 @@ def test_keyed_transfers_happen_once_while_leaders_and_gateways_die(
             balances[source] -= number
             balances[target] += number
         assert db.read("SELECT id, balance FROM accounts ORDER BY id") == list(enumerate(balances))
-        retried = sum(receipt.attempts > 1 for receipt in receipts.values())
-        record_property("retried", retried)
-        assert retried, "the kills hit no transfer"
+        retried = {number for number, receipt in receipts.items() if receipt.attempts > 1}
+        record_property("retried", len(retried))
+        assert retried >= set(killers[1::2])
 
 
 @pytest.mark.timeout(180)
