@@ -21,6 +21,7 @@ from uuid import UUID
 
 import psycopg
 import pytest
+from kit.applications import eventually
 from kit.cluster import ROWS_GROUP, WAIT_S, leader_of, running_cluster, session, wait_until
 from kit.databases import Connection, Database, fresh_database
 from kit.frontend import startup
@@ -215,7 +216,6 @@ class TestDataDistribution:
 
     def test_vector_search(self, sessions: list[Connection]) -> None:
         items, queries = indexed_vectors(sessions[0])
-        assert set(searches(sessions[0], top_10(), (text(queries[0]),))) == {"hnsw"}
         for db in sessions:
             for buckets in (BUCKETS, 100, 10):
                 found = [id_ for (id_,) in db.execute(top_10(buckets), (text(queries[0]),))]
@@ -461,7 +461,10 @@ def indexed_vectors(db: Connection):
     distribute(db, "items", "id", shards=4)
     items.copy(db)
     db.execute(INDEX)
-    return items, source.draw(40)
+    queries = source.draw(40)
+    # CREATE INDEX waits only for its own node's copies, and other nodes lead some of the shards.
+    eventually(lambda: set(searches(db, top_10(), (text(queries[0]),))) == {"hnsw"})
+    return items, queries
 
 
 def pid_of(db: Connection) -> int:
