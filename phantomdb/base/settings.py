@@ -104,8 +104,10 @@ class Slots:
     peer: int
     admin: int
 
-    #: The fewest file descriptors that a node can run with.
+    #: The fewest file descriptors that a node without session threads can run with.
     DESCRIPTORS_MIN: ClassVar[int] = 64
+    #: Each session thread holds an epoll instance and two eventfds.
+    _PER_SESSION_THREAD: ClassVar[int] = 3
     #: Descriptors reserved for the engine: 256 GiB in table files of 64 MiB.
     _FILES_MAX: ClassVar[int] = 4_096
     #: The most connections that the peer and admin listeners each need.
@@ -114,11 +116,17 @@ class Slots:
     _REJECTED_MAX: ClassVar[int] = 256
 
     @classmethod
-    def of(cls, descriptors: int) -> Self:
+    def descriptors_needed(cls, session_threads: int) -> int:
+        """Return the fewest file descriptors that a node with these threads can run with."""
+        return cls.DESCRIPTORS_MIN + session_threads * cls._PER_SESSION_THREAD
+
+    @classmethod
+    def of(cls, descriptors: int, session_threads: int = 0) -> Self:
         """Divide a process's file descriptors, reserving some for the engine.
 
         Without the reserve, a flood of connections would stop the node from creating its next file.
         """
+        descriptors -= session_threads * cls._PER_SESSION_THREAD
         connections = descriptors - min(descriptors // 2, cls._FILES_MAX)
         small = min(connections // 4, cls._SMALL_LISTENER_MAX)
         return cls(pg=connections - 2 * small, peer=small, admin=small)

@@ -62,6 +62,11 @@ def lone_node(directory: Path, script: str, *, is_told: bool = True) -> Iterator
         node.stop()
 
 
+def with_descriptors(count: int, threads: int = 0) -> str:
+    """Return a script that runs a node with this many descriptors and session threads."""
+    return f'ulimit -n {count}; export PHANTOMDB_SESSION_THREADS={threads}; exec "$@"'
+
+
 def held(stack: ExitStack, listener: Address, count: int) -> None:
     """Hold this many silent connections to a listener."""
     for _ in range(count):
@@ -69,8 +74,9 @@ def held(stack: ExitStack, listener: Address, count: int) -> None:
         stack.enter_context(sock)
 
 
-def test_connections_do_not_take_the_descriptors_of_files(tmp_path: Path) -> None:
-    with lone_node(tmp_path, 'ulimit -n 64; exec "$@"') as node, ExitStack() as stack:
+@pytest.mark.parametrize(("count", "threads"), [(64, 0), (112, 16)])
+def test_connections_do_not_take_the_descriptors_of_files(tmp_path, count, threads) -> None:
+    with lone_node(tmp_path, with_descriptors(count, threads)) as node, ExitStack() as stack:
         with Frontend.connect(node.pg.port) as db:
             assert not db.query("CREATE TABLE t (k int PRIMARY KEY, v text)").errors
             for listener in (node.pg, node.peer):
@@ -91,7 +97,7 @@ def test_connections_do_not_take_the_descriptors_of_files(tmp_path: Path) -> Non
 
 
 def test_sessions_beyond_the_limit_are_refused_until_a_slot_is_free(tmp_path: Path) -> None:
-    with lone_node(tmp_path, 'ulimit -n 64; exec "$@"') as node, ExitStack() as stack:
+    with lone_node(tmp_path, with_descriptors(64)) as node, ExitStack() as stack:
         [limit] = re.findall(r"serving at most (\d+) sessions", node.log.read_text())
         sessions = [stack.enter_context(Frontend.connect(node.pg.port)) for _ in range(int(limit))]
         shown = "RESET ALL; SELECT setting, vartype FROM pg_settings WHERE name = 'max_connections'"
@@ -113,11 +119,12 @@ def test_sessions_beyond_the_limit_are_refused_until_a_slot_is_free(tmp_path: Pa
         assert sessions[-1].query("SELECT 2").values() == [("2",)]
 
 
-def test_too_few_descriptors_are_refused(tmp_path: Path) -> None:
-    command = [*by_shell('ulimit -n 40; exec "$@"'), "--data", str(tmp_path / "data")]
+@pytest.mark.parametrize(("needed", "threads"), [(64, 0), (112, 16)])
+def test_too_few_descriptors_are_refused(tmp_path, needed, threads) -> None:
+    command = [*by_shell(with_descriptors(needed - 1, threads)), "--data", str(tmp_path / "data")]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=45, check=False)
     assert ended.returncode == 2
-    assert "ulimit -n" in ended.stderr
+    assert f"at least {needed}; see `ulimit -n`" in ended.stderr
 
 
 def test_silent_connections_do_not_block_the_admin_api(tmp_path: Path) -> None:

@@ -63,7 +63,8 @@ class Launcher:
         self._world = world
         self._cores = cores
         self._descriptors = descriptors
-        self._slots = Slots.of(descriptors)
+        self._session_threads = settings.session_threads_on(cores)
+        self._slots = Slots.of(descriptors, self._session_threads)
         self._stopping = Stopping(settings.limits)
         self._console = Console()
         self._joining: Joining | None = None
@@ -95,7 +96,7 @@ class Launcher:
         """Run until a signal or an operator ends it; `say_ready` is called with the ready line."""
         settings = self._settings
         check_reachable(settings)
-        check_descriptors(self._descriptors)
+        check_descriptors(self._descriptors, self._session_threads)
         self._certificates = Certificates(settings)
         listeners = Listeners.open(settings, self._world)
         try:
@@ -238,7 +239,7 @@ class Launcher:
             sessions_max=self._slots.sessions(settings.limits),
             slow_statement_ms=settings.slow_statement_ms,
             tracked_statements=settings.tracked_statements,
-            session_threads=settings.session_threads_on(self._cores),
+            session_threads=self._session_threads,
             log_bytes=settings.log_bytes,
             network=settings.network,
         )

@@ -100,10 +100,11 @@ def _refusals(where: Address | Path) -> Iterator[None]:
         raise UsageError(f"cannot listen on {where}: {error.strerror or error}") from error
 
 
-def check_descriptors(descriptors: int) -> None:
+def check_descriptors(descriptors: int, session_threads: int = 0) -> None:
     """Raise `UsageError` if the file descriptor limit is too low for a node."""
-    if descriptors < Slots.DESCRIPTORS_MIN:
+    needed = Slots.descriptors_needed(session_threads)
+    if descriptors < needed:
         raise UsageError(
             f"this process may open only {descriptors} files and connections",
-            hint=f"A node needs at least {Slots.DESCRIPTORS_MIN}; see `ulimit -n`.",
+            hint=f"A node needs at least {needed}; see `ulimit -n`.",
         )
