@@ -1,7 +1,8 @@
 """Reads the processor time of process trees from /proc, and pins them to one core."""
 
 import os
-from collections.abc import Iterator
+import time
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -37,6 +38,16 @@ def used_s(pids: list[int]) -> float:
             if (stat := _stat(member)) is not None:
                 total += sum(map(int, stat[11:15]))
     return total * _TICK_S
+
+
+def settle(pids: Iterable[int]) -> None:
+    """Wait up to two minutes for the compactions, merges and compilations that follow a load."""
+    servers = set(pids)
+    for _ in range(120):
+        before_s = {pid: used_s([pid]) for pid in servers}
+        time.sleep(1)
+        if all(used_s([pid]) - old < 0.1 for pid, old in before_s.items()):
+            return
 
 
 def threads_s(pid: int) -> dict[tuple[int, str], float]:

@@ -64,15 +64,6 @@ class Measured:
         return f"{self.rate:7.0f}/s  {latencies}  {cpu_ms:5.2f} ms of CPU"
 
 
-def settle(servers: Sequence):
-    """Wait up to a minute for the merges and compilations that follow a load."""
-    for _ in range(60):
-        before_s = {it.pid: used_s([it.pid]) for it in servers}
-        time.sleep(1)
-        if all(used_s([pid]) - old < 0.1 for pid, old in before_s.items()):
-            return
-
-
 def hammer(servers: Sequence, index, body, *, seconds, clients=1):
     """Repeat one search from `clients` connections, which are spread over the servers."""
     text = json.dumps(body)

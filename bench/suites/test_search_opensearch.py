@@ -12,10 +12,10 @@ import time
 import pytest
 from kit.cells import SECONDS
 from kit.cluster import running_cluster
-from kit.cpu import used_s
+from kit.cpu import settle, used_s
 from kit.opensearch import opensearch
 from kit.search import MAPPINGS, corpus, send
-from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer, settle
+from kit.searching import AGGREGATIONS, QUERIES, aggregating, bulk_bodies, hammer
 from kit.targets import known_miss, verdict
 
 pytestmark = pytest.mark.timeout(1_800)
@@ -50,7 +50,7 @@ def servers(tmp_path_factory, bodies):
     with running_cluster(folder, nodes=1, serves_search=True) as cluster, opensearch() as peer:
         for server in (cluster.nodes[0], peer):
             fill(server, "products", bodies)
-        settle((cluster.nodes[0], peer))
+        settle([cluster.nodes[0].pid, peer.pid])
         yield cluster.nodes[0], peer
 
 
@@ -104,7 +104,7 @@ def test_bulk_until_searchable(servers, bodies):
 
 
 def test_write_until_found(servers):
-    settle(servers)
+    settle(it.pid for it in servers)
     address, times_s = servers[0].search, []
     for n in range(DOCUMENTS, DOCUMENTS + 300):
         began = time.perf_counter()

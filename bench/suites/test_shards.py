@@ -21,7 +21,7 @@ import pytest
 from kit.cells import SECONDS, median_ms, repeat
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster
 from kit.copying import copy, rows_of
-from kit.cpu import used_s
+from kit.cpu import settle, used_s
 from kit.endpoints import (
     PEER,
     REPLICATED,
@@ -80,6 +80,7 @@ def through(peer: Endpoint, cluster: Cluster, *, leader: bool) -> dict[str, Endp
     leading = leader_of(cluster, ROWS_GROUP)
     node = next(node for node in cluster.nodes if (node is leading) == leader)
     ours = Endpoint(node.pg.port, [node.pid for node in cluster.nodes])
+    settle(peer.pids + ours.pids)  # The previous test may have left compactions behind.
     return {PEER: peer} | {name: replace(ours, database=name) for name in (LOCAL, DISTRIBUTED)}
 
 

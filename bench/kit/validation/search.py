@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import running_cluster
+from kit.cpu import settle
 from kit.search import MAPPINGS, corpus, send, wait_green
-from kit.searching import QUERIES, aggregating, bulk_bodies, hammer, settle
+from kit.searching import QUERIES, aggregating, bulk_bodies, hammer
 from kit.validation.sizes import Figures, Sizes
 
 MIXED = QUERIES["match"] | {"aggs": {"it": {"terms": {"field": "category"}}}}
@@ -61,7 +62,7 @@ def scalability(directory: Path, sizes: Sizes) -> Figures:
     for count in (1, 2, 4):
         with nodes_of(directory, count) as nodes:
             index = fill(nodes, documents)
-            settle(nodes)
+            settle(node.pid for node in nodes)
             run = hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=8)
         capacities.append(len(run.latencies_s) / max(run.used_s))
     one, two, four = capacities
@@ -78,7 +79,7 @@ def aggregation_overhead(directory: Path, sizes: Sizes) -> Figures:
     for count in (1, 3):
         with nodes_of(directory, count) as nodes:
             index = fill(nodes, documents, 3)
-            settle(nodes)
+            settle(node.pid for node in nodes)
             medians.append(hammer(nodes, index, aggregating("terms"), seconds=sizes.seconds).ms())
     return {"one_node_ms": medians[0], "overhead_percent": 100 * (medians[1] / medians[0] - 1)}
 
