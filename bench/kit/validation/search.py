@@ -5,8 +5,11 @@ Indexes have one copy of each shard, so that the nodes share the work.
 
 import math
 from collections import Counter
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import starmap
 from pathlib import Path
+from statistics import median
 
 import pytest
 from kit.cluster import running_cluster
@@ -14,6 +17,8 @@ from kit.cpu import settle
 from kit.search import MAPPINGS, corpus, send, wait_green
 from kit.searching import QUERIES, aggregating, bulk_bodies, hammer
 from kit.validation.sizes import Figures, Sizes
+
+from phantomdb.tools.processes import NodeProcess
 
 MIXED = QUERIES["match"] | {"aggs": {"it": {"terms": {"field": "category"}}}}
 
@@ -56,32 +61,47 @@ def throughput(directory: Path, sizes: Sizes) -> Figures:
         }
 
 
+def in_turns(
+    directory: Path, sizes: Sizes, counts: Sequence[int], shards: int, take: Callable[..., float]
+) -> list[list[float]]:
+    """Call `take(nodes, index)` on clusters of these sizes in turn, and return each round's row.
+
+    The clusters run at once, so that a change in the machine's speed affects them alike.
+    """
+    documents = corpus(sizes.documents)
+    with ExitStack() as stack:
+        clusters = [stack.enter_context(nodes_of(directory, count)) for count in counts]
+        filled = [(nodes, fill(nodes, documents, shards)) for nodes in clusters]
+        settle(node.pid for nodes in clusters for node in nodes)
+        return [list(starmap(take, filled)) for _ in range(sizes.cells)]
+
+
 def scalability(directory: Path, sizes: Sizes) -> Figures:
     """The nodes share this machine's cores, so capacity is searches by the busiest node's time."""
-    documents, capacities = corpus(sizes.documents), []
-    for count in (1, 2, 4):
-        with nodes_of(directory, count) as nodes:
-            index = fill(nodes, documents)
-            settle(node.pid for node in nodes)
-            run = hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=8)
-        capacities.append(len(run.latencies_s) / max(run.used_s))
-    one, two, four = capacities
+
+    def capacity(nodes: Sequence[NodeProcess], index: str) -> float:
+        run = hammer(nodes, index, MIXED, seconds=sizes.seconds, clients=8)
+        return len(run.latencies_s) / max(run.used_s)
+
+    rows = in_turns(directory, sizes, (1, 2, 4), 4, capacity)
     return {
-        "one_node_per_cpu_s": one,
-        "two_nodes_to_one": two / one,
-        "four_nodes_to_two": four / two,
+        "one_node_per_cpu_s": median(one for one, _, _ in rows),
+        "two_nodes_to_one": median(two / one for one, two, _ in rows),
+        "four_nodes_to_two": median(four / two for _, two, four in rows),
     }
 
 
 def aggregation_overhead(directory: Path, sizes: Sizes) -> Figures:
     """How much longer an aggregation over three shards takes on three nodes than on one."""
-    documents, medians = corpus(sizes.documents), []
-    for count in (1, 3):
-        with nodes_of(directory, count) as nodes:
-            index = fill(nodes, documents, 3)
-            settle(node.pid for node in nodes)
-            medians.append(hammer(nodes, index, aggregating("terms"), seconds=sizes.seconds).ms())
-    return {"one_node_ms": medians[0], "overhead_percent": 100 * (medians[1] / medians[0] - 1)}
+
+    def latency_ms(nodes: Sequence[NodeProcess], index: str) -> float:
+        return hammer(nodes, index, aggregating("terms"), seconds=sizes.seconds).ms()
+
+    rows = in_turns(directory, sizes, (1, 3), 3, latency_ms)
+    return {
+        "one_node_ms": median(one for one, _ in rows),
+        "overhead_percent": 100 * median(three / one - 1 for one, three in rows),
+    }
 
 
 def aggregation_accuracy(directory: Path, sizes: Sizes) -> Figures:
