@@ -47,6 +47,8 @@ SCALE = 1 if IS_TINY else 10
 INDEXED_ROWS = 2_000 if IS_TINY else 1_000_000
 FLIGHTS_MAX = 2_000 if IS_TINY else None
 SHARDS, IDLE_SHARDS = 32, 128
+#: Half of it is block cache, as much as PostgreSQL has in shared buffers.
+MEMORY_BYTES = 512 << 20
 LOCAL, DISTRIBUTED = "local", "distributed"
 GROUP_BY = "SELECT carrier, count(*), avg(arr_delay) FROM flights GROUP BY carrier"
 PGBENCH_COLUMNS = {"accounts": "aid", "branches": "bid", "tellers": "tid", "history": "aid"}
@@ -66,7 +68,7 @@ def replicated() -> Iterator[Endpoint]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory) -> Iterator[Cluster]:
-    with running_cluster(tmp_path_factory.mktemp("shards")) as running:
+    with running_cluster(tmp_path_factory.mktemp("shards"), memory_bytes=MEMORY_BYTES) as running:
         start_shard_groups(running, SHARDS)
         with connect(Endpoint(running.nodes[0].pg.port, [])) as db:
             for name in (LOCAL, DISTRIBUTED):
