@@ -5,6 +5,7 @@ Clients of the other nodes may meet no error at all while the leader of everythi
 
 import http.client
 import json
+import random
 import threading
 from pathlib import Path
 from typing import Self
@@ -12,7 +13,8 @@ from typing import Self
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.frontend import Frontend, query
-from kit.gauges import metric
+from kit.gauges import MIB, metric
+from kit.shims.troubled import Trouble
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -155,3 +157,26 @@ def test_a_node_that_stops_says_so_until_it_has_served_its_clients(tmp_path: Pat
             node.ask_to_stop()
             wait_until(node, "it says so", lambda: readiness(node) == (503, "stopping"))
             assert node.wait_stopped() == 0
+
+
+@pytest.mark.timeout(120)
+def test_a_stop_does_not_wait_for_flushes_and_compactions(tmp_path):
+    trouble, draw = Trouble(tmp_path), random.Random(1)
+    with running_cluster(tmp_path, nodes=1, command=trouble.command) as cluster:
+        [node] = cluster.nodes
+        with session(node) as db:
+            db.execute("CREATE TABLE blobs (v bytea)")
+            rows = 0
+            while not metric(node, "phantomdb_frozen_memtables"):
+                if metric(node, "phantomdb_memtable_bytes") > 8 * MIB:
+                    # The flush makes 20 writes, which together outlast the grace period.
+                    trouble.slow_syncs([node.name], ms=0, writes_ms=400)
+                db.execute("INSERT INTO blobs VALUES ($1)", (draw.randbytes(MIB // 2),))
+                rows += 1
+        assert not metric(node, "phantomdb_flushes_total")
+        assert node.stop() == 0, node.log_tail()
+        trouble.slow_syncs([node.name], ms=0)
+        node.start()
+        node.wait_ready()
+        with session(node) as db:
+            assert db.execute("SELECT sum(length(v)) FROM blobs").fetchone() == (rows * MIB // 2,)

@@ -5,8 +5,10 @@ pub(crate) mod filter;
 pub(crate) mod pick;
 pub(crate) mod unwanted;
 
+use std::io;
 use std::path::Path;
 
+use phantom_base::sync::{AtomicBool, Ordering};
 use phantom_vfs::Vfs;
 
 use crate::iter::Merge;
@@ -23,6 +25,16 @@ pub(crate) struct Output<'a> {
     pub block_bytes: usize,
     /// Size at which the next table is begun; a logical key is never split.
     pub table_bytes: u64,
+    /// Set by `Engine::stop_jobs`.
+    pub is_stopped: &'a AtomicBool,
+}
+
+/// Fails once background jobs have been stopped.
+pub(crate) fn refuse_if_stopped(is_stopped: &AtomicBool) -> Result<()> {
+    if is_stopped.load(Ordering::Relaxed) {
+        return Err(Error::io("finish a background job", &io::ErrorKind::Interrupted.into()));
+    }
+    Ok(())
 }
 
 /// Writes the entries that pass the filter into tables, in order. Each file number comes from
@@ -35,11 +47,12 @@ pub(crate) fn write_tables(
     mut number: impl FnMut() -> u64,
     made: &mut Vec<u64>,
 ) -> Result<Vec<Built>> {
-    let failed = |e: &std::io::Error| Error::io("write a table", e);
+    let failed = |e: &io::Error| Error::io("write a table", e);
     let mut tables = Vec::new();
     let mut builder: Option<TableBuilder> = None;
     let mut last: Vec<u8> = Vec::new();
     while let Some((user_key, tag, value)) = merge.entry() {
+        refuse_if_stopped(output.is_stopped)?;
         let verdict = filter.judge(user_key, tag, &is_bottom);
         if verdict != Verdict::Drop {
             let logical = key::logical(user_key, output.versioned);

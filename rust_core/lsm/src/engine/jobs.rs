@@ -16,7 +16,7 @@ use phantom_log::Level;
 use super::{Inner, Tree};
 use crate::compact::filter::Filter;
 use crate::compact::pick::{Choice, Targets, pick};
-use crate::compact::{Output, write_tables};
+use crate::compact::{Output, refuse_if_stopped, write_tables};
 use crate::iter::{LevelCursor, Merge, Source};
 use crate::manifest::{Edit, Manifest, Placed};
 use crate::memtable::{MemCursor, Memtable};
@@ -98,7 +98,7 @@ impl Inner {
     }
 
     fn due(&self, tree: &Tree, oldest: u64) -> Option<Kind> {
-        if tree.poisoned.is_some() {
+        if tree.poisoned.is_some() || self.are_jobs_stopped.load(Ordering::Relaxed) {
             return None;
         }
         let view = self.view.load();
@@ -228,6 +228,7 @@ impl Inner {
         let mut change = Change::default();
         change.add(self, keyspace, to, &built, epoch)?;
         for (_, _, table) in &change.added {
+            refuse_if_stopped(&self.are_jobs_stopped)?;
             table.verify(&self.cache)?;
         }
         Ok(change)
@@ -260,6 +261,7 @@ impl Inner {
             versioned: options.versioned,
             block_bytes: self.options.block_bytes,
             table_bytes,
+            is_stopped: &self.are_jobs_stopped,
         };
         let number = || self.next_file.fetch_add(1, Ordering::Relaxed);
         let built = write_tables(&mut merge, &mut filter, &output, is_bottom, number, made)?;

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use phantom_base::sync::{AtomicU64, Condvar, Mutex, Ordering};
+use phantom_base::sync::{AtomicBool, AtomicU64, Condvar, Mutex, Ordering};
 use phantom_base::{Map, Set, mutant};
 use phantom_log::{Level, Log, Reclaimed, Record, Stream};
 use phantom_vfs::{Lock, Vfs};
@@ -78,6 +78,7 @@ pub(crate) struct Inner {
     tree: Mutex<Tree>,
     /// Signalled when a job ends or becomes due; used with the `tree` mutex.
     progress: Condvar,
+    are_jobs_stopped: AtomicBool,
     next_file: AtomicU64,
     space: Mutex<SpaceCheck>,
     counters: Counters,
@@ -255,6 +256,12 @@ impl Engine {
     /// Waits until a job is due or `timeout` passed; for a worker thread. True if one is due.
     pub fn wait_for_job(&self, timeout: Duration) -> bool {
         self.inner.wait_for_job(timeout)
+    }
+
+    /// Makes running jobs fail and undo themselves, and offers no more. This is for shutdown: the
+    /// next open replays the log of the unflushed memtables, and the same jobs become due.
+    pub fn stop_jobs(&self) {
+        self.inner.are_jobs_stopped.store(true, Ordering::Relaxed);
     }
 
     /// Runs jobs on this thread until none is due.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use phantom_base::sync::{AtomicU64, Condvar, Mutex, Ordering};
+use phantom_base::sync::{AtomicBool, AtomicU64, Condvar, Mutex, Ordering};
 use phantom_base::{Lsn, Map, Set};
 use phantom_log::{Log, LogOptions, Record};
 use phantom_vfs::{Lock, Vfs};
@@ -69,6 +69,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         snapshots: Mutex::new(Map::new()),
         detached_below: AtomicU64::new(0),
         manifest: Mutex::new(manifest),
+        are_jobs_stopped: AtomicBool::new(false),
         next_file: AtomicU64::new(state.next_file),
         tree: Mutex::new(Tree {
             state,

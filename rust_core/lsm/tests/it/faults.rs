@@ -123,3 +123,28 @@ fn a_compaction_that_could_use_up_the_reserve_waits_for_space() {
     let kept = engine.get(None, Keyspace(10), b"key").unwrap();
     assert_eq!(kept.as_deref(), Some(&[compact_at as u8 - 1; 1_000][..]));
 }
+
+#[test]
+fn a_stopped_compaction_undoes_itself_and_is_due_after_the_next_open() {
+    let fs = SimFs::new(1);
+    let engine = open(&fs, tiny()).unwrap();
+    let tables = tiny().l0_compact as u8;
+    for n in 0..tables {
+        let mut batch = phantom_lsm::Batch::new();
+        batch.put(Keyspace(10), b"key", &[n]);
+        engine.write(batch.bytes(), Durability::Disk).unwrap();
+        engine.flush().unwrap();
+    }
+    let running = engine.next_job().expect("a compaction");
+    engine.stop_jobs();
+    assert!(matches!(running.run(), Err(Error::Io { .. })));
+    assert!(engine.next_job().is_none());
+    assert_eq!(engine.stats().compactions, 0);
+    engine.sync().unwrap();
+
+    let engine = open(&fs.crash(1, Crash::LoseAll), tiny()).unwrap();
+    engine.run_jobs().unwrap();
+    assert_eq!(engine.stats().compactions, 1);
+    let kept = engine.get(None, Keyspace(10), b"key").unwrap();
+    assert_eq!(kept.as_deref(), Some(&[tables - 1][..]));
+}

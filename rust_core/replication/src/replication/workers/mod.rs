@@ -72,8 +72,9 @@ impl EngineWorker {
         self.worker_waker.ring();
     }
 
-    /// Signals the workers to exit.
+    /// Signals the workers to exit. They abandon their jobs, since a backlog can take minutes.
     pub fn close(&self) {
+        self.engine.stop_jobs();
         self.worker_waker.close();
     }
 }
