@@ -53,8 +53,10 @@
 /// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
 /// 9007199254740992 links through a third node; replies that report a wait for admission
 /// 576460752303423488 ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`
+/// 1152921504606846976 release level 1
 /// ```
 pub const FEATURES: u64 = 1
+    | LEVEL_1
     | RUNS
     | TEXT_SEARCH
     | ADDRESSES_AND_BITS
@@ -101,6 +103,8 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
+/// Release level 1: all that the release after 50ec0068 adds. Its capabilities have no bits of their own.
+pub const LEVEL_1: u64 = 1 << 60;
 /// Feature bit: inverted indexes, and the functions and settings of `pg_trgm`.
 pub const INVERTED: u64 = 1 << 50;
 /// Feature bit: the types, functions and setting of full-text search.
