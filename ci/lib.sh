@@ -81,6 +81,9 @@ summarize() {
     rm -f "$CI_STAGES" "$CI_STAGES".*
 }
 
+# offline COMMAND..: runs a command in a network namespace with only loopback. pytest enters one by itself.
+offline() { "${PYTHON:-python3}" -P tests/kit/offline.py "$@"; }
+
 # run_tests NAME [PYTEST ARGUMENTS..]: runs Python and Rust tests, and keeps their times under that name.
 run_tests() {
     .venv/bin/pytest --quiet --durations=10 --cpu-times=10 --cpu-times-file="test-results/times-$1.csv" \
@@ -93,7 +96,7 @@ lane() { run_tests "$1" --lane "$@"; }
 # Builds the crates' tests, and lists the programs so that no pytest worker has to ask cargo again.
 build_rust_tests() {
     export PHANTOM_TEST_PROGRAMS="$cache/test-programs.json"
-    stage "build Rust tests" .venv/bin/python tests/kit/crates.py
+    stage "build Rust tests" offline .venv/bin/python tests/kit/crates.py
 }
 
 # Quick tests of real nodes spend part of their time waiting, so there is a worker more than cores.

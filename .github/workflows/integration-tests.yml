@@ -14,11 +14,12 @@ concurrency:
   group: integration-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
+# Containers are privileged so that the tests can create their network namespace.
 jobs:
   test-basic-integration:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    container: { image: "rust:1.95-bookworm", options: --init }
+    container: { image: "rust:1.95-bookworm", options: --privileged --init }
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/acceptance
@@ -27,7 +28,7 @@ jobs:
   test-redis-cache:
     runs-on: ubuntu-latest
     timeout-minutes: 20
-    container: { image: "rust:1.95-bookworm", options: --init }
+    container: { image: "rust:1.95-bookworm", options: --privileged --init }
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/acceptance
@@ -37,7 +38,7 @@ jobs:
     if: github.event_name != 'pull_request'
     runs-on: ubuntu-latest
     timeout-minutes: 45
-    container: { image: "rust:1.95-bookworm", options: --init }
+    container: { image: "rust:1.95-bookworm", options: --privileged --init }
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/acceptance
@@ -59,7 +60,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    container: { image: "rust:1.95-bookworm", options: --init }
+    container: { image: "rust:1.95-bookworm", options: --privileged --init }
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/acceptance

@@ -24,6 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from kit.acks import EVERY_S, Acks
+from kit.offline import install
 from kit.pgbench import Ran
 
 from phantomdb.base.world import Address
@@ -50,12 +51,11 @@ def build() -> Path:
     go = shutil.which("go") or "/usr/local/go/bin/go"
     assert Path(go).exists(), "etcd is the peer: install Go (https://go.dev) to build it"
     PROGRAM.parent.mkdir(parents=True, exist_ok=True)
-    subprocess.run(
+    install(
         [go, "build", "-mod=readonly", "-o", str(PROGRAM), "."],
         cwd=SOURCE,
         env=os.environ | {"CGO_ENABLED": "0"},  # As its makers build it.
-        check=True,
-        timeout=BUILD_S,
+        timeout_s=BUILD_S,
     )
     return PROGRAM
 

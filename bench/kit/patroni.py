@@ -16,6 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from kit.etcd import Etcd
+from kit.offline import install
 from kit.servers import POSTGRES_BIN
 
 from phantomdb.base.world import Address
@@ -107,7 +108,7 @@ def installed() -> Iterator[Path]:
     with TemporaryDirectory(prefix="phantomdb-patroni-") as top:
         shutil.chown(top, "postgres")
         pip = [sys.executable, "-m", "pip", "--python", PYTHON, "install", "--quiet"]
-        subprocess.run([*pip, "--target", f"{top}/packages", *PACKAGES], check=True)
+        install([*pip, "--target", f"{top}/packages", *PACKAGES])
         yield Path(top)
 
 

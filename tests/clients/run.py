@@ -26,13 +26,17 @@ import psycopg  # noqa: E402  # As below.
 from cryptography.hazmat.primitives import serialization  # noqa: E402  # As below.
 from kit.certified import Made, certified_cluster, made_certificates  # noqa: E402  # As below.
 from kit.cluster import running_cluster  # noqa: E402  # `kit` lies beside this folder.
+from kit.offline import install, isolate  # noqa: E402  # As above.
 from kit.servers import postgres  # noqa: E402  # As above.
 
 #: Copies the driver's archive to where Java finds it.
 FETCH_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 #: The command that builds each program, and the one that runs it, without the port.
 PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
-    "node": (["npm", "ci", "--silent", "--no-audit", "--no-fund"], ["node", "becomes.js"]),
+    "node": (
+        ["npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"],
+        ["node", "becomes.js"],
+    ),
     "go": (["go", "build", "-o", "bin/", "./..."], ["bin/clients"]),
     "java": (
         ["mvn", "-q", "-B", FETCH_JARS, "-DoutputDirectory=lib"],
@@ -119,12 +123,13 @@ def certificate(made: Made, role: str) -> Path:
 
 def main() -> None:
     """Build and run all; ends with 1 if some line differs."""
+    isolate()
     differ = 0
     with TemporaryDirectory(prefix="clients-") as directory, postgres() as oracle:
         top = Path(directory)
         for name, (build, _) in PROGRAMS.items():
             shutil.copytree(HERE / name, top / name)
-            subprocess.run(build, cwd=top / name, check=True, timeout=RUN_S)
+            install(build, cwd=top / name)
         wanted = {name: said(run, top / name, oracle, None) for name, (_, run) in PROGRAMS.items()}
         with running_cluster(top / "cluster", nodes=3) as cluster:
             for node in cluster.nodes:

@@ -10,6 +10,7 @@ import psycopg
 import pytest
 import redis
 from kit.cluster import running_cluster
+from kit.offline import install_node_modules
 from kit.opensearch import has_opensearch, opensearch
 from kit.resp import client, redis_server
 from kit.search import client_of, corpus, ids, load, ok
@@ -140,8 +141,7 @@ def test_keys_of_redis_arrive_with_their_expiry_and_consumer_groups(target, tmp_
 def test_an_index_of_opensearch_arrives_with_its_mapping_and_aliases(target, tmp_path):
     for file in (ROOT / "tests/clients/search").glob("package*.json"):
         shutil.copy(file, tmp_path)
-    install = ["npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]
-    subprocess.run(install, cwd=tmp_path, check=True, timeout=300)
+    install_node_modules(tmp_path)
     with opensearch() as source, client_of(source) as old:
         load(old, corpus(1_500), shards=2, replicas=1, name="books")
         ok(source, "PUT", "/books/_alias/sold", {"filter": {"term": {"sold": True}}})

@@ -8,7 +8,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -16,6 +15,7 @@ import pytest
 import redis
 from kit.cluster import STATEMENT_S, running_cluster, wait_until
 from kit.key_shards import a_follower, kill_a_shard_leader
+from kit.offline import install_node_modules, install_venv
 from kit.resp import Raw, client
 from redis.backoff import ConstantBackoff
 from redis.cluster import ClusterNode, RedisCluster
@@ -23,7 +23,7 @@ from redis.retry import Retry
 from redis.sentinel import Sentinel
 
 SOURCES = Path(__file__).parents[1] / "clients" / "queues"
-INSTALL_S, RUN_S = 240, 200
+RUN_S = 200
 PROGRAMS = {
     "rq": ["venv/bin/python", "rq_jobs.py"],
     # Tasks are named after their module, so this one is imported.
@@ -38,13 +38,8 @@ PATIENT = {"retry": Retry(ConstantBackoff(0.5), 60), "socket_timeout": STATEMENT
 def installed(tmp_path_factory):
     """Give a folder with the programs and their pinned libraries."""
     top = Path(shutil.copytree(SOURCES, tmp_path_factory.mktemp("queues") / "programs"))
-    pins = [word for it in sorted(top.glob("*.txt")) for word in ("-r", it)]
-    for command in (
-        ["npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"],
-        [sys.executable, "-m", "venv", "venv"],
-        [top / "venv/bin/python", "-m", "pip", "install", "-q", "--no-compile", *pins],
-    ):
-        subprocess.run(command, cwd=top, check=True, timeout=INSTALL_S)
+    install_node_modules(top)
+    install_venv(top / "venv", *sorted(top.glob("*.txt")))
     return top
 
 

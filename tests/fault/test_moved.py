@@ -17,6 +17,8 @@ from pathlib import Path
 import pytest
 from kit.certified import Made, made_certificates
 from kit.cluster import wait_until
+from kit.far import require_own_networks
+from kit.offline import DEVICE_PREFIX
 
 from phantomdb.base.world import Address
 from phantomdb.server.node.world import RealWorld
@@ -79,8 +81,9 @@ class Place:
 @pytest.fixture(params=[4, 6], ids=["IPv4", "IPv6"])
 def places(request: pytest.FixtureRequest) -> Iterator[list[Place]]:
     """Give the places of three nodes, and one of a client."""
+    require_own_networks()
     # Names are new each time: those of a namespace that was removed go a little later.
-    bridge = f"ph{os.getpid() % 100_000}v{request.param}t{next(TIMES)}"
+    bridge = f"{DEVICE_PREFIX}{os.getpid() % 10_000}v{request.param}t{next(TIMES)}"
     with contextlib.ExitStack() as stack:
         ip("link", "add", bridge, "type", "bridge")
         stack.callback(ip, "link", "del", bridge)

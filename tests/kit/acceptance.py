@@ -3,6 +3,8 @@
 With a named cluster (`kit.named`) only tests that are marked `portable` run. The mark's `nodes` is
 the least number of members, and its `listener` one that must be named. `own_nodes` takes a test
 out again, and so does the fixture `tmp_path`, in which tests start nodes.
+
+Without a named cluster, every run of pytest moves into a network of its own (`kit.offline`).
 """
 
 import os
@@ -12,18 +14,33 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import pytest
+from kit.offline import NotIsolated, isolate
 
 SUITE = tomllib.loads((Path(__file__).parents[1] / "acceptance" / "acceptance.toml").read_text())
 _LEFT_OUT = pytest.StashKey[Counter[str]]()
 
 
+def is_cluster_named() -> bool:
+    """Whether the environment names a cluster to test."""
+    return bool(os.environ.get("PHANTOMDB_TEST_HOST") or os.environ.get("RUVECTOR_HOST"))
+
+
 def _target():
     """Return the named cluster. Lanes that run before the build must not import the package."""
-    if not (os.environ.get("PHANTOMDB_TEST_HOST") or os.environ.get("RUVECTOR_HOST")):
+    if not is_cluster_named():
         return None
     from kit.named import TARGET  # noqa: PLC0415
 
     return TARGET
+
+
+def pytest_load_initial_conftests() -> None:
+    """Leave the machine's network, before a conftest imports a library that starts threads."""
+    if not is_cluster_named():
+        try:
+            isolate()
+        except NotIsolated as error:
+            raise pytest.UsageError(error) from None
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

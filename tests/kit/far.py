@@ -7,6 +7,9 @@ Each place is a network namespace with one device. A switch in this process carr
 the others, each late by a drawn time and some never, in order. To and from this process, which has
 the address `.100` in the same network, nothing is delayed or lost, as if the client were next to
 each node. It takes root. (The kernel's own `netem` is not in every kernel.)
+
+This process must have no route out (`kit.offline`). Otherwise a client that outlives these networks
+would send to their addresses through the default route.
 """
 
 import fcntl
@@ -22,12 +25,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
+import pytest
+from kit.offline import DEVICE_PREFIX, require_isolation
+
 #: From linux/if_tun.h: a device of Ethernet frames, with nothing before them.
 _TUNSETIFF, _IFF_TAP, _IFF_NO_PI = 0x400454CA, 0x0002, 0x1000
 #: The largest frame: offloads are off, so it is one of 1,500 bytes and its head.
 _FRAME_BYTES_MAX = 1_600
 _ANYBODY = b"\xff" * 6
-#: No real host is in 240.0.0.0/8, so a client that outlives a test's network reaches none.
+#: The networks are in 240.0.0.0/8, which is reserved.
 _RESERVED = 240
 
 
@@ -121,6 +127,13 @@ class Switch:
         os.write(self._end, b".")
 
 
+def require_own_networks() -> None:
+    """Refuse to go on beside a route out, and skip the test for any user but root."""
+    require_isolation()
+    if os.geteuid() != 0:
+        pytest.skip("needs root, to create networks")
+
+
 def _ip(*words: str) -> None:
     subprocess.run(["ip", *words], check=True, capture_output=True)
 
@@ -138,12 +151,13 @@ def far_places(
     between: Between, count: int, *, seed: int = 1, regions: Sequence[str] = ()
 ) -> Iterator[list[FarPlace]]:
     """Make so many places, with this between any two that are not in the same region."""
+    require_own_networks()
     mark = os.getpid() % 10_000
     network = f"{_RESERVED}.{64 + mark % 64}.{mark // 64}"
     with ExitStack() as stack:
         devices, places = [], []
         for number in range(count + 1):
-            name = f"far{mark}n{number}"
+            name = f"{DEVICE_PREFIX}far{mark}n{number}"
             devices.append(_device(name))
             stack.callback(os.close, devices[-1])
             if number == 0:
@@ -169,8 +183,9 @@ def far_places(
 @contextmanager
 def near_places(count: int) -> Iterator[list[FarPlace]]:
     """Make places that the kernel connects: no delay or loss, and no work for this process."""
+    require_own_networks()
     mark = os.getpid() % 10_000
-    network, hub = f"{_RESERVED}.{128 + mark % 64}.{mark // 64}", f"near{mark}"
+    network, hub = f"{_RESERVED}.{128 + mark % 64}.{mark // 64}", f"{DEVICE_PREFIX}near{mark}"
     with ExitStack() as stack:
         _ip("netns", "add", hub)
         stack.callback(_ip, "netns", "del", hub)

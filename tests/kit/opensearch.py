@@ -11,6 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from kit.offline import install, require_isolation
 from kit.search import send
 
 from phantomdb.base.world import Address
@@ -64,9 +65,7 @@ def _download(artifact: str) -> Path:
     if not file.exists():
         _CACHE.mkdir(parents=True, exist_ok=True)
         options = f"-Dartifact={artifact}", f"-DoutputDirectory={_CACHE}"
-        subprocess.run(
-            ["mvn", "-q", "-B", COPY_GOAL, *options], check=True, cwd=_CACHE, timeout=600
-        )
+        install(["mvn", "-q", "-B", COPY_GOAL, *options], cwd=_CACHE)
     return file
 
 
@@ -98,6 +97,7 @@ def _add_plugin(home: Path, name: str) -> None:
 @contextmanager
 def opensearch(*java_options: str, plugins: Sequence[str] = ()) -> Iterator[OpenSearchServer]:
     """Run a fresh single node with a heap of 1 GiB."""
+    require_isolation()
     # Under /tmp: its user must reach it, and pytest's directories are root's alone.
     with TemporaryDirectory(prefix="phantomdb-opensearch-") as top:
         with zipfile.ZipFile(_download(ARTIFACT)) as archive:

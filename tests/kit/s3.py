@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kit.applications import eventually
+from kit.offline import install_from_conda_forge, require_isolation
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
@@ -22,8 +23,7 @@ def weed_program() -> Path | None:
     prefix = Path(os.environ.get("PHANTOMDB_SEAWEEDFS", "/var/tmp/phantomdb-seaweedfs"))
     program = prefix / "bin" / "weed"
     if not program.exists() and shutil.which("micromamba"):
-        create = ["micromamba", "create", "-qy", "-p", str(prefix), "--override-channels"]
-        subprocess.run([*create, "-c", "conda-forge", "seaweedfs"], check=True, timeout=600)
+        install_from_conda_forge(prefix, "seaweedfs")
     return program if program.exists() else None
 
 
@@ -50,6 +50,7 @@ def point_at(patch, port: int) -> dict[str, str]:
 @contextmanager
 def s3_server(program: Path, home: Path):
     """Run the server, and yield the port of its S3 API."""
+    require_isolation()
     ports = free_ports(8, RealWorld.make().random)
     credentials = [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]
     user = {"name": "test", "credentials": credentials, "actions": ["Admin"]}

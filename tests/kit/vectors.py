@@ -3,11 +3,11 @@
 import os
 import shutil
 import struct
-import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
+from kit.offline import install_from_conda_forge
 
 #: Row `id` has `bucket = id % BUCKETS`, so `bucket < n` keeps n thousandths of the rows.
 BUCKETS = 1_000
@@ -88,6 +88,5 @@ def pgvector_programs() -> Path | None:
     # The user `postgres` must be able to read it, which rules out root's own cache.
     prefix = Path(os.environ.get("PHANTOMDB_PGVECTOR", "/var/tmp/phantomdb-pgvector"))
     if not (prefix / "bin" / "postgres").exists() and shutil.which("micromamba"):
-        create = ["micromamba", "create", "-qy", "-p", str(prefix), "-c", "conda-forge"]
-        subprocess.run([*create, *_PACKAGES], check=True, timeout=600)
+        install_from_conda_forge(prefix, *_PACKAGES)
     return prefix / "bin" if (prefix / "bin" / "postgres").exists() and os.geteuid() == 0 else None

@@ -3,10 +3,10 @@
 import json
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from kit.offline import install_node_modules, install_venv
 from kit.search import corpus, load, ok, send
 
 pytestmark = [
@@ -26,16 +26,8 @@ def run(folder, *command):
 def folder(tmp_path_factory):
     """Give a copy of the scripts, with the programs installed beside them."""
     top = shutil.copytree(SCRIPTS, tmp_path_factory.mktemp("programs") / "search")
-    run(top, "npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts")
-    run(top, sys.executable, "-m", "venv", "venv")
-    run(
-        top,
-        "venv/bin/pip",
-        "install",
-        "-q",
-        "--no-compile",
-        *(f"-r{it}.txt" for it in REQUIREMENTS),
-    )
+    install_node_modules(top)
+    install_venv(top / "venv", *(top / f"{it}.txt" for it in REQUIREMENTS))
     return top
 
 

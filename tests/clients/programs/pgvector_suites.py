@@ -36,12 +36,9 @@ pg8000.core.CoreConnection.__init__ = connect_by_environment
 RUN_S = 300
 
 
-def download(top):
-    """Unpack the sources of the installed release, and return their folder."""
-    wanted = "--no-deps", "--no-binary=pgvector", f"pgvector=={version('pgvector')}"
-    command = sys.executable, "-m", "pip", "download", "-q", *wanted
-    subprocess.run(command, cwd=top, check=True, timeout=RUN_S)
-    [archive] = top.glob("*.tar.gz")
+def unpack(top):
+    """Unpack the sources that run.py has downloaded, and return their folder."""
+    archive = Path(f"pgvector-{version('pgvector')}.tar.gz")
     with tarfile.open(archive) as tar:
         tar.extractall(top, filter="data")
     sources = top / archive.name.removesuffix(".tar.gz")
@@ -66,7 +63,7 @@ def main(url):
     names = dict.fromkeys(("PGUSER", "LOGNAME"), server.username)
     environment = os.environ | names | {"PGHOST": server.hostname, "PGPORT": str(server.port)}
     with TemporaryDirectory() as top, psycopg.connect(url, autocommit=True) as db:
-        sources = download(Path(top))
+        sources = unpack(Path(top))
         db.execute(f"CREATE DATABASE {DATABASE}")
         try:
             failed = [it for it in SUITES if not passes(sources, it, environment)]

@@ -2,9 +2,9 @@
 
     ci/conformance
 
-Each is installed into an environment of its own, with its telemetry off. Its script checks its own
-results, first on PostgreSQL 15 and then through a follower of a cluster of three. Arguments name
-the programs to run, by default all.
+Each is installed into an environment of its own, and runs with its telemetry off and no route out.
+Its script checks its own results, first on PostgreSQL 15 and then through a follower of a cluster
+of three. Arguments name the programs to run, by default all.
 """
 
 import os
@@ -18,6 +18,7 @@ from tempfile import TemporaryDirectory
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE.parents[1]))
 
+from kit import offline  # noqa: E402  # As below.
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster  # noqa: E402  # Found just above.
 from kit.databases import fresh_database  # noqa: E402  # As above.
 from kit.servers import postgres  # noqa: E402  # As above.
@@ -78,15 +79,16 @@ def install(name: str, top: Path) -> str | Path:
     """Install a program, unless it is Debian's, and return the interpreter of its script."""
     if SCRIPTS[name].endswith(".js"):
         if not (top / "node_modules").exists():
-            run("npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts", folder=top)
+            offline.install_node_modules(top)
         return "node"
     if SCRIPTS[name].endswith(".rb"):
         return "ruby"
     if not (top / f"{name}.txt").exists():
         return sys.executable
-    python = top / f"{name}-venv/bin/python"
-    run(sys.executable, "-m", "venv", python.parents[1], folder=top)
-    run(python, "-m", "pip", "install", "-q", "--no-compile", "-r", f"{name}.txt", folder=top)
+    python = offline.install_venv(top / f"{name}-venv", top / f"{name}.txt")
+    if name == "pgvector":  # Only its source distribution has its tests.
+        sources = "--no-deps", "--no-binary=pgvector", "--constraint=pgvector.txt", "pgvector"
+        offline.install([python, "-m", "pip", "download", "-q", *sources], cwd=top)
     return python
 
 
@@ -110,6 +112,7 @@ def check(name: str, top: Path, servers: list[tuple[str, int]]) -> bool:
 
 def main() -> None:
     """Run all the programs, and fail if any does."""
+    offline.isolate()
     with TemporaryDirectory(prefix="programs-") as directory:
         top = Path(shutil.copytree(HERE, Path(directory, "programs")))
         with postgres() as oracle, running_cluster(top / "cluster") as cluster:
