@@ -80,6 +80,16 @@ def node(shared_node: NodeProcess) -> Iterator[NodeProcess]:
     assert shared_node.is_running, f"this test ended it:\n{shared_node.log_tail()}"
 
 
+@pytest.fixture(scope="module")
+def quiet_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
+    """Run a node with only SQL, for a module that bounds the counters of a whole node.
+
+    On a shared node they also count the sweeps and refreshes of other tests' keys and indexes.
+    """
+    with running_cluster(tmp_path_factory.mktemp("quiet"), nodes=1) as cluster:
+        yield cluster.nodes[0]
+
+
 @pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Run three nodes with all listeners and session threads, for all tests that do no harm."""

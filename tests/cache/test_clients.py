@@ -156,6 +156,7 @@ def test_blocked_clients_are_served_in_order_and_one_that_left_takes_nothing(cac
 
         wait_until(cache_node, f"{count} clients are blocked", holds)
 
+    wait_blocked(0)
     port = cache_node.resp.port
     with Raw(port) as first, Raw(port) as second:
         with Raw(port) as leaving:

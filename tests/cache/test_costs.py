@@ -4,6 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
+from kit.cluster import running_cluster
 from kit.gauges import metric
 from kit.resp import Raw, frame
 
@@ -30,6 +31,13 @@ BOUNDED = {
 }
 #: Each reads its collection once.
 WHOLE = ["LRANGE l 0 -1", "HGETALL h", "SMEMBERS t", "ZRANGE z 0 -1", "XRANGE x - +"]
+
+
+@pytest.fixture(scope="module")
+def cache_node(tmp_path_factory):
+    """Run a node whose counters include no sweeps of the databases that other tests have made."""
+    with running_cluster(tmp_path_factory.mktemp("costs"), nodes=1, serves_resp=True) as cluster:
+        yield cluster.nodes[0]
 
 
 def fill(raw, size):

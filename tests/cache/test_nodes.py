@@ -6,16 +6,25 @@ from contextlib import ExitStack, nullcontext
 import pytest
 import redis
 from kit.cluster import leader_of, session, wait_until
-from kit.gauges import resident_mib
+from kit.gauges import reset_peak_memory, resident_mib
 from kit.resp import Raw, client
 
 pytestmark = pytest.mark.slow
 
 
+def is_idle(raw):
+    """Whether a node knows of no subscriber and no blocked client."""
+    subscribed = raw.pipeline([["PUBSUB", it] for it in ("CHANNELS", "SHARDCHANNELS", "NUMPAT")])
+    return subscribed == [[], [], ":0"] and b"blocked_clients:0" in raw("INFO", "clients")
+
+
 @pytest.fixture
 def raws(cache_cluster):
     with ExitStack() as stack:
-        yield [stack.enter_context(Raw(node.resp.port)) for node in cache_cluster.nodes]
+        raws = [stack.enter_context(Raw(node.resp.port)) for node in cache_cluster.nodes]
+        first = cache_cluster.nodes[0]
+        wait_until(first, "earlier clients have left", lambda: all(map(is_idle, raws)))
+        yield raws
 
 
 def test_messages_reach_subscribers_on_all_nodes_in_order(cache_cluster, raws):
@@ -109,6 +118,7 @@ def test_reads_that_repeat_a_large_key_are_answered_in_bounded_parts(cache_clust
     assert raws[0]("SET", "large", value) == "+OK"
     # The shard's leader looks the key up, and the other nodes run a statement.
     for node in cache_cluster.nodes:
+        reset_peak_memory(node)
         before_mib = resident_mib(node)[1]
         with client(node) as cache:
             pipeline = cache.pipeline(transaction=False)

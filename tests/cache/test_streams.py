@@ -13,6 +13,7 @@ GROUP = ("XREADGROUP", "GROUP", "g")
 @pytest.fixture
 def block(cache_node, cache):
     """Give a function that sends a command on a new connection, and returns once it waits."""
+    wait_until(cache_node, "no client waits", lambda: not cache.info("clients")["blocked_clients"])
     opened = []
 
     def start(*words):

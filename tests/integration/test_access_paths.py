@@ -16,8 +16,8 @@ FIRST = "SELECT id FROM jobs ORDER BY id LIMIT 1"
 
 
 @pytest.fixture
-def made(node):
-    with fresh_database(node.pg.port) as database:
+def made(quiet_node):
+    with fresh_database(quiet_node.pg.port) as database:
         yield database
 
 
@@ -117,7 +117,7 @@ def test_deleted_keys_come_back_for_those_who_should_see_them(db, other):
     assert result(other, "SELECT count(*) FROM jobs") == [(1_000,)]
 
 
-def test_twenty_workers_claim_each_job_once(made, db, node):
+def test_twenty_workers_claim_each_job_once(made, db, quiet_node):
     count = 600
     fill_jobs(db, 5_000)
     pop = f"DELETE FROM jobs WHERE id = ({FIRST} FOR UPDATE SKIP LOCKED) RETURNING id"
@@ -126,12 +126,12 @@ def test_twenty_workers_claim_each_job_once(made, db, node):
         with made.connect() as own:
             return [own.execute(pop).fetchone() for _ in range(count // 20)]
 
-    before = metric(node, KEYS_READ)
+    before = metric(quiet_node, KEYS_READ)
     with ThreadPoolExecutor(20) as pool:
         claimed = sorted(itertools.chain(*pool.map(work, range(20))))
     assert claimed == [(n,) for n in range(1, count + 1)]
     # A claim passes the rows that others have locked, and the latest deleted ones.
-    assert metric(node, KEYS_READ) - before < 250 * count
+    assert metric(quiet_node, KEYS_READ) - before < 250 * count
 
 
 def test_two_serializable_transactions_cannot_both_refill_a_drained_queue(db, other):
@@ -180,11 +180,11 @@ def fill_history(db, rows, width):
     db.execute("ANALYZE history")
 
 
-def test_a_correlated_subquery_scans_a_span_of_its_table_only_a_few_times(db, node):
+def test_a_correlated_subquery_scans_a_span_of_its_table_only_a_few_times(db, quiet_node):
     fill_history(db, 3_000, 1)
-    before = metric(node, KEYS_READ)
+    before = metric(quiet_node, KEYS_READ)
     assert db.execute(CORRELATED.format(3_000)).fetchall() == [(3_000, 6_000)]
-    assert metric(node, KEYS_READ) - before < 10 * 3_000
+    assert metric(quiet_node, KEYS_READ) - before < 10 * 3_000
 
 
 @pytest.mark.slow

@@ -35,17 +35,17 @@ def test_connections_are_counted_by_why_they_ended(node: NodeProcess) -> None:
         until_ended(node, why, count + 1)
 
 
-def test_reads_by_a_lease_and_turns_are_counted(node: NodeProcess) -> None:
-    with Frontend.connect(node.pg.port) as frontend:
+def test_reads_by_a_lease_and_turns_are_counted(quiet_node: NodeProcess) -> None:
+    with Frontend.connect(quiet_node.pg.port) as frontend:
         frontend.query("CREATE TABLE IF NOT EXISTS counted (k int4 PRIMARY KEY)")
         names = ("phantomdb_barriers_by_lease_total", "phantomdb_turns_total")
-        before = [metric(node, name) for name in names]
+        before = [metric(quiet_node, name) for name in names]
         for k in range(20):
             assert not frontend.query(f"SELECT k FROM counted WHERE k = {k}").errors
-        assert metric(node, "phantomdb_connections") >= 1
-        while metric(node, names[0]) < before[0] + 20:
-            node.watch(0.01)
-        assert metric(node, names[1]) > before[1]
+        assert metric(quiet_node, "phantomdb_connections") >= 1
+        while metric(quiet_node, names[0]) < before[0] + 20:
+            quiet_node.watch(0.01)
+        assert metric(quiet_node, names[1]) > before[1]
         frontend.query("DROP TABLE counted")
 
 

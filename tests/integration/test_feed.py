@@ -209,22 +209,24 @@ def test_a_reader_gets_one_audit_row_however_often_it_polls(sharding_node, db, s
     assert audited()[-1] == ("keeper", wanted[0][1] | wanted[1][1])
 
 
-def test_the_pages_of_a_backup_are_audited_once_even_without_a_plan(sharding_node, source):
+def test_the_pages_of_a_backup_are_audited_once_even_without_a_plan(quiet_node):
     def audited():
-        rows = json.loads(Admin(sharding_node.admin).ask("GET", "/v1/audit?limit=50"))
+        rows = json.loads(Admin(quiet_node.admin).ask("GET", "/v1/audit?limit=50"))
         return [(it["act"], it["detail"]) for it in rows]
 
-    plan, later = source.connection.json("POST", "/v1/backup/plan"), str(source.now())
-    for upto in (plan["to"], later):
-        for part in plan["parts"][:2]:
-            source.connection.request("POST", "/v1/backup/page", {"part": part, "to": upto})
-    assert audited()[-2:] == [
-        ("POST /v1/backup/plan", {"read": "full backup", "ts": plan["to"]}),
-        ("POST /v1/backup/page", {"read": "full backup", "ts": later}),
-    ]
-    body = {"part": plan["parts"][1], "from": plan["to"], "to": later}
-    source.connection.request("POST", "/v1/backup/page", body)
-    assert {"read": "backup of changes"} in [detail for _, detail in audited()]
+    # A shared node would remember an earlier reader of changes, and not audit this one.
+    with Source(Admin(quiet_node.admin)) as source:
+        plan, later = source.connection.json("POST", "/v1/backup/plan"), str(source.now())
+        for upto in (plan["to"], later):
+            for part in plan["parts"][:2]:
+                source.connection.request("POST", "/v1/backup/page", {"part": part, "to": upto})
+        assert audited()[-2:] == [
+            ("POST /v1/backup/plan", {"read": "full backup", "ts": plan["to"]}),
+            ("POST /v1/backup/page", {"read": "full backup", "ts": later}),
+        ]
+        body = {"part": plan["parts"][1], "from": plan["to"], "to": later}
+        source.connection.request("POST", "/v1/backup/page", body)
+        assert {"read": "backup of changes"} in [detail for _, detail in audited()]
 
 
 def test_a_mark_resumes_only_in_its_own_cluster(sharding_node, db, source):

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from kit.cluster import wait_until
-from kit.gauges import metric
+from kit.gauges import metric, wait_zero
 from kit.loading import (
     FEW,
     LAYOUTS,
@@ -287,13 +287,13 @@ def test_a_load_fills_a_table_that_its_transaction_has_created(dbs, layout):
 @in_groups
 def test_a_cancelled_load_leaves_nothing_for_the_next(sharding_node, db, layout):
     create(db, layout)
-    before = metric(sharding_node, "phantomdb_open_intents")
+    wait_zero(sharding_node, "phantomdb_open_intents")
 
     def load():
         with db.cursor().copy("COPY t FROM STDIN") as copy:
             for first in range(0, 100 * MANY, MANY):
                 copy.write("".join(lines(range(first, first + MANY))))
-                if metric(sharding_node, "phantomdb_open_intents") > before:
+                if metric(sharding_node, "phantomdb_open_intents") > 0:
                     db.cancel_safe()
                     return
 

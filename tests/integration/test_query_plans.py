@@ -109,12 +109,14 @@ def test_explain_runs_nothing_and_says_why_a_query_spans(db):
     assert (step["Strategy"], step["Reason"]) == ("spanning", "phantom.pushdown is off")
 
 
-def test_a_repeated_statement_is_planned_once(sharding_cluster, db):
-    gateway, sql = sharding_cluster.nodes[0], "SELECT min(amount) + 1 FROM events WHERE tenant = %s"
-    before = metric(gateway, "phantomdb_query_plans_total")
-    for tenant in range(1, 21):
-        assert db.execute(sql, [tenant]).fetchone() == (tenant + 1,)
-    assert metric(gateway, "phantomdb_query_plans_total") == before + 1
+def test_a_repeated_statement_is_planned_once(quiet_node):
+    sql = "SELECT min(amount) + 1 FROM events WHERE tenant = %s"
+    with fresh_database(quiet_node.pg.port) as made, made.connect() as db:
+        db.execute(TENANTS + DISTRIBUTE_TENANTS)
+        before = metric(quiet_node, "phantomdb_query_plans_total")
+        for tenant in range(1, 21):
+            assert db.execute(sql, [tenant]).fetchone() == (tenant + 1,)
+        assert metric(quiet_node, "phantomdb_query_plans_total") == before + 1
 
 
 def test_fragments_see_their_transactions_writes_and_snapshot(db, database):

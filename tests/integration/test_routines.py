@@ -15,7 +15,7 @@ import redis
 from kit import resp
 from kit.cluster import WAIT_S, session
 from kit.databases import fresh_database
-from kit.gauges import metric
+from kit.gauges import metric, wait_zero
 from kit.marks import slow_except
 from psycopg import errors
 
@@ -183,6 +183,7 @@ def test_small_writes_of_a_large_transaction_share_their_log_entries(site, level
     given = request.getfixturevalue
     node = given("node") if site.kind == "one node" else given("shared_cluster").nodes[0]
     db, other = site.connect(), site.connect()
+    wait_zero(node, "phantomdb_open_intents")
     db.execute("CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE, v text)")
     db.execute("INSERT INTO t VALUES (0, 0), (-1, -1)")
     site.distribute(db, t="id")

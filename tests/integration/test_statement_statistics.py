@@ -34,14 +34,21 @@ def filled(db):
     return name
 
 
+def reset(db):
+    """Empty the tables of all nodes. A full one may evict a test's statement before it is read."""
+    db.execute("SELECT pg_stat_statements_reset()")
+
+
 @pytest.fixture
 def db(node):
     with session(node) as db:
+        reset(db)
         yield db
 
 
 def test_the_calls_on_all_nodes_are_added_up(shared_cluster):
     with session(shared_cluster.nodes[0]) as db:
+        reset(db)
         t = filled(db)
     for number, node in enumerate(shared_cluster.nodes, 1):
         with session(node) as db:
@@ -61,6 +68,7 @@ def test_the_calls_on_all_nodes_are_added_up(shared_cluster):
 @pytest.mark.slow
 def test_the_rows_that_other_nodes_read_in_shards_are_counted(sharding_cluster):
     with session(sharding_cluster.nodes[1]) as db:
+        reset(db)
         t = filled(db)
         distribute(db, t, "k", shards=6)
         db.execute(f"SELECT count(*) FROM {t} WHERE v = 3")
@@ -125,6 +133,7 @@ def test_a_role_reads_only_its_own_texts_and_cannot_reset(node, db):
 def test_a_reset_reaches_all_nodes(shared_cluster):
     with session(shared_cluster.nodes[0]) as one, session(shared_cluster.nodes[1]) as other:
         one.execute("CREATE EXTENSION IF NOT EXISTS pg_stat_statements")
+        reset(one)
         one.execute("SELECT 1 AS reset_t")
         assert counted(other, "reset_t")
         other.execute("SELECT pg_stat_statements_reset()")

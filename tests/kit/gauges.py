@@ -9,6 +9,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+from kit.cluster import wait_until
+
 from phantomdb.tools.processes import NodeProcess
 
 MIB = 1 << 20
@@ -21,6 +23,11 @@ def resident_mib(node: NodeProcess) -> tuple[int, int]:
     status = Path(f"/proc/{node.pid}/status").read_text(encoding="ascii")
     fields = dict(line.split(":", 1) for line in status.splitlines())
     return _kib(fields["VmRSS"]) >> 10, _kib(fields["VmHWM"]) >> 10
+
+
+def reset_peak_memory(node: NodeProcess) -> None:
+    """Make the peak of `resident_mib` start again from the present size."""
+    Path(f"/proc/{node.pid}/clear_refs").write_text("5", encoding="ascii")
 
 
 def _kib(field: str) -> int:
@@ -71,3 +78,8 @@ def metric(node: NodeProcess, name: str) -> int:
     values = [line.split()[1] for line in _metric_lines(node) if line.startswith(f"{name} ")]
     assert len(values) == 1, f"{node.name} tells {name} {len(values)} times"
     return int(float(values[0]))
+
+
+def wait_zero(node: NodeProcess, name: str) -> None:
+    """Wait until a gauge is 0. A node ends the work of an earlier test in the background."""
+    wait_until(node, f"{name} is 0", lambda: metric(node, name) == 0)

@@ -11,9 +11,13 @@
 
 It also refines xdist's `--dist=loadfile`. No worker ends up alone with a very long file, and the
 shared cluster starts as late as possible, because idle nodes take processor time too.
+
+`--shuffle SEED` replaces that order by a drawn one, to find tests that depend on earlier ones.
 """
 
+import hashlib
 import re
+import shlex
 from collections import Counter
 from functools import cache
 from pathlib import Path
@@ -57,6 +61,36 @@ def _lane_of(item: pytest.Item) -> str:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--lane", choices=LANES, help="run only the tests of this lane")
+    parser.addoption("--shuffle", metavar="SEED", type=int, help="run the tests in a drawn order")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if (seed := config.getoption("shuffle")) is not None:
+        config.pluginmanager.register(Shuffle(seed))
+
+
+class Shuffle:
+    """Shuffles the files, and the classes and tests within each, so fixtures keep their scopes.
+
+    A position is a hash of the seed and a name. Fewer tests therefore keep their relative order,
+    which lets a replay narrow a failure down.
+    """
+
+    def __init__(self, seed: int) -> None:
+        self._seed = seed
+
+    # pytest then groups the tests that share a parameter of a fixture.
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        items.sort(key=self._position)
+
+    def _position(self, item: pytest.Item) -> list[bytes]:
+        names = (it.nodeid for it in item.listchain() if not isinstance(it, pytest.Directory))
+        return [hashlib.sha256(f"{self._seed} {name}".encode()).digest() for name in names]
+
+    def pytest_terminal_summary(self, terminalreporter, config: pytest.Config) -> None:
+        replay = f"ci/test -n0 --shuffle={self._seed} {shlex.join(config.args)}"
+        terminalreporter.write_line(f"The tests were shuffled. To replay their order: {replay}")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -74,7 +108,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if lane := config.getoption("lane"):
         config.hook.pytest_deselected(items=[item for item in items if _lane_of(item) != lane])
         items[:] = [item for item in items if _lane_of(item) == lane]
-        items[:] = _in_order_of_nodes(items)
+        if config.getoption("shuffle") is None:
+            items[:] = _in_order_of_nodes(items)
 
 
 def _in_order_of_nodes(items: list[pytest.Item]) -> list[pytest.Item]:

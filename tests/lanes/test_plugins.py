@@ -2,8 +2,10 @@
 
 import csv
 import os
+import re
 import subprocess
 import sys
+from itertools import groupby, product
 from pathlib import Path
 
 import pytest
@@ -61,3 +63,27 @@ def test_a_test_is_charged_for_its_processes_and_not_for_waiting(tmp_path, optio
     for row in csv.DictReader(times.read_text().splitlines()):
         charged[row["test"].rpartition("::")[2]] += float(row["cpu_s"])
     assert min(charged["test_living"], charged["test_ended"]) > 0.45 > charged["test_sleeping"]
+
+
+def test_a_seed_fixes_the_order_also_of_fewer_tests_and_keeps_files_together(tmp_path):
+    for file in "abcde":
+        (tmp_path / f"test_{file}.py").write_text("".join(f"def test_{n}(): 0\n" for n in range(5)))
+
+    def order(seed, *options):
+        command = [sys.executable, "-P", "-m", "pytest", "-c", ROOT / "pyproject.toml", "-q", "."]
+        command += ["--rootdir=.", "--collect-only", "--benchmark-disable", "--lane=default"]
+        printed = subprocess.check_output(
+            [*command, f"--shuffle={seed}", *options],
+            cwd=tmp_path,
+            env=os.environ | {"PYTEST_ADDOPTS": ""},
+            text=True,
+            timeout=120,
+        )
+        assert f"ci/test -n0 --shuffle={seed} ." in printed
+        return re.findall(r"(?m)^test_(\w)\.py::test_(\d)$", printed)
+
+    first, second = order(0), order(1)
+    assert first != second
+    assert sorted(first) == sorted(second) == list(product("abcde", "01234"))
+    assert len(list(groupby(file for file, _ in first))) == 5
+    assert order(0, "--ignore=test_c.py") == [it for it in first if it[0] != "c"]

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from kit.certified import certified_cluster, made_certificates
 from kit.cluster import session
-from kit.search import client_of, corpus, ids, load, new_name, search_metric, send
+from kit.search import client_of, corpus, ids, load, new_name, search_metric, send, wait_green
 from opensearchpy import ConflictError, NotFoundError, RequestError, helpers
 
 from phantomdb.server.node.world import RealWorld
@@ -404,6 +404,7 @@ def test_health_cat_and_metrics_tell_the_state(search_node, client, items):
         "n1",
     ]
     assert client.cat.nodes(h="name,master") == "n1 *\n"
+    wait_green(search_node)  # The indexes of other tests count too.
     assert " green " in client.cat.health()
     timings = ("query_seconds", "shard_query_seconds", "aggregation_merge_seconds")
     before = [search_metric(search_node, f"{it}_count") for it in timings]
