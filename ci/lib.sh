@@ -57,6 +57,7 @@ stage() {
 }
 
 # Has the outermost script print the stages when it ends. The optional argument is its budget in seconds.
+# shellcheck disable=SC2120
 summarize_at_exit() {
     [ -z "${CI_STAGES:-}" ] || return 0
     CI_STAGES=$(mktemp)
@@ -100,4 +101,5 @@ build_rust_tests() {
 }
 
 # Quick tests of real nodes spend part of their time waiting, so there is a worker more than cores.
+# shellcheck disable=SC2034 # The lanes use it.
 parallel=(--numprocesses="$(($(nproc) < 8 ? $(nproc) + 1 : 8))" --dist=loadfile)
