@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [release, threads, shuffled, slow, fault, timed, seeds, mutants, conformance]
+        part: [release, threads, shuffled, slow, fault, timed, seeds, mutants, conformance, upgrades]
     runs-on: ubuntu-latest
     timeout-minutes: 240
     container:
@@ -21,6 +21,8 @@ jobs:
       options: --privileged --init --volume /dev:/dev # Tests mount loop devices and create networks.
     steps:
       - uses: actions/checkout@v4
+        with: { fetch-depth: 0 } # The part `upgrades` builds an earlier commit.
+      - run: git config --global --add safe.directory "$PWD"
       - uses: ./.github/actions/prepare
       - if: matrix.part == 'conformance' || matrix.part == 'slow'
         run: apt-get install -y --no-install-recommends maven openjdk-17-jdk-headless

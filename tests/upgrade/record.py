@@ -16,7 +16,7 @@ HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent))
 
 from kit.cluster import running_cluster, wait_caught_up  # noqa: E402
-from upgrade import interface, surfaces, workload  # noqa: E402
+from upgrade import interface, stored_logic, surfaces, workload  # noqa: E402
 
 from phantomdb.tools.processes import Cluster, NodeProcess  # noqa: E402
 
@@ -35,16 +35,23 @@ def psql(node: NodeProcess, script: str) -> str:
     return subprocess.check_output(psql_command(node), input=script, text=True, timeout=300)
 
 
+def write_round(node: NodeProcess, name: str) -> None:
+    """Write one object of each kind."""
+    psql(node, workload.OBJECTS.format(s=name))
+    surfaces.write(node, name)
+    psql(node, stored_logic.OBJECTS.format(s=name))
+    stored_logic.write_stream(node, name)
+
+
 def write(cluster: Cluster) -> dict[str, list[str]]:
     """Write the workload, through each node in turn; return the release's own answers."""
     first, second, third = cluster.nodes
-    psql(first, workload.OBJECTS.format(s="flushed"))
-    surfaces.write(first, "flushed")
+    write_round(first, "flushed")
     psql(second, workload.FILLER)
-    psql(third, workload.OBJECTS.format(s="logged"))
-    surfaces.write(third, "logged")
+    write_round(third, "logged")
     psql(first, workload.CHANGES)
-    return {query: psql(first, query).splitlines() for query in workload.ALL_QUERIES}
+    queries = workload.ALL_QUERIES + stored_logic.QUERIES
+    return {query: psql(first, query).splitlines() for query in queries}
 
 
 def end(cluster: Cluster, kind: str) -> None:

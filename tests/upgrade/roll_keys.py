@@ -1,7 +1,7 @@
 """Upgrades a release's Redis keys node by node: `python tests/upgrade/roll_keys.py PYTHON`.
 
-PYTHON is the interpreter of a release that has keys but no streams. In each mixed state, every node
-must read what any other has written, and the new formats must be refused until the last restart.
+PYTHON is the interpreter of a release that has keys. In each mixed state, every node must read what
+any other has written. If that release has no streams, they must be refused until the last restart.
 """
 
 import sys
@@ -68,6 +68,9 @@ def main(python, top):
         add(nodes[0], range(count := STEP))
         with session(nodes[0]) as db:
             db.execute(PAGES)
+            [shards] = db.execute(SHARDS)
+        with Raw(nodes[0].resp.port) as raw:
+            has_streams = raw("XLEN", "x") == ":0"
         interpreter.write_text(sys.executable)
         for node in nodes:
             node.stop()
@@ -78,6 +81,8 @@ def main(python, top):
                 if node is nodes[-1]:
                     wait_until(node, "streams are allowed", lambda: raw(*NEW[0]) == b"1-1")
                     assert raw.pipeline(NEW[1:]) == ["+OK", ":1", "+OK"]
+                elif has_streams:
+                    assert raw("XADD", node.name, "1-1", "f", 1) == b"1-1"
                 else:
                     assert all("need a newer release" in it for it in raw.pipeline(NEW))
             for writer in nodes:
@@ -87,7 +92,7 @@ def main(python, top):
                 check_fills(reader, rows)
             print(f"{node.name}: all nodes read {count} elements")  # noqa: T201
         with session(nodes[0]) as db:
-            assert db.execute(SHARDS).fetchone() == (4,)
+            assert db.execute(SHARDS).fetchone() == shards
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 """Upgrades a release's search nodes one by one: `python tests/upgrade/roll_search.py PYTHON`.
 
-PYTHON is the interpreter of release 487e69d7. In each mixed state, every node must answer that
-release's requests over all shards, and newer mappings must be refused until the last restart.
+PYTHON is the interpreter of release 487e69d7 or a later one. In each mixed state, every node must
+answer that release's requests over all shards. Mappings that it lacks must be refused until the
+last restart.
 """
 
 import sys
@@ -48,6 +49,10 @@ def check_newer_query(node, count):
     return status == 200
 
 
+def takes_newer(node, index):
+    return send(node.search, "PUT", f"/{index}", NEWER)[0] == 200
+
+
 def main(python, top):
     interpreter = top / "interpreter"
     interpreter.write_text(python)
@@ -56,6 +61,7 @@ def main(python, top):
         nodes, settings = cluster.nodes, {"number_of_shards": 6, "number_of_replicas": 0}
         ok(nodes[0], "PUT", "/old", {"settings": settings, "mappings": {"properties": FIELDS}})
         add(nodes[0], range(count := 30))
+        has_newer = takes_newer(nodes[0], "before")
         interpreter.write_text(sys.executable)
         for node in nodes:
             node.stop()
@@ -68,14 +74,13 @@ def main(python, top):
             for reader in nodes:
                 check(reader, count)
 
-            def takes_newer():
-                return send(nodes[0].search, "PUT", "/newer", NEWER)[0] == 200
-
             if node is nodes[-1]:
-                wait_until(node, "newer mappings are allowed", takes_newer)
+                wait_until(
+                    node, "newer mappings are allowed", lambda: takes_newer(nodes[0], "last")
+                )
                 assert check_newer_query(nodes[0], count)
             else:
-                assert not takes_newer()
+                assert takes_newer(nodes[0], node.name) == has_newer
                 check_newer_query(nodes[0], count)
             print(f"{node.name}: all nodes find {count} documents")  # noqa: T201
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from kit.backups import back_up, restored, run
 from kit.cluster import running_cluster, session
-from upgrade import surfaces, workload
+from upgrade import stored_logic, surfaces, workload
 from upgrade.test_clusters import check_answers, check_rules, extract
 
 from phantomdb.tools.backup.files import FORMAT
@@ -36,6 +36,8 @@ def test_a_backup_of_a_release_has_its_keys_documents_vectors_and_sagas(folder, 
         assert surfaces.read(node) == recorded | {"policies": []}  # A backup has no policies.
         for schema in workload.SCHEMAS:
             surfaces.check_writes(node, schema)
+            if stored_logic.is_recorded(expected):
+                stored_logic.check(node, schema)
 
 
 @pytest.mark.slow

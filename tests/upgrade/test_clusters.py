@@ -9,7 +9,7 @@ import pytest
 from kit.cluster import running_cluster, session
 from kit.marks import slow_except
 from kit.members import wait_members
-from upgrade import surfaces, workload
+from upgrade import stored_logic, surfaces, workload
 from upgrade.record import psql
 
 from phantomdb.tools.processes import NodeProcess
@@ -107,12 +107,15 @@ def test_a_cluster_of_a_release_is_upgraded_and_then_grows(release: str, tmp_pat
     "answers", slow_except(SURFACES, QUICK), ids=lambda file: f"{file.parent.name}-{file.stem}"
 )
 def test_keys_documents_vectors_and_sagas_of_a_release_go_on(answers: Path, tmp_path: Path) -> None:
-    extract(answers.with_name(answers.name.replace("-surfaces.json", ".tar.xz")), tmp_path)
+    archive = answers.with_name(answers.name.replace("-surfaces.json", ".tar.xz"))
+    expected = extract(archive, tmp_path)
     with running_cluster(tmp_path, **surfaces.LISTENERS) as cluster:
         for node in cluster.nodes:
             assert surfaces.read(node) == json.loads(answers.read_text())
         for node, name in zip(cluster.nodes, workload.SCHEMAS, strict=False):
             surfaces.check_writes(node, name)
+            if stored_logic.is_recorded(expected):
+                stored_logic.check(node, name)
 
 
 def test_both_kinds_of_a_release_are_recorded() -> None:
