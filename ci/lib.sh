@@ -13,7 +13,7 @@ unset PYTHONDONTWRITEBYTECODE
 # These name a cluster for the acceptance suite, which would then leave out all other tests.
 unset PHANTOMDB_TEST_HOST RUVECTOR_HOST
 
-wheel_sources=(Cargo.toml Cargo.lock pyproject.toml README.md LICENSE phantomdb rust_core)
+wheel_sources=(Cargo.toml Cargo.lock pyproject.toml README.md LICENSE NOTICE phantomdb rust_core)
 
 fail() { echo "$0: $*" >&2; exit 2; }
 

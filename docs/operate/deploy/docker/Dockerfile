@@ -4,7 +4,7 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends clang libclang-dev python3-venv \
     && python3 -m venv /opt/build
 WORKDIR /source
-COPY Cargo.toml Cargo.lock pyproject.toml README.md LICENSE ./
+COPY Cargo.toml Cargo.lock pyproject.toml README.md LICENSE NOTICE ./
 COPY rust_core rust_core
 COPY phantomdb phantomdb
 RUN /opt/build/bin/pip wheel --no-deps --wheel-dir /wheels .
