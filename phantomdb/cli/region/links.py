@@ -91,7 +91,7 @@ def _tables(_context: click.Context, _parameter: click.Parameter, text: str) -> 
 def _sites(api: Remote, options: dict[str, Any]) -> list["Site"]:
     """Return the cluster of --address, and that of --other if it is given."""
     if find_spec("psycopg") is None:
-        raise Refused("links need psycopg", hint="Run: pip install 'phantomdb[client]'")
+        raise Refused("links need psycopg", hint="In a clone, run: pip install '.[client]'")
     # Imported late, so that `phantomdb region survive` works without psycopg.
     from phantomdb.regions.site import Site  # noqa: PLC0415
 
