@@ -1,7 +1,7 @@
 """The serving process: a supervised child of the node that runs Redis, search and console pages.
 
 Whatever a request does there, the node's own Python thread goes on planning SQL, scheduling
-elections and answering the admin API. See `docs/internals/isolation.md`.
+elections and answering the admin API. See `docs/internals/serving-process.md`.
 
 ```text
 in the node        supervisor  starts the child, restarts it, and answers its calls
