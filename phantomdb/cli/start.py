@@ -518,10 +518,13 @@ def _run(settings: NodeSettings, world: RealWorld, ready_fd: int) -> None:
     gc.enable()
     cores, descriptors = RealWorld.cores(), RealWorld.descriptors()
     launcher = Launcher(settings, world, cores=cores, descriptors=descriptors)
+    error = None
     try:
         trio.run(launcher.run, lambda line: RealWorld.say(line, ready_fd))
     except* PhantomError as group:
         error = _first(group)
+    # Inside `except*`, Python 3.11.2 would wrap SystemExit in a group, and exit with 1.
+    if error is not None:
         hint = f"\n{error.hint}" if error.hint else ""
         click.echo(f"phantomdb: {error.message}{hint}", err=True)
         sys.exit(exit_code(error))

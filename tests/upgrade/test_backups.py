@@ -1,13 +1,13 @@
 """Backups of every format are restored whole, and so are backups of the first release's tables."""
 
 import json
-import tarfile
 from pathlib import Path
 
 import pytest
 from kit.backups import back_up, restored, run
 from kit.cluster import running_cluster, session
 from upgrade import stored_logic, surfaces, workload
+from upgrade.archives import unpack
 from upgrade.test_clusters import check_answers, check_rules, extract
 
 from phantomdb.tools.backup.files import FORMAT
@@ -42,8 +42,7 @@ def test_a_backup_of_a_release_has_its_keys_documents_vectors_and_sagas(folder, 
 
 @pytest.mark.slow
 def test_a_table_of_the_first_release_is_fed_and_backed_up(tmp_path):
-    with tarfile.open(HERE / "b647fcc" / "stopped.tar.xz") as tar:
-        tar.extractall(tmp_path, filter="data")
+    unpack(HERE / "b647fcc" / "stopped.tar.xz", tmp_path)
     (tmp_path / "data").rename(tmp_path / "n1")
     with running_cluster(tmp_path, nodes=1) as cluster:
         *rows, _ = run("feed", "plain", "--once", "--address", cluster.nodes[0].admin)

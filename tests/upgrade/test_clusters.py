@@ -1,7 +1,6 @@
 """Clusters that an installed release wrote open with all their data, and go on working."""
 
 import json
-import tarfile
 from pathlib import Path
 
 import psycopg
@@ -10,6 +9,7 @@ from kit.cluster import running_cluster, session
 from kit.marks import slow_except
 from kit.members import wait_members
 from upgrade import stored_logic, surfaces, workload
+from upgrade.archives import unpack
 from upgrade.record import psql
 
 from phantomdb.tools.processes import NodeProcess
@@ -28,8 +28,7 @@ QUICK = {
 
 def extract(archive: Path, folder: Path) -> dict[str, list[str]]:
     """Unpack a release's nodes, and return the answers that it gave."""
-    with tarfile.open(archive) as tar:
-        tar.extractall(folder, filter="data")
+    unpack(archive, folder)
     return json.loads(archive.with_name(archive.name.replace("tar.xz", "json")).read_text())
 
 

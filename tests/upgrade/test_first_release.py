@@ -1,11 +1,11 @@
 """Tables of b647fcc, whose descriptors are in the system group and still only in its log."""
 
-import tarfile
 from pathlib import Path
 
 import psycopg
 import pytest
 from kit.cluster import running_cluster, session
+from upgrade.archives import unpack
 
 from phantomdb.tools.processes import NodeProcess
 
@@ -16,8 +16,7 @@ ROWS = [(1, "a"), (2, "b")]
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     """Unpack the node's directory where a cluster of one looks for it."""
-    with tarfile.open(ARCHIVE) as tar:
-        tar.extractall(tmp_path, filter="data")
+    unpack(ARCHIVE, tmp_path)
     (tmp_path / "data").rename(tmp_path / "n1")
     return tmp_path
 

@@ -1,10 +1,10 @@
 """Segments of an earlier version are built again from their rows, with today's terms."""
 
-import tarfile
 from pathlib import Path
 
 from kit.cluster import running_cluster
 from kit.search import ids, ok
+from upgrade.archives import unpack
 
 #: One node with the index `old`, whose segment has a file of version 0.
 ARCHIVE = Path(__file__).parent / "segments-0" / "node.tar.xz"
@@ -17,8 +17,7 @@ DOCUMENTS = (
 
 
 def test_documents_of_old_segments_are_found_by_todays_terms(tmp_path):
-    with tarfile.open(ARCHIVE) as tar:
-        tar.extractall(tmp_path, filter="data")
+    unpack(ARCHIVE, tmp_path)
     [file] = tmp_path.glob("*/indexes/*.seg")
     old = file.read_bytes()
     with running_cluster(tmp_path, nodes=1, serves_search=True) as cluster:

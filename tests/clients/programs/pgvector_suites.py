@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import tarfile
 from importlib.metadata import version
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -39,8 +38,7 @@ RUN_S = 300
 def unpack(top):
     """Unpack the sources that run.py has downloaded, and return their folder."""
     archive = Path(f"pgvector-{version('pgvector')}.tar.gz")
-    with tarfile.open(archive) as tar:
-        tar.extractall(top, filter="data")
+    subprocess.run(["tar", "-xf", archive, "-C", top], check=True, timeout=RUN_S)
     sources = top / archive.name.removesuffix(".tar.gz")
     (sources / "tests/__init__.py").touch()
     (sources / "tests/conftest.py").write_text(CONFTEST)
