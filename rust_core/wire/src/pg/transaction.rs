@@ -12,8 +12,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
+use phantom_query::bound::Command;
 use phantom_sql::schema::SchemaChange;
-use phantom_sql::settings::Settings;
+use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
 use phantom_system::Usage;
 use phantom_types::Datum;
@@ -202,7 +203,10 @@ impl PgSession {
         // Only a part of a transaction can leave foreign keys unchecked.
         let is_unchecked = self.settings.skip_checks_of(statement.target_table());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
-        let is_alone = is_last && !statement.has_parts() && !has_sequel;
+        let is_alone = is_last
+            && !statement.has_parts()
+            && !has_sequel
+            && !needs_snapshot(&statement, self.settings.isolation());
         let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;
         self.transaction.is_known |= is_part;
         if is_part {
@@ -598,6 +602,26 @@ impl PgSession {
                 statement.catalog_version = u64::MAX;
             }
         }
+    }
+}
+
+/// Whether a lone statement needs a transaction to obey its isolation level. Without one, it
+/// restarts on a conflict, and nothing validates its reads.
+fn needs_snapshot(statement: &Prepared, level: Isolation) -> bool {
+    let Body::Query(planned) = &statement.body else { return false };
+    // A plain read sees one snapshot at every level.
+    if level.is_read_committed() || !planned.takes_locks() {
+        return false;
+    }
+    match &planned.query.command {
+        Command::Analyze(_) => false,
+        // A blind insert reads no snapshot. A serializable one must still yield to the reads of
+        // prepared transactions.
+        Command::Insert(insert) if level == Isolation::RepeatableRead => {
+            let reads_rows = planned.point.is_none() || planned.tables.len() > 1;
+            reads_rows || insert.skip_conflicts || insert.update.is_some()
+        }
+        _ => true,
     }
 }
 

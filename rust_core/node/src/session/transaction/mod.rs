@@ -58,7 +58,7 @@ impl Sessions {
         let running = session.running.as_mut().expect("its statement runs");
         if !std::mem::replace(&mut running.is_part, true) {
             session.pg.begin_implicit_transaction();
-            // Such a statement runs at READ COMMITTED, as it does in one group.
+            // It runs at READ COMMITTED: a statement that needs a higher level is a part already.
             self.transaction(services, id).has_begun = true;
         }
     }
