@@ -187,3 +187,24 @@ def test_a_parent_in_an_index_newer_than_the_snapshot_is_a_conflict(pair: Pair) 
     take_snapshot(a)
     b.execute("ALTER TABLE t ADD UNIQUE (v); CREATE TABLE child (v int REFERENCES t (v))")
     assert result(a, "INSERT INTO child SELECT v FROM t") == "40001"
+
+
+@pytest.mark.slow
+def test_a_changed_row_that_is_not_cached_cannot_be_locked(tmp_path: Path) -> None:
+    with (
+        running_cluster(tmp_path, nodes=1, memory_bytes=16 << 20) as cluster,
+        connections(*cluster.nodes * 2) as (a, b),
+    ):
+        a.execute("CREATE TABLE t (k int PRIMARY KEY, v int); CREATE TABLE other (k text, v text)")
+        a.execute("ALTER TABLE other ADD PRIMARY KEY (k)")
+        a.execute("INSERT INTO t SELECT generate_series(1, 3000), 1")
+        take_snapshot(a)
+        b.execute("UPDATE t SET v = 0 WHERE k = 1000; DELETE FROM t WHERE k = 2000")
+        # More than the node's memory, so that the rows of `t` are flushed.
+        fill = "INSERT INTO other SELECT random(), repeat('x', 10000) FROM generate_series(1, 100)"
+        for _ in range(24):
+            b.execute(fill)
+        a.execute("SAVEPOINT s")
+        for key, wanted in [(1000, "40001"), (2000, "40001"), (1, [(1,)])]:
+            assert result(a, f"SELECT v FROM t WHERE k = {key} FOR UPDATE") == wanted
+            a.execute("ROLLBACK TO s")

@@ -82,6 +82,8 @@ pub(crate) struct Inner {
     next_file: AtomicU64,
     space: Mutex<SpaceCheck>,
     counters: Counters,
+    /// See `Engine::inject_misses`.
+    injected_misses: AtomicU64,
     /// The runs of deleted keys that scans have found, by keyspace index.
     empty: Vec<EmptySpans>,
     /// The directory lock, held for as long as the engine lives.

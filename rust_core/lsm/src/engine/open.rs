@@ -83,6 +83,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         progress: Condvar::new(),
         space: Mutex::new(SpaceCheck { since: u64::MAX / 2, read_only: false }),
         counters: Counters::default(),
+        injected_misses: AtomicU64::new(0),
         empty: options.keyspaces.iter().map(|_| EmptySpans::default()).collect(),
         view: ArcSwap::from_pointee(replay.view),
         fs,

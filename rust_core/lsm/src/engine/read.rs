@@ -167,7 +167,20 @@ impl Engine {
         key: &[u8],
         sight: &Sight,
     ) -> Result<Cached<Option<(u64, Slice)>>> {
+        let misses = self.inner.injected_misses.load(Ordering::Relaxed);
+        if misses != 0 {
+            self.inject_misses(misses.rotate_right(1));
+            if misses & 1 == 1 {
+                return Ok(Cached::Miss);
+            }
+        }
         self.inner.seen(at, k, key, sight, Access::CachedOnly).map(|found| found.map(existing))
+    }
+
+    /// For simulations, whose rows all fit in memory: calls of `get_at_cached` cycle through the
+    /// bits of `pattern`, lowest first, and miss where a bit is set.
+    pub fn inject_misses(&self, pattern: u64) {
+        self.inner.injected_misses.store(pattern, Ordering::Relaxed);
     }
 
     /// The timestamp of a key's newest version, tombstones included; for write conflict checks.

@@ -15,14 +15,13 @@ use super::Context;
 use super::absence::{Absence, AbsenceCheck};
 use super::commit::bound_to;
 use super::point::{self, Evaluated, PointJob};
-use super::rows::{self, Wanted};
+use super::rows::{self, Checks, Wanted};
 use super::sequences::{Aside, Calls};
 use super::shards::{OpenChanges, OpenRead};
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
 use super::transactions::locks::mode_of_write;
 use super::transactions::schema::SchemaLocks;
-use super::transactions::snapshots::StorageCheck;
 use super::work::{
     Advisory, AdvisoryAsk, Expected, Origin, Prepare, Query, RowPut, RowSpan, Rows, ShardReply,
     ShardWork, SortedRows, SystemRows, TableLocks, Work,
@@ -404,9 +403,7 @@ pub enum Written {
 pub struct Fetch {
     pub(super) view: View,
     pub(super) keys: Vec<Vec<u8>>,
-    /// Sorted timestamps of other transactions' intents, which must not cover the keys.
-    pub(super) open: Vec<Timestamp>,
-    pub(super) check: StorageCheck,
+    pub(super) checks: Checks,
     pub(super) wanted: Wanted,
     pub(super) memory: Share,
 }
@@ -452,8 +449,8 @@ impl Task {
     /// Runs one turn of the task on the calling thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
-            Self::Fetch(Fetch { view, keys, open, check, wanted, mut memory }) => {
-                match check.run(view.stored()).and_then(|()| view.intents_over(&keys, &open)) {
+            Self::Fetch(Fetch { view, keys, checks, wanted, mut memory }) => {
+                match checks.run(&view, &keys) {
                     Ok(Some(at)) => Worked::Taken(at),
                     Err(error) => Worked::Fetched(Err(error)),
                     Ok(None) => {
@@ -464,7 +461,7 @@ impl Task {
             }
             Self::Absence(mut task) => {
                 let (check, fetch) = &mut *task;
-                match check.step(&fetch.view, &fetch.open) {
+                match check.step(&fetch.view, &fetch.checks.open) {
                     Ok(Absence::Proven) => return Self::Fetch(task.1).turn(),
                     Ok(Absence::Open) => return Turn::Again(Self::Absence(task)),
                     Ok(Absence::Refuted) => Worked::Occupied,

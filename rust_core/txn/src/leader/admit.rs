@@ -9,13 +9,12 @@ use phantom_query::bound::WhenTaken;
 use phantom_types::Share;
 
 use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, Worked};
-use super::rows::{self, Wanted};
+use super::rows::{self, Checks, Wanted};
 use super::shards::lost_registration;
 use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::locks::not_available;
 use super::transactions::schema::WRITER;
-use super::transactions::snapshots::StorageCheck;
 use super::turns::cancelled;
 use super::work::{Advisory, AdvisoryAsk, Level, ShardWork, Verdict};
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, point};
@@ -333,7 +332,10 @@ impl GroupLeader {
             Job::Point(job) => {
                 let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
                 match self.watch_locks(context, request, &keys) {
-                    Ok(open) => self.fetch(context, request, &view, keys, (open, check)),
+                    Ok(open) => {
+                        let checks = Checks { open, storage: check, newest: None };
+                        self.fetch(context, request, &view, keys, checks);
+                    }
                     Err(error) => self.fail(context, request, error),
                 }
             }
@@ -454,7 +456,7 @@ impl GroupLeader {
         if let Some(rows) = self.apply_of(request).and_then(|(apply, _)| apply.inserts.clone()) {
             return self.check_inserts(context, request, rows, (&view, open), keys);
         }
-        let mut check = StorageCheck::default();
+        let mut checks = Checks { open, ..Checks::default() };
         let active = self.get(request);
         // An INSERT reads the newest rows; its reads are noted once it is evaluated.
         if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
@@ -464,27 +466,27 @@ impl GroupLeader {
             }
             if has_snapshot && let Some(snapshot) = self.snapshot_view(context, request) {
                 let prepared = &self.shards.prepared;
-                if is_changed(&prepared.over(&view, &keys), &prepared.over(&snapshot, &keys), &keys)
-                {
-                    self.fail(context, request, concurrent_update());
-                    return;
+                let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
+                match rows::is_changed_cached(&now, &then, &keys) {
+                    Cached::Hit(true) => return self.fail(context, request, concurrent_update()),
+                    Cached::Hit(false) => {}
+                    Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
                 }
-                check = self.storage_check(context.shared, request, snapshot.stored());
+                checks.storage = self.storage_check(context.shared, request, snapshot.stored());
                 view = snapshot;
             }
         }
-        self.fetch(context, request, &view, keys, (open, check));
+        self.fetch(context, request, &view, keys, checks);
     }
 
-    /// Looks up keys, on this thread if all are cached and otherwise on a worker. `open` lists intents of
-    /// other transactions that must not cover the keys.
+    /// Looks up keys, on this thread if all are cached and otherwise on a worker.
     pub(super) fn fetch(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         view: &View,
         keys: Vec<Vec<u8>>,
-        (open, check): (Vec<Timestamp>, StorageCheck),
+        checks: Checks,
     ) {
         let wanted = match &self.get(request).job {
             Job::Point(_) | Job::WriteRows(_) | Job::SetAside(_) => {
@@ -493,13 +495,13 @@ impl GroupLeader {
             _ => Wanted::Versions,
         };
         let view = self.shards.prepared.over(view, &keys);
-        let needs_worker = !open.is_empty() || !check.is_empty();
+        let needs_worker = !checks.is_empty();
         let cached = if needs_worker { Ok(None) } else { rows::fetch_cached(&view, &keys, wanted) };
         match cached {
             Ok(Some(found)) => self.fetched(context, request, Ok((found, Share::default()))),
             Ok(None) => {
                 let memory = context.shared.memory.share();
-                let fetch = Fetch { view: view.into_owned(), keys, open, check, wanted, memory };
+                let fetch = Fetch { view: view.into_owned(), keys, checks, wanted, memory };
                 self.give_to_worker(context, request, Task::Fetch(fetch));
             }
             Err(error) => self.fetched(context, request, Err(error)),
@@ -563,18 +565,6 @@ impl GroupLeader {
             Worked::Read(Err(error)) => self.fail(context, request, error),
         }
     }
-}
-
-/// Whether any of the rows has changed since the snapshot. Uses only cached rows; the commit checks again.
-fn is_changed(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> bool {
-    let version = |view: &View, key: &[u8]| match view.get_cached(key) {
-        Ok(Cached::Hit(row)) => Some(row.map(|row| row.version())),
-        Ok(Cached::Miss) | Err(_) => None,
-    };
-    keys.iter().any(|key| {
-        let versions = (version(newest, key), version(snapshot, key));
-        matches!(versions, (Some(now), Some(then @ Some(_))) if now != then)
-    })
 }
 
 /// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.

@@ -17,6 +17,7 @@ use phantom_system::catalog_view;
 use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SideEffects, format};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};
+use super::rows::Checks;
 use super::rows::rows_for;
 use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
@@ -24,7 +25,6 @@ use super::steps::StepsJob;
 use super::storage::{whole_key, whole_key_of};
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
-use super::transactions::snapshots::StorageCheck;
 use super::work::{Call, Level, Query};
 use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
 use crate::catalog::Catalog;
@@ -580,8 +580,7 @@ impl GroupLeader {
         match self.snapshot_view(context, request) {
             Some(snapshot) if !missing.is_empty() => {
                 self.point_job(request).violation = Some(error);
-                let unchecked = (Vec::new(), StorageCheck::default());
-                self.fetch(context, request, &snapshot, missing, unchecked);
+                self.fetch(context, request, &snapshot, missing, Checks::default());
             }
             _ => self.prove(context, request, true, Err(error)),
         }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Term, Timestamp};
-use phantom_exec::StoredRow;
+use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::{FIRST_SET, RelationId};
 use phantom_mvcc::{Overlay, Own, Reader, Reads, Seen, View};
@@ -15,6 +15,7 @@ use super::active::{Answer, Job, Stage};
 use super::commit::Put;
 use super::shared::stale_schema;
 use super::transactions::outcomes;
+use super::transactions::snapshots::StorageCheck;
 use super::work::{Expected, Reply, RowPut, RowSpan, Rows, SystemRows};
 use super::{Context, GroupLeader, RequestId, Shared};
 use crate::catalog::{number_key, schema_row};
@@ -44,6 +45,58 @@ impl Wanted {
         };
         StoredRow { bytes, version: row.version() }
     }
+}
+
+/// The checks before a lookup. They may read the disk, so a worker runs them.
+#[derive(Default)]
+pub(super) struct Checks {
+    /// Sorted timestamps of other transactions' intents, which must not cover the keys.
+    pub open: Vec<Timestamp>,
+    pub storage: StorageCheck,
+    /// The newest rows, if the lookup reads a snapshot whose rows must not have changed since.
+    pub newest: Option<Box<View>>,
+}
+
+impl Checks {
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty() && self.storage.is_empty() && self.newest.is_none()
+    }
+
+    /// Returns the timestamp of intents that cover one of the keys, if any do.
+    ///
+    /// # Errors
+    /// `40001` if a row or its table's storage has changed since the snapshot of `view`.
+    pub fn run(&self, view: &View, keys: &[Vec<u8>]) -> Result<Option<Timestamp>> {
+        self.storage.run(view.stored())?;
+        if let Some(newest) = &self.newest {
+            for key in keys {
+                if is_changed(newest.get(key)?.as_ref(), view.get(key)?.as_ref()) {
+                    return Err(concurrent_update());
+                }
+            }
+        }
+        view.intents_over(keys, &self.open)
+    }
+}
+
+/// Whether a row that a snapshot sees was updated or deleted since.
+fn is_changed(now: Option<&Seen<'_>>, then: Option<&Seen<'_>>) -> bool {
+    then.is_some_and(|then| now.is_none_or(|now| now.version() != then.version()))
+}
+
+/// Whether any of the rows has changed since the snapshot, if that is known without I/O.
+pub(super) fn is_changed_cached(newest: &View, snapshot: &View, keys: &[Vec<u8>]) -> Cached<bool> {
+    for key in keys {
+        let (Ok(Cached::Hit(now)), Ok(Cached::Hit(then))) =
+            (newest.get_cached(key), snapshot.get_cached(key))
+        else {
+            return Cached::Miss;
+        };
+        if is_changed(now.as_ref(), then.as_ref()) {
+            return Cached::Hit(true);
+        }
+    }
+    Cached::Hit(false)
 }
 
 /// Looks up keys without I/O. Returns `None` on a cache miss, or if the rows are too large to copy on the

@@ -15,6 +15,7 @@
 //! costly     CPU-bound statements
 //! cuts       progress while one link is cut
 //! damage     every byte of a node's files flipped, then queried as a client
+//! misses     a cache miss changes no answer
 //! returns    a deposed leader is elected again
 //! resets     a statement is interrupted at each of its steps
 //! commands   one-call operations on a cluster without faults
@@ -29,6 +30,7 @@ mod costly;
 mod cuts;
 mod damage;
 mod judges;
+mod misses;
 pub mod resets;
 mod returns;
 pub mod scenario;

@@ -5,7 +5,7 @@
 //! PHANTOM_SEED=7 cargo test -p phantom_reactor --test it scenario
 //! ```
 
-use phantom_base::{GroupId, Nanos, NodeId, Random, marks};
+use phantom_base::{GroupId, Nanos, NodeId, Random, SeededRandom, marks};
 use phantom_reactor::traffic::Command;
 use phantom_replication::features::{DECISIONS, NUMBERED_PARTS, TABLE_QUEUES};
 use phantom_sim::seeds::{self, sometimes};
@@ -51,6 +51,8 @@ struct Run {
     slow_coordinator: u64,
     /// One kind of a node's threads stalls while the other runs, once in this many ticks.
     stall: u64,
+    /// Draws the lookups that miss the cache, in a third of the runs.
+    misses: Option<SeededRandom>,
 }
 
 impl Run {
@@ -95,6 +97,7 @@ impl Run {
             slow_workers,
             slow_coordinator,
             stall,
+            misses: (seed % 3 == 2).then(|| SeededRandom::new(seed)),
         }
     }
 
@@ -103,6 +106,12 @@ impl Run {
         let n = trouble::any(&mut self.cluster);
         if sometimes(&mut self.cluster.random, self.flush) && self.cluster.nodes[n].up.is_some() {
             self.cluster.core(n).replication().engine().freeze();
+        }
+        if let Some(random) = &mut self.misses
+            && self.cluster.nodes[n].up.is_some()
+        {
+            let one_in_four = random.next_u64() & random.next_u64();
+            self.cluster.core(n).replication().engine().inject_misses(one_in_four);
         }
         self.strike_statements(n);
         self.trouble.tick(&mut self.cluster);

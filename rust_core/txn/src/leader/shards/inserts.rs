@@ -11,8 +11,7 @@ use phantom_mvcc::{SortedKeys, View};
 use crate::leader::absence::AbsenceCheck;
 use crate::leader::active::{Fetch, Task};
 use crate::leader::admit::misrouted;
-use crate::leader::rows::Wanted;
-use crate::leader::transactions::snapshots::StorageCheck;
+use crate::leader::rows::{Checks, Wanted};
 use crate::leader::work::{SortedRows, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -45,8 +44,9 @@ impl GroupLeader {
         let unstored: Vec<Vec<u8>> =
             buffered.chain(decided).filter(|key| rows.contains(key)).cloned().collect();
         let view = self.shards.prepared.over(view, &[&keys[..], &unstored].concat()).into_owned();
-        let (check, memory) = (StorageCheck::default(), context.shared.memory.share());
-        let fetch = Fetch { view, keys, open, check, wanted: Wanted::Versions, memory };
+        let checks = Checks { open, ..Checks::default() };
+        let memory = context.shared.memory.share();
+        let fetch = Fetch { view, keys, checks, wanted: Wanted::Versions, memory };
         let task = Task::Absence(Box::new((AbsenceCheck::new(rows, unstored), fetch)));
         self.give_to_worker(context, request, task);
     }
