@@ -75,6 +75,28 @@ fn of_text(text: &str) -> Option<Point> {
 impl Point {
     /// Reads `{"lat": .., "lon": ..}`, `[lon, lat]`, `"lat,lon"`, a geohash, or a point in WKT or `GeoJSON`.
     pub(super) fn read(value: &Value) -> Option<Self> {
+        Self::read_unchecked(value).filter(|it| it.lat.abs() <= 90.0 && it.lon.abs() <= 180.0)
+    }
+
+    /// Like `read`, but coordinates out of range continue over the poles and the date line.
+    pub(super) fn read_wrapped(value: &Value) -> Option<Self> {
+        let wrap = |degrees: f64| {
+            if degrees.abs() <= 180.0 {
+                degrees
+            } else {
+                180.0 - (180.0 - degrees).rem_euclid(360.0)
+            }
+        };
+        let given = Self::read_unchecked(value)?;
+        let (mut lat, mut lon) = (wrap(given.lat), given.lon);
+        if lat.abs() > 90.0 {
+            lat = 180.0_f64.copysign(lat) - lat;
+            lon += 180.0;
+        }
+        Some(Self { lat, lon: wrap(lon) })
+    }
+
+    fn read_unchecked(value: &Value) -> Option<Self> {
         let number = |it: &Value| it.as_f64().or_else(|| it.as_str()?.trim().parse().ok());
         let point = match value {
             Value::String(text) => of_text(text)?,
@@ -83,13 +105,13 @@ impl Point {
             }
             Value::Object(members) if members.len() == 2 => match members.get("type") {
                 Some(name) if name.as_str()?.eq_ignore_ascii_case("point") => {
-                    Self::read(members.get("coordinates").filter(|it| it.is_array())?)?
+                    Self::read_unchecked(members.get("coordinates").filter(|it| it.is_array())?)?
                 }
                 _ => Self { lat: number(members.get("lat")?)?, lon: number(members.get("lon")?)? },
             },
             _ => return None,
         };
-        (point.lat.abs() <= 90.0 && point.lon.abs() <= 180.0).then_some(point)
+        (point.lat.is_finite() && point.lon.is_finite()).then_some(point)
     }
 
     /// Reads a point in any of its JSON forms.

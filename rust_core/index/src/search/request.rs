@@ -100,6 +100,10 @@ pub enum Query {
     Exists {
         field: usize,
     },
+    /// The documents with a value of a field that `ignore_malformed` has left out.
+    Malformed {
+        field: usize,
+    },
     Prefix {
         field: usize,
         value: String,

@@ -3,14 +3,12 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use jiff::civil::{Date, DateTime, Time};
-use jiff::fmt::{strtime, temporal::Pieces};
-use jiff::tz::Offset;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::dates::{DatePattern, read_format};
 use crate::search::bad_request;
 use crate::search::geo::Point;
 use crate::search::text::{Analyzer, VectorField};
@@ -50,6 +48,8 @@ pub struct Field {
     pub(super) null_value: Option<Value>,
     #[serde(default)]
     formats: Vec<String>,
+    #[serde(default)]
+    patterns: Vec<DatePattern>,
     /// Whether a keyword is an IP address. It is stored as the 32 hex digits of its IPv6 form, which sort alike.
     #[serde(default)]
     is_address: bool,
@@ -137,6 +137,9 @@ impl Field {
                 }
                 Scalar::Text(Some(text).filter(|it| it.len() <= KEYWORD_BYTES_MAX)?)
             }
+            FieldType::GeoPoint if self.ignore_malformed => {
+                Scalar::Int(Point::read_wrapped(value)?.encode())
+            }
             FieldType::GeoPoint => Scalar::Int(Point::read(value)?.encode()),
             FieldType::Vector => Scalar::Vector(self.vector?.read(value.as_array()?)?),
             FieldType::Long => {
@@ -157,11 +160,20 @@ impl Field {
                 (Some(false), _) | (_, Some("false" | "")) => 0,
                 _ => return None,
             }),
-            FieldType::Date if self.formats.is_empty() => {
-                Scalar::Int(date_ms("iso", value).or_else(|| date_ms("epoch_millis", value))?)
-            }
-            FieldType::Date => Scalar::Int(self.formats.iter().find_map(|it| date_ms(it, value))?),
+            FieldType::Date => Scalar::Int(self.date_ms(&text_of(value)?)?),
         })
+    }
+
+    /// Reads a date by the first alternative of the field's format that fits. A number counts as its text.
+    fn date_ms(&self, text: &str) -> Option<i64> {
+        let exact = self.patterns.iter().find_map(|it| it.read(text));
+        if exact.is_some() || self.ignore_malformed && !self.patterns.is_empty() {
+            return exact;
+        }
+        if self.formats.is_empty() {
+            return read_format("iso", text).or_else(|| read_format("epoch_millis", text));
+        }
+        self.formats.iter().find_map(|it| read_format(it, text))
     }
 
     /// Converts a value of a request, which has the type that the field stores.
@@ -194,42 +206,7 @@ fn text_of(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-fn truncated(real: f64) -> Option<i64> {
+pub(super) fn truncated(real: f64) -> Option<i64> {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     (-LIMIT..LIMIT).contains(&real).then_some(real as i64)
-}
-
-/// A date in one format, in Unix milliseconds.
-fn date_ms(format: &str, value: &Value) -> Option<i64> {
-    let real = || value.as_f64().or_else(|| value.as_str()?.parse().ok());
-    let (date, time, offset) = match format {
-        "epoch_millis" => return value.as_i64().or_else(|| truncated(real()?)),
-        "epoch_second" => return truncated((real()? * 1e3).round()),
-        "iso" => iso_date(value.as_str()?)?,
-        _ => {
-            let parsed = strtime::parse(format, value.as_str()?).ok()?;
-            let first = || Date::new(parsed.year()?, parsed.month().unwrap_or(1), 1).ok();
-            let date = if parsed.day().is_some() { parsed.to_date().ok() } else { first() };
-            (date?, parsed.to_time().ok(), parsed.offset())
-        }
-    };
-    // A `Timestamp` would end a day before the year 9999 does.
-    let epoch = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
-    let local = date.to_datetime(time.unwrap_or_default()).duration_since(epoch);
-    let offset_ms = i64::from(offset.map_or(0, Offset::seconds)) * 1_000;
-    Some(local.as_nanos().div_euclid(1_000_000) as i64 - offset_ms)
-}
-
-/// `strict_date_optional_time`: a year, a month, a day, or a day with a time.
-fn iso_date(text: &str) -> Option<(Date, Option<Time>, Option<Offset>)> {
-    let whole: Cow<'_, str> = match text.as_bytes() {
-        [_, _, _, _] => format!("{text}-01-01").into(),
-        [_, _, _, _, b'-', _, _] => format!("{text}-01").into(),
-        [_, _, _, _, b'-', _, _, b'-', _, _] | [_, _, _, _, b'-', _, _, b'-', _, _, b'T', ..] => {
-            text.into()
-        }
-        _ => return None,
-    };
-    let pieces = Pieces::parse(&*whole).ok()?;
-    Some((pieces.date(), pieces.time(), pieces.to_numeric_offset()))
 }

@@ -4,8 +4,10 @@
 //!
 //! ```text
 //! field  one field, and the conversion of its values     walk  finds the values of a document
+//! dates  the formats of dates
 //! ```
 
+mod dates;
 mod field;
 mod walk;
 

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use serde_json::Value;
 
-use super::{FIELDS_MAX, Finding, Mapping, Place, Scalar};
+use super::{FIELDS_MAX, FieldType, Finding, Mapping, Place, Scalar};
 use crate::search::text::VectorField;
 
 /// The limit on the nested objects of a document.
@@ -16,6 +16,8 @@ pub enum Event<'a> {
     Value(usize, Scalar<'a>),
     /// The number of positions in a text of a field with an expanding analyzer.
     Length(usize, usize),
+    /// A field with `ignore_malformed` has left out a value.
+    Malformed(usize),
     /// The end of an object of a level.
     Close(usize),
 }
@@ -188,7 +190,8 @@ impl<'a> Walk<'a> {
                 (self.path, self.is_copying) = (path, false);
             }
         }
-        let written = (field.is_textual() && given.is_f64()).then(|| self.as_written()).flatten();
+        let reads_text = field.is_textual() || field.ty == FieldType::Date;
+        let written = (reads_text && given.is_f64()).then(|| self.as_written()).flatten();
         let value = written.as_ref().or(Some(given)).filter(|it| !it.is_null());
         let Some(value) = value.or(field.null_value.as_ref()).filter(|it| !field.is_ignored(it))
         else {
@@ -198,7 +201,9 @@ impl<'a> Walk<'a> {
             format!("failed to parse field [{}] of type [{}]{why}", field.path, field.type_name())
         };
         let Some(scalar) = field.convert(value) else {
-            if !field.ignore_malformed {
+            if field.ignore_malformed {
+                (self.emit)(Event::Malformed(at));
+            } else {
                 self.refuse(failure(&field.vector.map(VectorField::expected).unwrap_or_default()));
             }
             return;

@@ -56,7 +56,7 @@ use crate::vectors::{self, VectorBody, Vectors};
 
 /// Counts the changes to what a segment holds for a document. Segments of another version are built again from
 /// their rows.
-const VERSION: u64 = 1;
+const VERSION: u64 = 2;
 /// The field that lists the other fields of a document.
 const PRESENT: Field = Field::from_field_id(0);
 /// Bounds on the memory budget from which tantivy sizes its first table of terms.
@@ -72,6 +72,11 @@ fn field_of(at: usize) -> Field {
 /// The name of a field's column.
 fn field_name(at: usize) -> String {
     format!("f{at}")
+}
+
+/// The term in `PRESENT` of a document with a malformed value of a field.
+fn malformed_term(at: usize) -> String {
+    format!("!{at}")
 }
 
 fn failed(error: impl std::fmt::Display) -> Error {
@@ -260,6 +265,10 @@ impl Format for Documents {
             Event::Close(level) => {
                 let (document, _) = open[level].take().unwrap_or_else(new);
                 closed = closed.clone().and_then(|()| self.close(builder, level, document));
+            }
+            Event::Malformed(at) => {
+                let (document, _) = open[0].get_or_insert_with(new);
+                document.add_text(PRESENT, malformed_term(at));
             }
             Event::Length(at, length) => {
                 let (document, _) = open[fields[at].level].get_or_insert_with(new);

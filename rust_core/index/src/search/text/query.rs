@@ -15,7 +15,7 @@ use super::plan::{Node, Plan, Rescoring, identity};
 use super::sets::Scored;
 use super::terms::regex_of;
 use super::words::{Words, slots_of, wordings_of};
-use super::{Functions, PRESENT, TextBody, field_of, nearest};
+use super::{Functions, PRESENT, TextBody, field_of, malformed_term, nearest};
 use crate::derived::Part;
 use crate::search::bad_request;
 use crate::search::mapping::{FieldType, Mapping, Scalar};
@@ -75,6 +75,10 @@ impl<'a> Compiler<'a> {
                 }
                 _ => Node::Column(*field, vec![0..=u64::MAX]),
             },
+            Query::Malformed { field } => {
+                let term = Term::from_field_text(PRESENT, &malformed_term(*field));
+                constant(TermQuery::new(term, IndexRecordOption::Basic), None)
+            }
             Query::Prefix { field, value } => prefixed(self.words(*field, false)?.at, value),
             Query::Pattern { field, pattern } => {
                 let own = field_of(self.words(*field, false)?.at);
