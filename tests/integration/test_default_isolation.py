@@ -6,6 +6,7 @@ from threading import Barrier
 
 import psycopg
 import pytest
+from kit.cluster import wait_until
 from kit.databases import fresh_database
 from kit.waiting import Connection, blocked, connections, result
 
@@ -64,16 +65,31 @@ def test_a_lone_statement_fails_on_a_concurrent_write(clients, level):
     assert result(b, f"{INCREMENT} RETURNING v") == [(len(CONFLICTS) + 1,)]
 
 
-@pytest.mark.parametrize("protocol", ["simple", "extended", "copy"])
+def test_copy_fails_on_a_concurrent_write(node, clients):
+    a, b, observer, _ = clients
+    b.execute("SET default_transaction_isolation = 'repeatable read'")
+    waits = f"SELECT cardinality(pg_blocking_pids({b.info.backend_pid})) > 0"
+
+    def copy():
+        with b.cursor().copy("COPY (SELECT * FROM t FOR UPDATE) TO STDOUT") as rows:
+            list(rows)
+
+    a.execute(f"BEGIN; {INCREMENT}")
+    with ThreadPoolExecutor(1) as thread:
+        copied = thread.submit(copy)
+        wait_until(node, "COPY waits", lambda: result(observer, waits) == [(True,)])
+        a.execute("COMMIT")
+        assert isinstance(copied.exception(), psycopg.errors.SerializationFailure)
+
+
+@pytest.mark.parametrize("protocol", ["simple", "extended", "block"])
 def test_no_room_is_booked_twice(clients, protocol):
     start = Barrier(CLIENTS, timeout=30)
 
     def book(db, statement):
-        if protocol == "copy":
-            with db.cursor().copy(f"COPY ({statement} RETURNING room) TO STDOUT") as rows:
-                list(rows)
-        else:
-            db.execute(statement, binary=protocol == "extended")
+        if protocol == "block":
+            statement = f"DO $$BEGIN COMMIT; {statement}; END$$"
+        db.execute(statement, binary=protocol == "extended")
 
     def run(guest, db):
         db.execute("SET default_transaction_isolation = serializable")
