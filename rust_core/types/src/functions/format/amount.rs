@@ -1,7 +1,10 @@
-//! `to_char` of numbers: `FM9,999.00`, `S99`, `0000`, `RN`.
+//! `to_char` of numbers. The rounded number's characters are dealt to the template's positions.
+//!
+//! Odd templates give PostgreSQL's odd results: `99.` prints no point, and nothing after it.
 
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result};
 
+use super::amount_template::{Place, Signing, Template};
 use super::datetime::ordinal;
 use crate::functions::lanes::{Kind, Text};
 use crate::{Datum, EvalContext, Kernel, Numeric};
@@ -12,282 +15,128 @@ const REAL_DIGITS: usize = 6;
 /// The exclusive upper bound of Roman numerals.
 const ROMAN_END: i64 = 4_000;
 
-/// One position of a number template.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Place {
-    /// `9`, or `0` (true), which also prints leading zeros.
-    Digit(bool),
-    /// `.`, `D`
-    Point,
-    /// `,`, `G`
-    Group,
-    /// `MI`, `PL`, `SG`
-    Sign(Sign),
-    /// `S`: a sign anchored to the number.
-    Beside,
-    /// `TH`, `th`
-    Ending(bool),
-    Text(String),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
-    Minus,
-    Plus,
-    Both,
-}
-
-#[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a word of the template")]
-struct Template {
-    places: Vec<Place>,
-    /// The number of digit positions before the point; `fraction` counts those after it.
-    whole: usize,
-    fraction: usize,
-    /// The first `0` position before the point.
-    first_zero: Option<usize>,
-    /// The number of digit positions up to the last `0`.
-    zero_end: usize,
-    has_point: bool,
-    /// The number of digits after `V`: the power of ten by which the number is multiplied.
-    shift: Option<usize>,
-    is_tight: bool,
-    is_in_brackets: bool,
-    /// Whether the template has an explicit position for the sign.
-    has_sign: bool,
-    /// `S`: true if it precedes the digits, false if it follows them.
-    beside: Option<bool>,
-    /// `RN`, `rn`
-    roman: Option<bool>,
-    /// `EEEE`
-    is_scientific: bool,
-}
-
-fn template(text: &str) -> Result<Template> {
-    let mut out = Template::default();
-    let mut rest = text;
-    let syntax = |message: &str| Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-    while let Some(first) = rest.chars().next() {
-        let is = |word: &str| {
-            rest.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
-        };
-        let mut taken = 2;
-        if is("EEEE") {
-            (out.is_scientific, taken) = (true, 4);
-        } else if is("FM") {
-            out.is_tight = true;
-        } else if is("MI") || is("PL") || is("SG") {
-            let sign = if is("MI") { Sign::Minus } else { Sign::Plus };
-            out.places.push(Place::Sign(if is("SG") { Sign::Both } else { sign }));
-            out.has_sign = true;
-        } else if is("PR") {
-            out.is_in_brackets = true;
-        } else if is("RN") {
-            out.roman = Some(rest.starts_with('R'));
-        } else if is("TH") {
-            out.places.push(Place::Ending(rest.starts_with('T')));
-        } else {
-            taken = first.len_utf8();
-            match first {
-                '9' | '0' => out.add_digit(first == '0'),
-                '.' | 'D' | 'd' => {
-                    if out.has_point {
-                        return syntax("multiple decimal points");
-                    }
-                    if out.shift.is_some() {
-                        return syntax("cannot use \"V\" and decimal point together");
-                    }
-                    out.has_point = true;
-                    out.places.push(Place::Point);
-                }
-                ',' | 'G' | 'g' => out.places.push(Place::Group),
-                'S' | 's' => {
-                    if out.beside.is_some() {
-                        return syntax("cannot use \"S\" twice");
-                    }
-                    out.beside = Some(out.whole + out.fraction == 0);
-                    out.places.push(Place::Beside);
-                }
-                'V' | 'v' => out.shift = Some(0),
-                'B' | 'b' => {}
-                'L' | 'l' => out.places.push(Place::Text(" ".to_owned())),
-                '"' => {
-                    let text = &rest[1..];
-                    let (text, behind) = text.split_once('"').unwrap_or((text, ""));
-                    out.places.push(Place::Text(text.to_owned()));
-                    taken = rest.len() - behind.len();
-                }
-                c => out.places.push(Place::Text(c.to_string())),
-            }
-        }
-        rest = &rest[taken..];
-    }
-    Ok(out)
-}
-
-/// A number's digits before and after the point.
-struct Digits {
-    is_negative: bool,
-    whole: String,
-    fraction: String,
-}
-
-impl Template {
-    /// Adds a digit position. `is_written` marks a `0`, which also prints leading zeros.
-    fn add_digit(&mut self, is_written: bool) {
-        if is_written && !self.has_point && self.first_zero.is_none() {
-            self.first_zero = Some(self.whole);
-        }
-        if self.has_point {
-            self.fraction += 1;
-        } else {
-            self.whole += 1;
-        }
-        if let Some(shift) = &mut self.shift {
-            *shift += 1;
-        }
-        if is_written {
-            self.zero_end = self.whole + self.fraction;
-        }
-        self.places.push(Place::Digit(is_written));
-    }
-
-    fn write(&self, digits: &Digits) -> String {
-        let mut writer = Writer::new(self, digits);
-        for place in &self.places {
-            writer.place(place);
-        }
-        if self.is_in_brackets && writer.has_sign {
-            writer.out.push(if digits.is_negative { '>' } else { ' ' });
-        }
-        writer.out
-    }
-}
-
+/// Prints one number.
 struct Writer<'a> {
     template: &'a Template,
-    digits: &'a Digits,
+    /// The number without its sign, or `#` for each digit if it is too large.
+    digits: String,
+    sign: char,
+    /// The text before the first digit, until it is written, and the text after the last.
+    prefix: Option<char>,
+    suffix: Option<char>,
     /// The number of unused positions before the first digit.
     blanks: usize,
-    /// The number of fraction digits to print.
-    shown: usize,
-    /// The index of the next digit position, counted across the point.
+    /// In fill mode, the index in `digits` of the last character to print.
+    last: Option<usize>,
+    /// The number of digit positions that precede the suffix.
+    suffix_at: usize,
+    /// The index of the next digit position. The point counts as one.
     at: usize,
-    /// Whether a digit was written.
-    has_digit: bool,
-    has_sign: bool,
+    /// Whether the previous position printed a digit.
+    follows_digit: bool,
     out: String,
 }
 
 impl<'a> Writer<'a> {
-    fn new(template: &'a Template, digits: &'a Digits) -> Self {
-        let blanks = template.whole.saturating_sub(digits.whole.len());
-        let kept = digits.fraction.trim_end_matches('0').len();
-        let wanted = template.zero_end.saturating_sub(template.whole);
-        let shown = if template.is_tight { kept.max(wanted) } else { digits.fraction.len() };
-        let has_sign = template.has_sign;
+    fn new(template: &'a Template, number: &str) -> Self {
+        let is_tight = template.has(&["FM"]);
+        let sign = if number.starts_with('-') { '-' } else { '+' };
+        let mut digits = number.trim_start_matches('-').to_owned();
+        let whole = digits.find('.').unwrap_or(digits.len());
+        let blanks = template.whole.saturating_sub(whole);
+        if whole > template.whole {
+            digits = format!("{}.{}", "#".repeat(template.whole), "#".repeat(template.fraction));
+        }
+
+        // Fill mode drops the trailing zeros that no `0` asks for.
+        let last = (is_tight && template.has_point() && digits.contains('.')).then(|| {
+            let forced = template.zero_end.saturating_sub(blanks).min(digits.len() - 1);
+            forced.max(digits.trim_end_matches('0').len() - 1)
+        });
+
+        let space = (!is_tight).then_some(' ');
+        let (prefix, suffix) = match (template.signing, sign) {
+            (Signing::Anchored(before), _) if before == template.whole => (None, Some(sign)),
+            (Signing::Anchored(_), _) | (Signing::Plain, '-') => (Some(sign), None),
+            (Signing::Plain, _) => (space, None),
+            (Signing::Brackets, '-') => (Some('<'), Some('>')),
+            (Signing::Brackets, _) => (space, space),
+            (Signing::Elsewhere, _) => (None, None),
+        };
         Self {
             template,
             digits,
+            sign,
+            prefix,
+            suffix,
             blanks,
-            shown,
+            last,
+            suffix_at: template.whole + template.fraction + usize::from(template.has_point()),
             at: 0,
-            has_digit: false,
-            has_sign,
+            follows_digit: false,
             out: String::new(),
         }
     }
 
-    /// Writes the sign before the first digit, unless the template places it elsewhere.
-    fn sign(&mut self) {
-        if std::mem::replace(&mut self.has_sign, true) {
-            return;
+    fn write(mut self) -> String {
+        let template = self.template;
+        for place in &template.places {
+            match place {
+                Place::Digit(is_zero) => {
+                    if self.digit(*is_zero).is_none() {
+                        break;
+                    }
+                }
+                Place::Group if self.follows_digit => self.out.push(','),
+                Place::Sign(shown) if shown.contains(self.sign) => self.out.push(self.sign),
+                Place::Group | Place::Sign(_) => self.blank(),
+                Place::Ending(is_upper) => self.ending(*is_upper),
+                Place::Text(text) => self.out.push_str(text),
+                Place::Roman(_) => unreachable!("`write_roman` prints such a template"),
+            }
         }
-        let is_negative = self.digits.is_negative;
-        let sign = match self.template.beside {
-            Some(true) => Some(if is_negative { '-' } else { '+' }),
-            Some(false) => None,
-            None if self.template.is_in_brackets => Some(if is_negative { '<' } else { ' ' }),
-            None if is_negative => Some('-'),
-            None => (!self.template.is_tight).then_some(' '),
-        };
-        self.out.extend(sign);
+        self.out
     }
 
     fn blank(&mut self) {
-        if !self.template.is_tight {
+        if !self.template.has(&["FM"]) {
             self.out.push(' ');
         }
     }
 
-    fn place(&mut self, place: &Place) {
-        match place {
-            Place::Digit(is_zero) => self.digit(*is_zero),
-            Place::Point => {
-                self.sign();
-                self.out.push('.');
-                self.has_digit = true;
-            }
-            Place::Group if self.has_digit => self.out.push(','),
-            Place::Group => self.blank(),
-            Place::Sign(wanted) => {
-                let sign = match (wanted, self.digits.is_negative) {
-                    (Sign::Minus | Sign::Both, true) => '-',
-                    (Sign::Plus | Sign::Both, false) => '+',
-                    _ => return self.blank(),
-                };
-                self.out.push(sign);
-            }
-            Place::Beside => {
-                if self.template.beside == Some(false) {
-                    self.out.push(if self.digits.is_negative { '-' } else { '+' });
-                }
-            }
-            Place::Ending(is_large) => {
-                if !self.digits.is_negative && self.digits.fraction.is_empty() {
-                    let ending = ordinal(&self.digits.whole);
-                    let large = ending.to_ascii_uppercase();
-                    self.out.push_str(if *is_large { &large } else { ending });
-                }
-            }
-            Place::Text(text) => self.out.push_str(text),
+    fn ending(&mut self, is_upper: bool) {
+        if self.sign == '+' && !self.template.has_point() && !self.digits.contains('.') {
+            let ending = ordinal(&self.digits);
+            let upper = ending.to_ascii_uppercase();
+            self.out.push_str(if is_upper { &upper } else { ending });
         }
     }
 
-    fn digit(&mut self, is_zero: bool) {
-        let at = self.at;
+    /// Fills a digit position. Returns `None` if the number has no character left for it.
+    fn digit(&mut self, is_zero: bool) -> Option<()> {
+        let index = self.at.checked_sub(self.blanks);
+        let is_forced = self.template.first_zero.is_some_and(|first| first <= self.at);
+        let is_dropped = index.zip(self.last).is_some_and(|(index, last)| index > last) && !is_zero;
+        // A lone zero before the point is omitted, unless no other digit would remain.
+        let is_lone_zero =
+            index == Some(0) && self.digits.starts_with("0.") && self.template.first_zero.is_none();
+        let shown = match index {
+            None => is_forced.then_some('0'),
+            Some(_) if is_dropped => None,
+            Some(_) if is_lone_zero => (self.last == Some(1)).then_some('0'),
+            Some(index) => Some(char::from(*self.digits.as_bytes().get(index)?)),
+        };
+        match shown {
+            Some(shown) => self.out.extend(self.prefix.take().into_iter().chain([shown])),
+            None => self.blank(),
+        }
+        self.follows_digit = !is_lone_zero && shown.is_some_and(|it| it != '.');
+
         self.at += 1;
-        if let Some(place) = at.checked_sub(self.template.whole) {
-            let digit = self.digits.fraction.as_bytes().get(place);
-            if let Some(digit) = digit.filter(|_| place < self.shown || is_zero) {
-                self.out.push(char::from(*digit));
-            }
-            return;
+        if self.at == self.suffix_at {
+            self.out.extend(self.suffix);
         }
-        let is_forced = self.template.first_zero.is_some_and(|first| first <= at);
-        if at < self.blanks {
-            if !is_forced {
-                return self.blank();
-            }
-            self.sign();
-            self.out.push('0');
-            self.has_digit = true;
-            return;
-        }
-        // A lone zero before the point is omitted unless the template forces it.
-        let is_bare_zero = self.digits.whole == "0" && self.template.fraction > 0 && !is_forced;
-        if is_bare_zero {
-            if !self.template.is_tight {
-                self.out.push(' ');
-            } else if self.shown == 0 {
-                self.sign();
-                self.out.push('0');
-            }
-            return;
-        }
-        self.sign();
-        self.out.push(char::from(self.digits.whole.as_bytes()[at - self.blanks]));
-        self.has_digit = true;
+        Some(())
     }
 }
 
@@ -321,56 +170,64 @@ fn roman(value: i64, is_large: bool, is_tight: bool) -> String {
     if is_tight { out } else { format!("{out:>15}") }
 }
 
-/// Formats a number by a template. `rounded` returns its text with a given number of decimals.
-fn write(
-    arguments: &[Datum],
-    cx: &EvalContext,
-    value: &Numeric,
-    rounded: impl FnOnce(usize) -> Result<String>,
-) -> Result<Datum> {
-    let template = template(Text::of(&arguments[1]))?;
-    cx.meter.spend(template.places.len())?;
-    if let Some(is_large) = template.roman {
-        let whole = value.round(0)?.to_i64("bigint").unwrap_or(0);
-        return Ok(Datum::text(&roman(whole, is_large, template.is_tight)));
-    }
-    if template.is_scientific {
-        return scientific(value, &template);
-    }
-    let text = match template.shift {
-        Some(shift) => {
-            let factor = Numeric::parse(&format!("1e{shift}"))?;
-            value.multiply(&factor)?.round(0)?.to_string()
-        }
-        None => rounded(template.fraction)?,
+/// Prints a template with `RN`, in which digits and signs mean nothing.
+fn write_roman(template: &Template, value: i64) -> String {
+    let is_tight = template.has(&["FM"]);
+    let shown = |place: &Place| match place {
+        Place::Roman(is_upper) => roman(value, *is_upper, is_tight),
+        Place::Text(text) => text.clone(),
+        Place::Group | Place::Sign(_) if !is_tight => " ".to_owned(),
+        _ => String::new(),
     };
-    let magnitude = text.trim_start_matches('-');
-    let is_negative = text.starts_with('-') && magnitude.bytes().any(|c| matches!(c, b'1'..=b'9'));
-    let (whole, fraction) = magnitude.split_once('.').unwrap_or((magnitude, ""));
-    let mut digits = Digits { is_negative, whole: whole.to_owned(), fraction: fraction.to_owned() };
-    if digits.whole.len() > template.whole {
-        digits.whole = "#".repeat(template.whole);
-        digits.fraction = "#".repeat(template.fraction);
-    }
-    Ok(Datum::text(&template.write(&digits)))
+    template.places.iter().map(shown).collect()
+}
+
+/// Prints a number that is already shifted and rounded for the template.
+fn write(template: &Template, number: &str) -> Datum {
+    Datum::text(&Writer::new(template, number).write())
 }
 
 /// `1.5e+00`
-fn scientific(value: &Numeric, template: &Template) -> Result<Datum> {
-    let number = value.to_f64()?;
-    let digits = template.fraction;
-    let text = format!("{:.digits$e}", number.abs());
+fn scientific(mantissa: &str, exponent: i32) -> Datum {
+    let space = if mantissa.starts_with('-') { "" } else { " " };
+    Datum::text(&format!("{space}{mantissa}e{exponent:+03}"))
+}
+
+fn scientific_float(value: f64, digits: usize) -> Result<Datum> {
+    if u16::try_from(digits + 1).is_err() {
+        return Err(Error::unsupported(format!("to_char with {digits} digits before EEEE")));
+    }
+    let text = format!("{value:.digits$e}");
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or(0);
-    let sign = if number < 0.0 {
-        "-"
-    } else if template.is_tight {
-        ""
-    } else {
-        " "
+    Ok(scientific(mantissa, exponent.parse().unwrap_or(0)))
+}
+
+fn template_of(arguments: &[Datum], cx: &EvalContext) -> Result<Template> {
+    let text = Text::of(&arguments[1]);
+    cx.meter.spend(text.len())?;
+    Template::parse(text)
+}
+
+fn write_exact(template: &Template, value: &Numeric) -> Result<Datum> {
+    let shifted = |power: i32| -> Result<String> {
+        let digits = template.fraction as i32;
+        if power == 0 {
+            return Ok(value.round(digits)?.to_string());
+        }
+        Ok(Numeric::parse(&format!("{value}e{power}"))?.round(digits)?.to_string())
     };
-    let mark = if exponent < 0 { '-' } else { '+' };
-    Ok(Datum::text(&format!("{sign}{mantissa}e{mark}{:02}", exponent.abs())))
+    if template.has(&["RN"]) {
+        let whole = value.round(0)?.to_i64("bigint").unwrap_or(0);
+        return Ok(Datum::text(&write_roman(template, whole)));
+    }
+    if template.has(&["EEEE"]) {
+        let text = value.to_string();
+        let point = text.find('.').unwrap_or(text.len()) as i32;
+        let first = text.find(|c| matches!(c, '1'..='9')).map_or(point - 1, |at| at as i32);
+        let exponent = point - first - i32::from(first < point);
+        return Ok(scientific(&shifted(-exponent)?, exponent));
+    }
+    Ok(write(template, &shifted(template.shift as i32)?))
 }
 
 pub(crate) const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
@@ -378,28 +235,39 @@ pub(crate) const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     if !value.is_finite() {
         return Err(Error::unsupported("to_char of a numeric that is not finite"));
     }
-    write(arguments, cx, value, |digits| Ok(value.round(digits as i32)?.to_string()))
+    write_exact(&template_of(arguments, cx)?, value)
 });
 
 pub(crate) const INTEGER_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
-    let value = Numeric::from(arguments[0].as_i64().expect("a whole number"));
-    write(arguments, cx, &value, |digits| Ok(value.round(digits as i32)?.to_string()))
+    let template = template_of(arguments, cx)?;
+    match &arguments[0] {
+        Datum::Int4(value) if template.has(&["EEEE"]) => {
+            scientific_float(f64::from(*value), template.fraction)
+        }
+        value => write_exact(&template, &Numeric::from(value.as_i64().expect("a whole number"))),
+    }
 });
 
 pub(crate) const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
-    let (value, meaning) = match &arguments[0] {
-        Datum::Float4(value) => (f64::from(*value), REAL_DIGITS),
-        Datum::Float8(value) => (*value, FLOAT_DIGITS),
+    let mut template = template_of(arguments, cx)?;
+    let shift = if template.has(&["RN"]) { 0 } else { template.shift as i32 };
+    let (value, significant) = match &arguments[0] {
+        Datum::Float4(value) => (f64::from(value * 10_f32.powi(shift)), REAL_DIGITS),
+        Datum::Float8(value) => (value * 10_f64.powi(shift), FLOAT_DIGITS),
         other => panic!("{other:?} is no float"),
     };
     if !value.is_finite() {
         return Err(Error::unsupported("to_char of a float that is not finite"));
     }
-    let exact = Numeric::from_f64(value)?;
-    write(arguments, cx, &exact, |digits| {
-        // Digits beyond the float's precision are not printed.
-        let whole = format!("{:.0}", value.abs()).len();
-        let digits = digits.min(meaning.saturating_sub(whole));
-        Ok(format!("{value:.digits$}"))
-    })
+    if template.has(&["RN"]) {
+        return Ok(Datum::text(&write_roman(&template, value.round_ties_even() as i64)));
+    }
+    if template.has(&["EEEE"]) {
+        return scientific_float(value, template.fraction);
+    }
+    // Digits beyond the float's precision are not printed.
+    let whole = format!("{:.0}", value.abs()).len();
+    let digits = template.fraction.min(significant.saturating_sub(whole));
+    template.fraction = digits;
+    Ok(write(&template, &format!("{value:.digits$}")))
 });

@@ -97,7 +97,9 @@ fn write(moment: &Moment, template: &str, meter: &Meter) -> Result<Datum> {
                 let start = out.len();
                 moment.field(field, (case, is_tight), &mut out)?;
                 let last = out[start..].chars().last();
-                if let (Some(ending), Some('0'..='9')) = (ending, last) {
+                if let (Some(ending), Some('0'..='9')) = (ending, last)
+                    && !is_of_zone(field)
+                {
                     let word = ordinal(&out[start..]);
                     out.push_str(&in_case(word, ending));
                 }
@@ -139,8 +141,20 @@ impl Moment {
             return Err(Error::new(sqlstate::INVALID_DATETIME_FORMAT, message)
                 .with_hint("Intervals are not tied to specific calendar dates."));
         }
+        let counts_weeks =
+            matches!(field, Field::IsoYear(_) | Field::IsoWeek | Field::IsoDayOfYear);
+        if self.is_length && (counts_weeks || field == Field::Julian) {
+            return Err(Error::unsupported("to_char of an interval as an ISO or Julian date"));
+        }
         if let Some((value, width)) = self.number(field) {
-            let width = if is_tight { 0 } else { width + usize::from(value < 0) };
+            // The sign of these fields takes no digit's place.
+            let is_wider = match field {
+                Field::Hour12 | Field::Hour24 => self.hour < 0,
+                Field::Year(2..) => self.year() < 0,
+                Field::Minute | Field::Second | Field::Month | Field::Century => value < 0,
+                _ => false,
+            };
+            let width = if is_tight { 0 } else { width + usize::from(is_wider) };
             write!(out, "{value:0width$}").expect(TO_STRING);
             return Ok(());
         }
@@ -151,7 +165,7 @@ impl Moment {
                 write!(out, "{fraction:0digits$}").expect(TO_STRING);
             }
             Field::HalfOfDay(has_dots) => {
-                let is_late = self.hour.rem_euclid(24) >= 12;
+                let is_late = self.hour % 24 >= 12;
                 let half = dotted(if is_late { "PM" } else { "AM" }, has_dots);
                 out.push_str(&in_case(&half, case));
             }
@@ -163,7 +177,7 @@ impl Moment {
                 let year = self.year();
                 write!(out, "{},{:03}", year / 1000, year % 1000).expect(TO_STRING);
             }
-            Field::MonthName | Field::MonthShort | Field::MonthRoman | Field::Month => {
+            Field::MonthName | Field::MonthShort | Field::MonthRoman => {
                 self.month(field, (case, is_tight), out);
             }
             Field::DayName => {
@@ -172,9 +186,7 @@ impl Moment {
                 write!(out, "{name:width$}").expect(TO_STRING);
             }
             Field::DayShort => out.push_str(&in_case(&DAYS[self.day_of_week()][..3], case)),
-            Field::ZoneName | Field::ZoneHour | Field::ZoneMinute | Field::ZoneOffset => {
-                self.zone(field, case, out);
-            }
+            _ if is_of_zone(field) => self.zone(field, (case, is_tight), out),
             // An interval may have no month, and then no quarter.
             _ => {}
         }
@@ -195,7 +207,13 @@ impl Moment {
     /// The value of a numeric field and its minimum number of digits; `None` for other fields.
     fn number(&self, field: Field) -> Option<(i64, usize)> {
         let civil = &self.civil;
-        let day_of_year = || civil.days() - days_of_civil(civil.year, 1, 1) + 1;
+        let day_of_year = || {
+            if self.is_length {
+                (i64::from(civil.year) * 12 + i64::from(civil.month)) * 30 + i64::from(civil.day)
+            } else {
+                civil.days() - days_of_civil(civil.year, 1, 1) + 1
+            }
+        };
         Some(match field {
             Field::Hour12 => match self.hour % 12 {
                 0 => (12, 2),
@@ -221,13 +239,14 @@ impl Moment {
             Field::IsoDayOfYear => {
                 ((i64::from(civil.iso_week().1) - 1) * 7 + self.day_of_week() as i64 + 1, 3)
             }
+            Field::Month => (civil.month.into(), 2),
             Field::Day => (civil.day.into(), 2),
             Field::DayOfWeek => ((self.day_of_week() as i64 + 1) % 7 + 1, 0),
             Field::IsoDayOfWeek => (self.day_of_week() as i64 + 1, 0),
             Field::WeekOfMonth => (i64::from((civil.day - 1) / 7 + 1), 0),
             Field::WeekOfYear => ((day_of_year() - 1) / 7 + 1, 2),
             Field::IsoWeek => (civil.iso_week().1.into(), 2),
-            Field::Quarter if civil.month > 0 => (i64::from((civil.month - 1) / 3 + 1), 0),
+            Field::Quarter if civil.month != 0 => (i64::from((civil.month - 1) / 3 + 1), 0),
             Field::Julian => (civil.days() + EPOCH_JULIAN_DAY, 0),
             _ => return None,
         })
@@ -239,27 +258,27 @@ impl Moment {
             let width = if is_tight { 0 } else { width };
             format!("{text:width$}")
         };
-        let at = usize::try_from(month - 1).unwrap_or(11);
+        // The months of an interval may be zero, or count back from the end of a year.
+        let is_negative = self.is_length && (month < 0 || self.civil.year < 0);
+        let at = (month - i32::from(!is_negative)).rem_euclid(12) as usize;
         match field {
-            Field::Month if is_tight => out.push_str(&month.to_string()),
-            Field::Month => write!(out, "{month:02}").expect(TO_STRING),
-            // An interval may have no month.
-            _ if month == 0 => {}
+            _ if month == 0 && self.civil.year == 0 => {}
             Field::MonthRoman => out.push_str(&padded(&in_case(ROMAN[at], case), 4)),
             Field::MonthShort => out.push_str(&in_case(&MONTHS[at][..3], case)),
             _ => out.push_str(&padded(&in_case(MONTHS[at], case), NAME_WIDTH)),
         }
     }
 
-    fn zone(&self, field: Field, case: Case, out: &mut String) {
+    fn zone(&self, field: Field, (case, is_tight): (Case, bool), out: &mut String) {
         let (seconds, name) = self.zone.clone().unwrap_or_default();
         let sign = if seconds < 0 { '-' } else { '+' };
         let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
+        let width = if is_tight && field == Field::ZoneOffset { 0 } else { 2 };
         let shown = match field {
             Field::ZoneName => in_case(&name, case),
             Field::ZoneMinute => format!("{minutes:02}"),
-            Field::ZoneOffset if minutes != 0 => format!("{sign}{hours:02}:{minutes:02}"),
-            _ => format!("{sign}{hours:02}"),
+            Field::ZoneOffset if minutes != 0 => format!("{sign}{hours:0width$}:{minutes:02}"),
+            _ => format!("{sign}{hours:0width$}"),
         };
         out.push_str(&shown);
     }
@@ -267,6 +286,10 @@ impl Moment {
 
 fn last_digits(year: i64, digits: usize) -> i64 {
     if digits == 4 { year } else { year % 10_i64.pow(digits as u32) }
+}
+
+fn is_of_zone(field: Field) -> bool {
+    matches!(field, Field::ZoneName | Field::ZoneHour | Field::ZoneMinute | Field::ZoneOffset)
 }
 
 fn is_of_calendar(field: Field) -> bool {

@@ -1,6 +1,7 @@
 //! Functions that format text: words, quoting, `format`, `to_char`.
 
 pub(crate) mod amount;
+mod amount_template;
 pub(crate) mod datetime;
 mod printf;
 pub(crate) mod reading;

@@ -83,7 +83,7 @@ pub(crate) enum Piece {
         /// Its keyword, in upper case.
         word: &'static str,
         case: Case,
-        /// `FM`: no padding with spaces or zeros.
+        /// `FM`, or `TM` before a name: no padding with spaces or zeros.
         is_tight: bool,
         /// `TH`, `th`: append an ordinal suffix.
         ending: Option<Case>,
@@ -136,57 +136,69 @@ fn is_title(text: &str, upper: &str, lower: &str) -> bool {
     text.get(..1) == upper.get(..1) && text.get(1..) == lower.get(1..)
 }
 
+/// The text after a leading keyword, which is all in upper or all in lower case.
+pub(super) fn after_keyword<'t>(text: &'t str, word: &str) -> Option<&'t str> {
+    let (start, rest) = text.split_at_checked(word.len())?;
+    let is_lower = start.bytes().eq(word.bytes().map(|c| c.to_ascii_lowercase()));
+    (start == word || is_lower).then_some(rest)
+}
+
+/// Takes a quoted text, or else one character, from the start of a template.
+pub(super) fn literal(rest: &mut &str) -> String {
+    let mut text = String::new();
+    let mut characters = rest.chars();
+    match characters.next() {
+        Some('"') => loop {
+            match characters.next() {
+                None | Some('"') => break,
+                Some('\\') => text.push(characters.next().unwrap_or('\\')),
+                Some(c) => text.push(c),
+            }
+        },
+        Some('\\') if characters.as_str().starts_with('"') => text.extend(characters.next()),
+        other => text.extend(other),
+    }
+    *rest = characters.as_str();
+    text
+}
+
 /// Cuts a template into its pieces.
 pub(crate) fn pieces(template: &str) -> Vec<Piece> {
     let mut out: Vec<Piece> = Vec::new();
     let mut rest = template;
-    while let Some(first) = rest.chars().next() {
-        let prefix = |text: &str, word: &str| {
-            text.get(..2).is_some_and(|start| start.eq_ignore_ascii_case(word))
-        };
-        let (mut behind, mut is_tight) = (rest, false);
-        while prefix(behind, "FM") || prefix(behind, "TM") {
-            is_tight |= prefix(behind, "FM");
-            behind = &behind[2..];
-        }
-        if let Some((word, field, case)) = word(behind) {
-            rest = &behind[word.len()..];
-            let ending = match rest.get(..2) {
-                Some("TH") => Some(Case::Upper),
-                Some("th") => Some(Case::Lower),
-                _ => None,
-            };
-            if ending.is_some() {
-                rest = &rest[2..];
+    while !rest.is_empty() {
+        // A keyword has at most one prefix and one suffix. A prefix of anything else is dropped.
+        let filled = after_keyword(rest, "FM");
+        let translated = after_keyword(rest, "TM");
+        rest = filled.or(translated).unwrap_or(rest);
+        if let Some((word, field, case)) = word(rest) {
+            rest = &rest[word.len()..];
+            let is_name = matches!(field, Field::MonthName | Field::DayName);
+            let is_tight = filled.is_some() || translated.is_some() && is_name;
+            out.push(Piece::Field { field, word, case, is_tight, ending: suffix(&mut rest) });
+        } else if let Some(behind) = after_keyword(rest, "FX") {
+            rest = behind;
+            suffix(&mut rest);
+        } else if !rest.is_empty() {
+            let is_quoted = rest.starts_with('"');
+            let text = literal(&mut rest);
+            match out.last_mut() {
+                Some(Piece::Text(before, false)) if !is_quoted => before.push_str(&text),
+                _ => out.push(Piece::Text(text, is_quoted)),
             }
-            out.push(Piece::Field { field, word, case, is_tight, ending });
-            continue;
-        }
-        if prefix(rest, "FX") && out.is_empty() {
-            rest = &rest[2..];
-            continue;
-        }
-        if first == '"' {
-            let mut text = String::new();
-            let mut characters = rest[1..].chars();
-            loop {
-                match characters.next() {
-                    None | Some('"') => break,
-                    Some('\\') => text.extend(characters.next()),
-                    Some(c) => text.push(c),
-                }
-            }
-            rest = characters.as_str();
-            out.push(Piece::Text(text, true));
-            continue;
-        }
-        let is_escape = first == '\\' && rest[1..].starts_with('"');
-        let shown = if is_escape { '"' } else { first };
-        rest = &rest[if is_escape { 2 } else { first.len_utf8() }..];
-        match out.last_mut() {
-            Some(Piece::Text(text, false)) => text.push(shown),
-            _ => out.push(Piece::Text(shown.to_string(), false)),
         }
     }
     out
+}
+
+/// Takes a keyword's suffix, and returns the case of an ordinal ending. `SP` has no effect.
+fn suffix(rest: &mut &str) -> Option<Case> {
+    let ending = match rest.get(..2)? {
+        "TH" => Some(Case::Upper),
+        "th" => Some(Case::Lower),
+        "SP" => None,
+        _ => return None,
+    };
+    *rest = &rest[2..];
+    ending
 }

@@ -1,0 +1,85 @@
+"""`to_char` has PostgreSQL's results and SQLSTATEs for drawn templates."""
+
+import os
+from random import Random
+
+import pytest
+from kit.databases import Database
+from kit.waiting import result
+
+TEMPLATES = int(os.environ.get("PHANTOM_TEMPLATES", "200"))
+TEXT = [" ", "-", ":", "é", '"at "', r"\"", r'"a\"b"']
+MARKS = "FM FM fm S MI PL SG PR pr TH th L B C V V9 RN rn EEEE SP Fm , G . D 9 0"
+OF_INTERVALS = (
+    "HH HH12 HH24 MI SS MS US FF1 FF4 SSSS AM p.m. Y,YYY YYYY YYY yy Y CC MM RM rm DDD DD W WW Q FX"
+)
+OF_DATES = (
+    "BC a.d. MONTH Month month Mon mon DAY Day DY Dy D ID IDDD IW IYYY IY I J TZ tz TZH TZM OF"
+)
+INSTANTS = ["2024-03-01 00:04:05.06", "2021-01-03 13:59:11.987654", "0044-12-22 12:00 BC"]
+FRACTIONS = [0, 1, 25, -25, 0.5, -0.04, 2.5, 9.996, -100, 12.5, 1234.567]
+VALUES = {
+    "numeric": FRACTIONS,
+    "float8": FRACTIONS,
+    "float4": FRACTIONS,
+    "int4": [0, 1, -3, 12, 25, -100],
+    "int8": [0, 2, -25, 1234567],
+    "timestamp": INSTANTS,
+    "timestamptz": INSTANTS,
+    "interval": [
+        "0",
+        "1 year 2 mons 3 days 15:04:05.6",
+        "-14 mons -3 days -3:04:05.6",
+        "-2 years",
+    ],
+}
+
+
+def number_template(random):
+    words = random.choices("99990,", k=random.randrange(6))
+    if random.random() < 0.5:
+        words += [".", *random.choices("990", k=random.randrange(4))]
+    for mark in random.choices(MARKS.split() + TEXT, k=random.randrange(3)):
+        words.insert(random.choice([0, len(words), random.randint(0, len(words))]), mark)
+    # PostgreSQL 15 copies a NUL into its result for this combination.
+    if "RN" in map(str.upper, words):
+        words = [word for word in words if word != "SG"]
+    # It refuses two kinds of sign only if PR comes last. PhantomDB refuses both orders.
+    if {"MI", "PL", "SG"} & set(words):
+        words.sort(key=lambda word: word.upper() == "PR")
+    return random.choice(["", "FM"]) + "".join(words)
+
+
+def time_template(random, fields):
+    return "".join(
+        random.choice(["", "", "FM", "TM", "fm", "tm"])
+        + word
+        + random.choice(["", "", "", "TH", "th", "SP"])
+        + random.choice(TEXT)
+        for word in random.choices(fields.split(), k=random.randint(1, 3))
+    )
+
+
+def template(random, kind):
+    if kind == "interval":
+        return time_template(random, OF_INTERVALS)
+    if kind.startswith("timestamp"):
+        return time_template(random, f"{OF_INTERVALS} {OF_DATES} TMMonth FMDay")
+    return number_template(random)
+
+
+@pytest.mark.parametrize("kind", VALUES)
+def test_a_drawn_template_prints_as_in_postgresql(oracle, node, kind):
+    random, wrong = Random(kind), []
+    with (
+        Database(oracle, "postgres").connect() as theirs,
+        Database(node.pg.port, "postgres").connect() as ours,
+    ):
+        for db in (theirs, ours):
+            db.execute("SET TimeZone = 'Asia/Kolkata'")
+        for drawn in sorted({template(random, kind) for _ in range(TEMPLATES)}, key=len):
+            calls = ", ".join(f"to_char('{it}'::{kind}, '{drawn}')" for it in VALUES[kind])
+            wanted, found = (result(db, f"SELECT {calls}") for db in (theirs, ours))
+            if found != wanted:
+                wrong.append(f"{drawn}: {found}, not {wanted}")
+    assert not wrong, "\n".join([f"{len(wrong)} differ", *wrong[:8]])
