@@ -127,6 +127,21 @@ SELECT counted()
 
 SHOW search_path
 
+# After RETURN, QUERY and NEXT are keywords even beside variables of those names.
+CREATE FUNCTION keyworded(query text, next int) RETURNS SETOF int LANGUAGE plpgsql AS $$BEGIN RETURN QUERY EXECUTE query; RETURN NEXT next; RETURN QUERY SELECT next + 1; END$$
+
+SELECT keyworded('SELECT 1', 2)
+
+CREATE FUNCTION keyworded(query text) RETURNS text LANGUAGE plpgsql AS $$BEGIN RETURN "query"; END$$
+
+SELECT keyworded('a')
+
+CREATE FUNCTION keyworded() RETURNS int LANGUAGE plpgsql AS $$DECLARE next int; last int; c SCROLL CURSOR FOR SELECT generate_series(1, 3); BEGIN OPEN c; FETCH NEXT FROM c INTO next; FETCH LAST FROM c INTO last; RETURN 10 * next + last; END$$
+
+SELECT keyworded()
+
+DROP FUNCTION keyworded(text, int), keyworded(text), keyworded()
+
 SET client_min_messages = warning
 
 DROP SCHEMA plpgsql CASCADE

@@ -18,6 +18,7 @@ _FIXED = {
     "last": ("absolute", "-1"),
     "all": ("forward", _ALL),
 }
+_DIRECTIONS = (*_FIXED, "absolute", "relative", "forward", "backward")
 
 
 def open_cursor(program: Program, line: int) -> None:
@@ -93,11 +94,12 @@ def _read_direction(program: Program) -> tuple[str, Json | None]:
     """Read up to the cursor's name. `forward` and `backward` may pass over several rows."""
     reader = program.reader
     token = reader.peek()
-    if token.is_identifier and program.find([token.value]) is not None:
+    is_direction = token.key in _DIRECTIONS and reader.peek(1).key not in {"into", ";"}
+    if not is_direction and token.is_identifier and program.find([token.value]) is not None:
         return "relative", None
     if reader.accept("from", "in"):
         return "relative", None
-    word = reader.accept(*_FIXED, "absolute", "relative", "forward", "backward")
+    word = reader.accept(*_DIRECTIONS)
     fixed = _FIXED.get(word)
     if word in {"forward", "backward"}:
         if reader.accept("all"):

@@ -147,7 +147,8 @@ def _output(program: Program, argument: list[Token]) -> Json | None:
 def _return(program: Program, line: int) -> None:
     reader, signature = program.reader, program.signature
     word = reader.peek().key
-    if word in {"next", "query"} and program.find([word]) is None:
+    # RETURN of a set takes no value, so there these words cannot mean variables.
+    if word in {"next", "query"} and (signature.returns == "set" or program.find([word]) is None):
         reader.take()
         _return_rows(program, Place(line, f"RETURN {word.upper()}"))
         return
