@@ -155,7 +155,7 @@ async def _orphans(session: SqlSession, tables: Sequence[Table]) -> list[str]:
         pairs.setdefault((name, child, parent), []).append(pair)
     found = []
     for (name, child, parent), columns in sorted(pairs.items()):
-        is_set = " AND ".join(f"{own} IS NOT NULL" for own, _ in columns)
+        is_set = " AND ".join(f"num_nulls({own}) = 0" for own, _ in columns)
         matches = " AND ".join(f"{own} = {referenced}" for own, referenced in columns)
         query = f"SELECT count(*) FROM {child} c WHERE {is_set}"  # noqa: S608 - quoted names
         query += f" AND NOT EXISTS (SELECT 1 FROM {parent} p WHERE {matches})"  # noqa: S608

@@ -16,7 +16,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 use super::check::{WHERE, parsed};
 use super::column::Constraints;
 use super::enumeration::change;
-use super::rewrite::null_values;
+use super::rewrite::{is_null, null_values};
 use crate::bind::expr::coerce::Context;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
@@ -107,7 +107,7 @@ fn validating(domain: &Enumeration, action: &DomainAction, table: &Table) -> Vec
                 "values that violate the new constraint",
             ),
             (_, DomainAction::SetNotNull(true)) => {
-                (format!("{} IS NULL", quoted(name)), null_values(table, name), "null values")
+                (is_null(&quoted(name)), null_values(table, name), "null values")
             }
             _ => return None,
         };

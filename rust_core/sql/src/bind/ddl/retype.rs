@@ -11,7 +11,7 @@ use phantom_query::catalog::{Column, ColumnDefault, Table};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::default::text_of;
-use super::rewrite::null_values;
+use super::rewrite::{is_null, null_values};
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::collation::is_collatable;
 use crate::bind::expr::location_of;
@@ -206,7 +206,7 @@ pub(super) fn filling(table: &Table, actions: &[Action]) -> Vec<Step> {
         };
         let refusal = Some(null_values(table, column));
         let (schema, name, column) = (quoted(&table.schema), quoted(&table.name), quoted(column));
-        let text = format!("SELECT 1 FROM {schema}.{name} WHERE {column} IS NULL LIMIT 1");
+        let text = format!("SELECT 1 FROM {schema}.{name} WHERE {} LIMIT 1", is_null(&column));
         Some(Step { refusal, ..Step::of(text) })
     };
     actions.iter().filter_map(step).collect()

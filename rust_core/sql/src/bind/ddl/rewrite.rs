@@ -123,6 +123,11 @@ fn new_values<'t>(
     after.columns.iter().enumerate().filter(|(_, it)| it.is_writable()).filter_map(value).collect()
 }
 
+/// The condition that a value violates NOT NULL. `IS NULL` would also hold for a row of NULLs.
+pub(super) fn is_null(value: &str) -> String {
+    format!("pg_catalog.num_nulls({value}) = 1")
+}
+
 /// The steps that look for NULL in the old columns that become NOT NULL.
 fn null_probes(
     table: &Table,
@@ -139,7 +144,7 @@ fn null_probes(
     };
     let probe = |(column, value): &(&Column, String)| {
         let name = quoted(&table.name);
-        let text = format!("SELECT 1 FROM {rows} AS {name} WHERE {value} IS NULL LIMIT 1");
+        let text = format!("SELECT 1 FROM {rows} AS {name} WHERE {} LIMIT 1", is_null(value));
         Step { refusal: Some(null_values(table, &column.name)), ..Step::of(text) }
     };
     let is_old = |column: &Column| table.attnum(&column.name).is_some();
