@@ -292,6 +292,30 @@ def test_an_index_agrees_with_its_table_whatever_its_function_does(site):
         admin.execute("DELETE FROM t")
 
 
+@pytest.mark.parametrize("site", slow_except(SITES[1:], ["one node"]), indirect=True)
+@pytest.mark.parametrize("zones", [("UTC", "Asia/Tokyo"), ("Asia/Tokyo", "UTC"), ("9", "UTC")])
+def test_an_index_keeps_the_time_zone_of_its_definition(site, zones):
+    own, other = site.connect(), site.connect()
+    for db, zone in zip((own, other), zones, strict=True):
+        db.execute(f"SET TimeZone = '{zone}'")
+    body = "BEGIN RETURN extract(hour FROM at); END"
+    own.execute(
+        function("hour_of(at timestamptz) RETURNS int", body, "IMMUTABLE")
+        + "CREATE TABLE t (id int PRIMARY KEY, at timestamptz);"
+        + "CREATE UNIQUE INDEX ON t (hour_of(at))"
+    )
+    site.distribute(own, t="id")
+    insert = "INSERT INTO t VALUES (%s, '2024-01-01 00:00Z') ON CONFLICT (hour_of(at)) DO NOTHING"
+    for first, second in [(own, other), (other, own)]:
+        assert [first.execute(insert, [1]).rowcount, second.execute(insert, [2]).rowcount] == [1, 0]
+        for db, zone in zip((own, other), zones, strict=True):
+            query = f"SELECT id FROM t WHERE hour_of(at) = {0 if zone == 'UTC' else 9}"
+            assert db.execute(query).fetchall() == [(1,)]
+            assert ("Index" in str(db.execute(f"EXPLAIN {query}").fetchall())) == (db is own)
+        second.execute("DELETE FROM t")
+        other.execute("ALTER TABLE t ADD r float8 DEFAULT random(); ALTER TABLE t DROP r")
+
+
 @everywhere
 def test_every_node_uses_a_replaced_function_at_once(site):
     db, others = site.connect(), [site.connect(), site.connect()]

@@ -156,3 +156,29 @@ DROP VIEW names
 DROP TABLE things
 
 DROP TYPE couple, mood
+
+# A row of NULLs is a value, and satisfies NOT NULL.
+CREATE TYPE locality AS (city text, zip text)
+
+CREATE TABLE located (id int PRIMARY KEY, n int, home locality, work locality, other locality)
+
+INSERT INTO located VALUES (1, 1, '(,)', '(,)', NULL)
+
+ALTER TABLE located ALTER home SET NOT NULL
+
+ALTER TABLE located ALTER work SET NOT NULL, ALTER n TYPE text
+
+ALTER TABLE located ALTER other SET NOT NULL
+
+INSERT INTO located VALUES (2, '2', '(,)', '(,)', NULL)
+
+# In FROM, a composite field of a function's row stays one column.
+CREATE FUNCTION all_located() RETURNS SETOF located LANGUAGE sql AS 'TABLE located'
+
+CREATE FUNCTION one_located(OUT n int, OUT home locality) LANGUAGE sql AS $$SELECT 1, '(a,b)'::locality$$
+
+SELECT id, home::text FROM all_located()
+
+SELECT n, home::text FROM one_located()
+
+DROP FUNCTION all_located, one_located; DROP TABLE located; DROP TYPE locality

@@ -125,3 +125,40 @@ DEALLOCATE ALL
 EXECUTE untyped (17)
 
 DROP TABLE listed
+
+# A routine can declare a cursor for its caller.
+CREATE FUNCTION open_page(unused text, first int) RETURNS void LANGUAGE sql AS 'DECLARE page CURSOR FOR SELECT generate_series($2, first + 2)'
+
+BEGIN
+
+SELECT open_page('', 5)
+
+FETCH page
+
+FETCH ALL page
+
+SELECT open_page('', 1)
+
+ROLLBACK
+
+SELECT open_page('', 1)
+
+FETCH page
+
+DO $$BEGIN EXECUTE 'DECLARE page CURSOR WITH HOLD FOR SELECT $1 + 1' USING 1; END$$
+
+FETCH page
+
+CLOSE page
+
+BEGIN
+
+DO $$BEGIN PERFORM open_page('', 1); RAISE 'undone'; EXCEPTION WHEN raise_exception THEN PERFORM open_page('', 2); END$$
+
+FETCH page
+
+COMMIT
+
+DO $$BEGIN EXECUTE 'DECLARE page CURSOR FOR SELECT $1 + 1'; END$$
+
+DROP FUNCTION open_page

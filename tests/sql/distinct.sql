@@ -57,3 +57,31 @@ SELECT DISTINCT ON (g) g, k FROM t FOR UPDATE
 SELECT DISTINCT ON (g) g FROM t UNION ALL SELECT 7 ORDER BY 1
 
 (SELECT DISTINCT ON (g) k FROM t ORDER BY g, k) UNION ALL SELECT 7 ORDER BY 1
+
+# With ORDER BY, set-returning functions expand the rows that DISTINCT ON has chosen.
+CREATE TABLE tagged (id int PRIMARY KEY, author int, tags text[])
+
+INSERT INTO tagged VALUES (1, 1, '{old}'), (2, 1, '{b,a,c}'), (3, 2, '{x}'), (4, 2, '{}'), (5, 3, '{z,y}')
+
+SELECT DISTINCT ON (author) author, unnest(tags) FROM tagged ORDER BY author, id DESC
+
+SELECT DISTINCT ON (author) id || unnest(tags), 'x', generate_series(1, 2) FROM tagged ORDER BY author DESC, id DESC
+
+SELECT DISTINCT ON (author) unnest(tags) FROM tagged ORDER BY author, id DESC LIMIT 3 OFFSET 1
+
+SELECT DISTINCT ON (author) id, generate_series(1, 2), random() < 2 FROM tagged ORDER BY author, id
+
+SELECT DISTINCT ON (author % 2) author, generate_series(1, count(*)) FROM tagged GROUP BY author ORDER BY author % 2, author
+
+SELECT DISTINCT ON (author) (SELECT max(o.id) FROM tagged o WHERE o.author = t.author), unnest(tags) FROM tagged t ORDER BY author, id DESC
+
+SELECT id, ARRAY(SELECT DISTINCT ON (author) unnest(tags) || o.id FROM tagged t WHERE t.id <= o.id ORDER BY author, t.id DESC) FROM tagged o ORDER BY id
+
+SELECT DISTINCT ON (1) 1, generate_series(1, 2) ORDER BY 1
+
+# They expand first if their results are compared, or if nothing is sorted.
+SELECT DISTINCT ON (author) author, unnest(tags) FROM tagged ORDER BY 1, 2
+
+SELECT count(*) FROM (SELECT DISTINCT ON (author) unnest(tags) FROM tagged) chosen
+
+DROP TABLE tagged

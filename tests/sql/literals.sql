@@ -85,3 +85,6 @@ DELETE FROM said WHERE k = 1
 DELETE FROM said WHERE k = 7
 
 DROP TABLE said
+
+# A literal may be larger than a folded constant.
+DO $$DECLARE words text := (SELECT string_agg('w' || n, ' ') FROM generate_series(1, 2000) n); sizes text; BEGIN EXECUTE format('SELECT ARRAY[length(%L::tsvector), numnode(%L::tsquery), length((%L::tsvector[])[1])]', words, replace(left(words, 1000), ' ', '|'), ARRAY[words]) INTO sizes; RAISE NOTICE '%', sizes; END$$

@@ -38,3 +38,48 @@ DROP FUNCTION moved.up_to CASCADE
 SET client_min_messages = warning
 
 DROP SCHEMA moved CASCADE
+
+RESET client_min_messages
+
+# A view depends on the columns that it reads from a function which returns a table's rows.
+CREATE TABLE listed (id int PRIMARY KEY, a text, b text, c text, d text)
+
+INSERT INTO listed VALUES (1, 'a', 'b', 'c', 'd')
+
+CREATE FUNCTION all_listed() RETURNS SETOF listed LANGUAGE plpgsql AS 'BEGIN RETURN QUERY SELECT * FROM listed; END'
+
+CREATE VIEW listed_b AS SELECT b FROM all_listed()
+
+CREATE VIEW listed_c AS SELECT (all_listed()).c
+
+ALTER TABLE listed DROP b
+
+ALTER TABLE listed DROP c
+
+ALTER TABLE listed ALTER b TYPE varchar(5)
+
+ALTER TABLE listed DROP a
+
+SELECT * FROM listed_b, listed_c
+
+CREATE VIEW listed_star AS SELECT e.*, 'end' AS tail FROM all_listed() e
+
+ALTER TABLE listed DROP d
+
+CREATE VIEW listed_fields AS SELECT (all_listed()).*, 'end' AS tail
+
+CREATE VIEW listed_counted AS SELECT * FROM all_listed() WITH ORDINALITY e (p, q, r, s, n)
+
+ALTER TABLE listed ADD later int DEFAULT 9
+
+SELECT * FROM listed_star, listed_fields, listed_counted
+
+DROP VIEW listed_star, listed_fields, listed_counted
+
+ALTER TABLE listed DROP b CASCADE
+
+ALTER TABLE listed RENAME c TO renamed
+
+TABLE listed_c
+
+DROP VIEW listed_c; DROP FUNCTION all_listed; DROP TABLE listed

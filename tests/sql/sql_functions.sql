@@ -137,6 +137,40 @@ EXECUTE priced(10)
 
 SELECT * FROM catalog
 
+# Aggregates as the arguments of an inlined body.
+CREATE FUNCTION graded(n int) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT CASE n WHEN 3 THEN 'high' ELSE 'low' END$$
+
+CREATE FUNCTION branched(n int) RETURNS text LANGUAGE plpgsql AS $$BEGIN IF n IN (1, 3) THEN RETURN graded(n); END IF; RETURN 'even'; END$$
+
+CREATE FUNCTION summed(n int) RETURNS bigint STABLE LANGUAGE sql AS 'SELECT sum(g + n) FROM generate_series(1, 2) g'
+
+SELECT graded(max(n)), graded(min(n)), branched(max(n)) FROM generate_series(1, 3) n
+
+SELECT n % 2, branched(max(n) + n % 2) FROM generate_series(1, 3) n GROUP BY 1 HAVING graded(min(n)) = 'low'
+
+SELECT summed(max(n)) FROM generate_series(1, 3) n
+
+SELECT graded(max(n) OVER (ORDER BY n)) FROM generate_series(1, 3) n
+
+DROP FUNCTION graded, branched, summed
+
+# A lone OUT parameter names the column in FROM.
+CREATE FUNCTION times_two(n int, OUT doubled int) LANGUAGE sql AS 'SELECT 2 * n'
+
+CREATE FUNCTION plus_one(INOUT n int) LANGUAGE plpgsql AS 'BEGIN n := n + 1; END'
+
+SELECT *, doubled, times_two, times_two(1) FROM times_two(4)
+
+SELECT *, t, t.doubled FROM times_two(4) t, plus_one(t.doubled), times_two(1) u (renamed)
+
+SELECT t.t FROM times_two(4) t
+
+CREATE VIEW eight AS SELECT doubled FROM times_two(4)
+
+TABLE eight
+
+DROP VIEW eight; DROP FUNCTION times_two, plus_one
+
 SET client_min_messages = warning
 
 DROP SCHEMA sql_functions CASCADE

@@ -53,6 +53,31 @@ COMMIT
 
 SELECT * FROM tags ORDER BY id
 
+# An IMMUTABLE function that depends on the time zone gives one value in queries, indexes, checks and columns.
+SET TimeZone = 'Asia/Tokyo'
+
+CREATE FUNCTION local_day(at timestamptz) RETURNS date IMMUTABLE LANGUAGE sql AS 'SELECT at::date'
+
+CREATE FUNCTION is_recent(at timestamptz) RETURNS bool IMMUTABLE LANGUAGE sql AS $$SELECT at >= '2024-01-02'$$
+
+CREATE TABLE visits (who int, at timestamptz CHECK (local_day(at) > '2024-01-01'), day date GENERATED ALWAYS AS (local_day(at)) STORED)
+
+INSERT INTO visits VALUES (1, '2024-01-02 03:00') RETURNING day, local_day(at), is_recent(at)
+
+CREATE UNIQUE INDEX visits_daily ON visits (who, local_day(at)) WHERE is_recent(at)
+
+SELECT pg_get_indexdef('visits_daily'::regclass), pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'visits'::regclass
+
+SELECT count(*) FROM visits WHERE who = 1 AND local_day(at) = '2024-01-02' AND is_recent(at)
+
+INSERT INTO visits VALUES (1, '2024-01-02 15:00')
+
+INSERT INTO visits VALUES (1, '2024-01-02 15:00'), (1, '2024-01-03 01:00') ON CONFLICT (who, local_day(at)) WHERE is_recent(at) DO NOTHING RETURNING day
+
+DO $$BEGIN DROP FUNCTION is_recent; EXCEPTION WHEN dependent_objects_still_exist THEN RAISE NOTICE 'in use'; END$$
+
+DROP TABLE visits; DROP FUNCTION local_day, is_recent; RESET TimeZone
+
 SET client_min_messages = warning
 
 DROP SCHEMA stored_calls CASCADE

@@ -4,6 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+#: The `schema` of a `ViewTable` that the query does not name: a function returns its rows.
+RETURNED = "()"
+
 
 @dataclass(frozen=True, slots=True)
 class ViewTable:

@@ -8,10 +8,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import NotSupported, Remark
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.stored_queries import RETURNED
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,3 +76,17 @@ def views_using_column(tables: Iterable[Table | None], table: Table, column: int
         and it.view is not None
         and any(seen.oid == table.oid and column in seen.used for seen in it.view.tables)
     ]
+
+
+def check_column_renamable(tables: Iterable[Table], table: Table, column: int) -> None:
+    """Refuse a new name for a column that a stored query reads from a function's result."""
+    for reader in tables:
+        queries = [query for policy in reader.security.policies for query in policy.queries]
+        for seen in (it for query in (reader.view, *queries) if query for it in query.tables):
+            if (seen.schema, seen.oid) == (RETURNED, table.oid) and column in seen.used:
+                raise NotSupported(
+                    "renaming a column that a view or policy reads through a function"
+                    " is not supported",
+                    detail=f"{reader.kind} {reader.name} depends on the column",
+                    hint="Drop the view or policy, and create it again afterwards.",
+                )

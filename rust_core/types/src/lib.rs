@@ -50,9 +50,9 @@ pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
 pub use context::catalog_view::{
-    CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, Label, Part, ROLES, Relations,
-    Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts, UserRoutine,
-    is_temporary, kept_calls, support_functions, support_routines, with_routine_names,
+    CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, Part, ROLES,
+    Relations, Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts,
+    UserRoutine, is_temporary, kept_calls, support_functions, support_routines, with_routine_names,
     with_type_names,
 };
 pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat, TextSettings};

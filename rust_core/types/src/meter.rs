@@ -26,6 +26,9 @@ const BRIEF_BYTES: usize = 4 << 20;
 const FOLD_STEPS: u64 = 1_000_000;
 /// The largest folded constant, in bytes. It is small because many plans are cached.
 const FOLD_BYTES: usize = 8 << 10;
+/// The budget of a value that the binder must compute. Nothing can cancel that, so it ends within a second.
+const BIND_STEPS: u64 = 500_000_000;
+const BIND_BYTES: usize = 32 << 20;
 /// The number of steps that a loop accumulates before charging the meter.
 const PACE_STEPS: usize = 1 << 16;
 
@@ -69,6 +72,11 @@ impl Meter {
     /// The budget for constant folding in the binder.
     pub fn folding() -> Self {
         Self::of(FOLD_STEPS, FOLD_BYTES, Share::default(), None)
+    }
+
+    /// The budget of a value that the binder cannot leave to the executor, such as a literal.
+    pub fn binding() -> Self {
+        Self::of(BIND_STEPS, BIND_BYTES, Share::default(), None)
     }
 
     /// The budget of a query on a worker: unlimited steps until `cancelled` is set, and the query's

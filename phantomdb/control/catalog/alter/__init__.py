@@ -62,7 +62,11 @@ from phantomdb.control.catalog.indexes import (
 )
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.routines import triggers
-from phantomdb.control.catalog.views import dependent_views, views_using_column
+from phantomdb.control.catalog.views import (
+    check_column_renamable,
+    dependent_views,
+    views_using_column,
+)
 
 #: PostgreSQL's limit on the columns of a table, including dropped ones.
 COLUMNS_MAX = 1_600
@@ -278,8 +282,7 @@ class AlterTable:
             remarks += [] if remark is None else [remark]
             if now == table:
                 continue
-            if kind == "set_type":
-                _check_no_view_reads(self.related, table, fields[0])
+            _check_readers(self.related, table, kind, fields)
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
                 remarks += _drop_dependents(
@@ -314,6 +317,14 @@ def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Tab
     first = views_using_column(related, table, at + 1)
     views = [(view, f"column {table.columns[at].name} of table {table.name}") for view in first]
     return views + [(view, f"view {read.name}") for view, read in dependent_views(related, first)]
+
+
+def _check_readers(related: Sequence[Table], table: Table, kind: str, fields: list[Any]) -> None:
+    """Refuse an action that would break a view or a policy."""
+    if kind == "set_type":
+        _check_no_view_reads(related, table, fields[0])
+    elif kind == "rename_column":
+        check_column_renamable([*related, table], table, column_index(table, fields[0]) + 1)
 
 
 def _check_no_view_reads(related: Sequence[Table], table: Table, name: str) -> None:

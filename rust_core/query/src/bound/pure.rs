@@ -21,9 +21,11 @@ pub struct Pure {
     pub volatility: Volatility,
     /// STRICT: a NULL argument gives NULL without a call.
     pub is_strict: bool,
-    /// Whether it runs under the default formats and time zone. An IMMUTABLE routine may depend on the session's
+    /// Whether it runs under the default formats, and in `zone`. An IMMUTABLE routine may depend on the session's
     /// in spite of its declaration, and every writer must still compute the same index entries.
     pub ignores_session: bool,
+    /// The time zone that its body was bound in, if that is not UTC and may change its result.
+    pub zone: Option<phantom_types::TimeZone>,
     /// The number of variables.
     pub slots: u16,
     /// The instructions. Every path ends with `Return` or `Raise`.

@@ -246,7 +246,11 @@ impl Printer<'_> {
 
     /// Prints a call by the routine's OID, which readers replace with its current name.
     fn routine(&mut self, pure: &super::Pure, arguments: &[Expr]) {
-        self.put(format_args!("{}.\"{}\"(", phantom_types::KEPT_ROUTINES, pure.routine));
+        self.put(format_args!("{}.\"{}\"", phantom_types::KEPT_ROUTINES, pure.routine));
+        if let Some(zone) = &pure.zone {
+            self.put(format_args!(".\"{}{}\"", phantom_types::KEPT_ZONE, zone.name()));
+        }
+        self.out.push('(');
         for (at, argument) in arguments.iter().enumerate() {
             self.out += if at == 0 { "" } else { ", " };
             self.out +=

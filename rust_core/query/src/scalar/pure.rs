@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_types::{Datum, Draws, EvalContext, SessionFormat};
+use phantom_types::{Datum, Draws, EvalContext, SessionFormat, TimeZone};
 
 use super::{NoColumns, Scope};
 use crate::bound::{Expr, Pure, PureOp};
@@ -39,6 +39,7 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
         statement_time: 0,
         format: Arc::new(SessionFormat {
             names: eval.format.names.clone(),
+            time_zone: pure.zone.clone().unwrap_or_else(TimeZone::utc),
             ..SessionFormat::default()
         }),
         database: Arc::clone(&eval.database),

@@ -35,7 +35,9 @@ impl Binder<'_> {
         };
         let bound = self.select_statement(select)?;
         let locking = match &bound.0 {
-            Bound::Query(query) if declare.options & HOLD == 0 => {
+            Bound::Query(query)
+                if declare.options & HOLD == 0 && !self.routines.has_variables() =>
+            {
                 self.locking_cursor(select, query)
             }
             _ => None,

@@ -78,6 +78,14 @@ pub struct Context<'a> {
     pub eval: &'a EvalContext,
 }
 
+impl Context<'_> {
+    /// The context for a value that must be computed now. The meter of `eval` is only for folding,
+    /// which may give up.
+    fn eval_now(&self) -> EvalContext {
+        EvalContext { meter: Meter::binding(), ..self.eval.clone() }
+    }
+}
+
 /// Parses and binds one statement.
 ///
 /// `parameter_types` are the types that the client declared for `$1`, `$2`, ..; 0 is "infer".
@@ -223,6 +231,8 @@ struct Binder<'a> {
     partition_steps: Option<Vec<crate::schema::Step>>,
     /// Whether `current_user` and its like are bound as placeholders, in order to print them.
     keeps_role_words: bool,
+    /// Whether result columns record their domains, which only CREATE TABLE AS needs.
+    tracks_domains: bool,
     routines: routines::Routines,
 }
 
@@ -281,6 +291,7 @@ impl<'a> Binder<'a> {
             without_partitions: Set::new(),
             partition_steps: None,
             keeps_role_words: false,
+            tracks_domains: false,
             routines: routines::Routines::default(),
         })
     }

@@ -37,6 +37,8 @@ pub(super) struct RangeColumn {
     pub collation: Collation,
     /// The source table and column number, if it is a plain column; (0, 0) for anything computed.
     pub origin: (u32, u16),
+    /// The OID of its domain; see `expr::domains`.
+    pub domain: Option<u32>,
 }
 
 impl Range {
@@ -48,6 +50,7 @@ impl Range {
             typmod: column.typmod,
             collation: column.collation,
             origin: (table.oid, attnum),
+            domain: column.domain,
         };
         let columns = (1..).zip(&table.columns).map(column).collect();
         Self { name: name.to_owned(), table: Some(table), columns }

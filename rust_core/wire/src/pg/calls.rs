@@ -11,7 +11,7 @@ use phantom_routines::{Action, Cache, Course, Finished, Host, Input, Machine, Ro
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::settings::{Replaced, Settings};
-use phantom_sql::statement::{Body, Discard, Prepared, Utility};
+use phantom_sql::statement::{Body, Declare, Discard, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
 
 use super::activity::{Activity, After};
@@ -53,6 +53,8 @@ struct Call {
     /// The rows of the nested statement so far, and the number that suffices.
     rows: Rows,
     rows_max: usize,
+    /// The cursor that takes those rows, if the nested statement is a DECLARE.
+    cursor: Option<Arc<Declare>>,
     /// The session's portals, which a procedure's COMMIT must not close.
     portals: Option<ByName<Box<Portal>>>,
 }
@@ -169,6 +171,7 @@ impl PgSession {
             steps,
             rows: Rows::default(),
             rows_max: 0,
+            cursor: None,
             portals: None,
         });
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, Activity::Resuming);
@@ -204,8 +207,14 @@ impl PgSession {
             Outcome::Done { rows: count, notices } if is_run => {
                 call.rows.count = count;
                 let rows = std::mem::take(&mut call.rows);
+                let cursor = call.cursor.take();
                 self.notices(&notices);
-                Input::Ran(rows, std::mem::take(&mut self.calls.events))
+                match cursor {
+                    Some(cursor) => self
+                        .add_portal(&cursor.name, Portal::filled(&cursor, rows))
+                        .map_or_else(Input::Failed, |()| Input::Ran(Rows::default(), Vec::new())),
+                    None => Input::Ran(rows, std::mem::take(&mut self.calls.events)),
+                }
             }
             Outcome::Done { .. } => Input::Go,
             Outcome::Bound(bound) => Input::Bound(bound),
@@ -229,6 +238,7 @@ impl PgSession {
         }
         let call = self.calls.running.last_mut().expect("a machine has asked");
         call.rows = Rows::default();
+        call.cursor = None;
         let mut machine = call.machine.take().expect("it is not running");
         let mut cache = std::mem::take(&mut self.calls.cache);
         self.calls.events.clear();
@@ -282,6 +292,11 @@ impl PgSession {
         rows_max: usize,
     ) -> Result<()> {
         check_nested(&statement)?;
+        if let Body::Declare(declare) = &statement.body {
+            let call = self.calls.running.last_mut().expect("a machine has asked");
+            call.cursor = Some(Arc::clone(declare));
+            return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
+        }
         let is_lock = matches!(statement.body, Body::Lock(_));
         if let Some(error) =
             self.refusal(&statement).filter(|_| !is_lock).or_else(|| statement.plan_error.clone())
@@ -356,8 +371,7 @@ fn check_nested(statement: &Prepared) -> Result<()> {
             sqlstate::FEATURE_NOT_SUPPORTED,
             "unsupported transaction command in PL/pgSQL".to_owned(),
         ),
-        Body::Declare(_)
-        | Body::Utility(
+        Body::Utility(
             Utility::Prepare { .. }
             | Utility::Execute { .. }
             | Utility::Fetch(_)
@@ -406,6 +420,7 @@ impl Host for PgSession {
     fn end_savepoint(&mut self, keeps: bool) {
         let at = self.transaction.depth() - 1;
         if !keeps {
+            self.keep_portals(|portal| portal.depth <= at);
             self.undo_since(at);
         }
         self.release_savepoint(at);

@@ -1,17 +1,20 @@
 //! A call of a pure routine is encoded as a call of `Pure::oid`. Its first argument is a `bytea` constant with the body:
 //!
 //! ```text
-//! body  [routine, is variadic, is strict, ignores session, slots, [op..]]
+//! body  [routine, is variadic, is strict, ignores session, slots, [op..], time zone?]
 //! op    [0, slot, expr] | [1, expr, when, to] | [2, array, index, slot, to] | [3, expr] | [4, sqlstate, expr, expr, expr]
 //!       | [5, sqlstate, sqlerrm, [[condition, to]..]] | [6] | [7, slot]
 //! ```
+//!
+//! A time zone implies `ignores session`, which is then written as false. A node below release level 1 reads no
+//! zone, and so uses the session's. That is the same zone, until an index or a column can store another.
 
 use minicbor::decode::Error as Wrong;
 use minicbor::{Decoder, Encoder};
 use phantom_base::SqlState;
 use phantom_base::sync::Arc;
 use phantom_types::catalog::Volatility;
-use phantom_types::{Datum, TypeId};
+use phantom_types::{Datum, TimeZone, TypeId};
 
 use super::reader::Reader;
 use super::writer::Writer;
@@ -24,10 +27,12 @@ pub(super) fn as_call(pure: &Pure, arguments: &[Expr]) -> ExprKind {
     let mut writer = Writer { out: Encoder::new(Vec::new()), value: Vec::new() };
     let mut write = || -> Written {
         let Pure { routine, is_variadic, is_strict, ignores_session, slots, code, .. } = pure;
-        writer.out.array(6)?.u32(*routine)?.bool(*is_variadic)?;
-        writer.out.bool(*is_strict)?.bool(*ignores_session)?.u16(*slots)?;
+        let zone = pure.zone.as_ref().filter(|_| *ignores_session);
+        writer.out.array(6 + u64::from(zone.is_some()))?.u32(*routine)?.bool(*is_variadic)?;
+        writer.out.bool(*is_strict)?.bool(*ignores_session && zone.is_none())?.u16(*slots)?;
         writer.out.array(code.len() as u64)?;
-        code.iter().try_for_each(|op| write_op(op, &mut writer))
+        code.iter().try_for_each(|op| write_op(op, &mut writer))?;
+        zone.map_or(Ok(()), |zone| writer.out.str(zone.name()).map(drop))
     };
     write().expect("a Vec takes every write");
     let body = Expr::constant(Datum::Bytes(writer.out.into_writer().into()), TypeId::BYTEA);
@@ -78,19 +83,22 @@ pub(super) fn of_call(
     };
     // The interpreter's frames are larger than those of an operator.
     let mut reader = Reader { input: Decoder::new(&body), depth: depth + 8 };
-    reader.input.array()?;
+    let has_zone = reader.input.array()? == Some(7);
     let input = &mut reader.input;
     let (routine, is_variadic) = (input.u32()?, input.bool()?);
     let (is_strict, ignores_session, slots) = (input.bool()?, input.bool()?, input.u16()?);
     let count = input.array()?.unwrap_or(0);
     let code = (0..count).map(|_| read_op(&mut reader)).collect::<Result<_, _>>()?;
+    let named = |name| TimeZone::from_setting(name).ok_or_else(|| Wrong::message("a time zone"));
+    let zone = has_zone.then(|| reader.input.str().and_then(named)).transpose()?;
     Ok(ExprKind::Pure(
         Arc::new(Pure {
             routine,
             is_variadic,
             volatility,
             is_strict,
-            ignores_session,
+            ignores_session: ignores_session || has_zone,
+            zone,
             slots,
             code,
         }),

@@ -337,7 +337,7 @@ impl Binder<'_> {
         if value.draws() {
             return Ok(None);
         }
-        let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns)?;
+        let value = Scope::new(&[], &self.context.eval_now()).value(&value, &NoColumns)?;
         Ok((!value.is_null()).then(|| {
             let mut missing = Vec::new();
             format::write_binary(&value, &mut missing);

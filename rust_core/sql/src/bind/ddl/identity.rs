@@ -21,10 +21,12 @@ impl<'a> Binder<'a> {
     }
 
     /// SET GENERATED, RESTART and SET of a sequence option. The options become a step that alters the sequence.
+    /// `added` is the sequence's name if the same statement creates it.
     pub(super) fn set_identity(
         &self,
         command: &protobuf::AlterTableCmd,
         (schema, name): &TableName,
+        added: Option<&String>,
         steps: &mut Vec<Step>,
     ) -> Result<Action> {
         let Some(Node::List(list)) = inner(command.def.as_deref()) else {
@@ -51,10 +53,11 @@ impl<'a> Binder<'a> {
         }
         let table = self.context.catalog.table(schema, name);
         let sequence = table.and_then(|table| self.identity_sequence(table, &command.name));
-        if let Some(sequence) = sequence.filter(|_| !options.is_empty()) {
+        let sequence = added.map(|it| (schema, it)).or(sequence.map(|it| (&it.schema, &it.name)));
+        if let Some((schema, name)) = sequence.filter(|_| !options.is_empty()) {
             let range = protobuf::RangeVar {
-                schemaname: sequence.schema.clone(),
-                relname: sequence.name.clone(),
+                schemaname: schema.clone(),
+                relname: name.clone(),
                 inh: true,
                 ..protobuf::RangeVar::default()
             };

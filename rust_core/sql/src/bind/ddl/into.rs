@@ -10,6 +10,7 @@ use phantom_types::{TypeId, quoted};
 
 use super::table::refuse_absent_options;
 use crate::bind::query::nested::Selected;
+use crate::bind::scope::RangeColumn;
 use crate::bind::temporary::on_commit;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, SchemaChange, Step};
@@ -50,6 +51,7 @@ impl Binder<'_> {
             ..protobuf::CreateStmt::default()
         };
         refuse_absent_options(&like)?;
+        self.tracks_domains = true;
         let Selected { columns, .. } = self.inner_select(query, true)?;
         if !self.parameters.is_empty() && !self.routines.has_variables() {
             return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
@@ -75,8 +77,13 @@ impl Binder<'_> {
                 let message = format!("column \"{name}\" has pseudo-type void");
                 return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
             }
-            let (typmod, collation) = (column.typmod, column.collation);
-            made.push(Column { typmod, collation, ..Column::new(name, ty) });
+            let RangeColumn { mut typmod, collation, domain, .. } = *column;
+            if let Some(domain) = domain.and_then(|it| self.context.catalog.enumeration_by_oid(it))
+            {
+                typmod = domain.base().map_or(typmod, |base| base.typmod);
+                self.rest_on(domain.ty());
+            }
+            made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
         }
         let mut steps = Vec::new();
         if !into.skip_data && !is_passed_over {

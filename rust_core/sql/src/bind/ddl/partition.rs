@@ -258,7 +258,7 @@ impl Binder<'_> {
         let typmod = key.column().and_then(|it| table.column(it)).map_or(NO_TYPMOD, |it| it.typmod);
         let value = self.coerce(value, key.ty, typmod, Context::Assignment, at)?;
         let value =
-            Scope::new(&[], self.context.eval).value(&self.settled(value)?.0, &NoColumns)?;
+            Scope::new(&[], &self.context.eval_now()).value(&self.settled(value)?.0, &NoColumns)?;
         if value.is_null() {
             return Ok(BoundValue::Null);
         }

@@ -69,6 +69,14 @@ impl Pass {
     }
 }
 
+/// The name of the sequence that one of the actions creates for a column.
+fn added_sequence<'a>(actions: &'a [(Pass, Action)], of: &str) -> Option<&'a String> {
+    actions.iter().find_map(|(_, action)| match action {
+        Action::AddIdentity { column, name, .. } if column == of => Some(name),
+        _ => None,
+    })
+}
+
 impl Binder<'_> {
     pub(in crate::bind) fn alter_table(
         &mut self,
@@ -130,7 +138,10 @@ impl Binder<'_> {
         for command in commands {
             let pass = Pass::of(command);
             let actions = match command.subtype() {
-                At::AtSetIdentity => vec![self.set_identity(command, name, &mut steps)?],
+                At::AtSetIdentity => {
+                    let added = added_sequence(&all, &command.name);
+                    vec![self.set_identity(command, name, added, &mut steps)?]
+                }
                 _ => self.actions(command, &draft, &mut checks)?,
             };
             for action in actions {
@@ -152,7 +163,8 @@ impl Binder<'_> {
         all.sort_by_key(|(pass, _)| *pass);
         let mut actions: Vec<Action> = all.into_iter().map(|(_, action)| action).collect();
         let (kept, draft) = (Arc::new(kept), Arc::new(draft));
-        steps.extend(self.retyping(&kept, &actions)?);
+        // A sequence gets its new type before its new bounds.
+        steps.splice(..0, self.retyping(&kept, &actions)?);
         steps.extend(self.rewriting((table, &draft), &mut actions)?);
         steps.extend(filling(&kept, &actions));
         steps.extend(super::domain::checking(table, &actions));

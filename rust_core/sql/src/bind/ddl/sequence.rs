@@ -158,6 +158,7 @@ impl Binder<'_> {
                 typmod: NO_TYPMOD,
                 collation: Collation::Default,
                 origin,
+                domain: None,
             });
             targets.push(Target { expr, name: name.to_owned(), hidden: false, origin });
         }

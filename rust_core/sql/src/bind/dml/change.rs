@@ -276,7 +276,7 @@ impl Binder<'_> {
         self.assign_joins(&mut query.from)?;
         self.assign_each(&mut query.filter)?;
         let collations = self.assign_targets(&mut query.targets, (&[], false), &mut [])?;
-        let columns = Self::shown_columns(&query.targets, &collations);
+        let columns = self.shown_columns(&query.targets, &collations);
         Ok(Selected { query, columns })
     }
 }

@@ -9,6 +9,7 @@ use phantom_query::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
 use phantom_query::catalog::{Collation, Table};
 
 use crate::bind::ddl::index::{EXPRESSIONS, PREDICATES};
+use crate::bind::routines::zones::erase_zones;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, strings_of};
 
@@ -173,11 +174,18 @@ impl Wanted {
             ExprKind::Const(value) => Some(value.clone()),
             _ => None,
         };
-        let conditions: Vec<&Expr> = self.condition.iter().collect();
+        let plain = |exprs: &[Expr]| {
+            let mut exprs = exprs.to_vec();
+            exprs.iter_mut().for_each(erase_zones);
+            exprs
+        };
+        let condition = plain(self.condition.as_slice());
+        let conditions: Vec<&Expr> = condition.iter().collect();
         let premises = Premises { conditions: &conditions, constant: &constant };
-        self.expressions.iter().all(|expression| formulas.expressions.contains(expression))
-            && formulas.expressions.iter().all(|expression| self.expressions.contains(expression))
-            && formulas.condition.as_ref().is_none_or(|condition| premises.imply(condition))
+        let (wanted, indexed) = (plain(&self.expressions), plain(&formulas.expressions));
+        wanted.iter().all(|expression| indexed.contains(expression))
+            && indexed.iter().all(|expression| wanted.contains(expression))
+            && plain(formulas.condition.as_slice()).iter().all(|it| premises.imply(it))
     }
 }
 

@@ -242,6 +242,7 @@ impl Binder<'_> {
             typmod: column.typmod,
             collation: column.collation,
             origin: (0, 0),
+            domain: None,
         });
         let columns: Vec<RangeColumn> = columns.collect();
         let rows = queries_of(rows);

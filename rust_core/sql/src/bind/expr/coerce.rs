@@ -203,7 +203,7 @@ impl Binder<'_> {
         if let Some(value) = self.literal_in_view(ty, &text, location) {
             return Ok(value);
         }
-        let parsed = format::read_literal(ty, typmod, &text, self.context.eval);
+        let parsed = format::read_literal(ty, typmod, &text, &self.context.eval_now());
         let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
         self.is_single_use |= is_single_use || ty == TypeId::REGROLE;

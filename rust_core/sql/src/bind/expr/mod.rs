@@ -8,6 +8,7 @@ pub(super) mod coerce;
 pub(super) mod collation;
 mod comparison;
 pub(super) mod composites;
+pub(super) mod domains;
 pub(super) mod fields;
 pub(super) mod fold;
 mod function;
@@ -294,7 +295,12 @@ impl Binder<'_> {
         {
             return self.label(ty, text, true);
         }
-        self.coerce(value, ty, typmod, Context::Explicit, location)
+        let value = self.coerce(value, ty, typmod, Context::Explicit, location)?;
+        if domains::domain_of(self, &value).is_some() {
+            // A cast to the base type changes nothing but the domain.
+            return Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod });
+        }
+        Ok(value)
     }
 
     fn null_test(&mut self, test: &protobuf::NullTest) -> Result<Expr> {

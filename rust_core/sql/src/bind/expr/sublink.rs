@@ -190,6 +190,7 @@ impl Binder<'_> {
             typmod: value.typmod,
             collation: Collation::Default,
             origin: (0, 0),
+            domain: None,
         };
         let range = Range { name: String::new(), table: None, columns: vec![column] };
         let inside = range.column(relation, 1);

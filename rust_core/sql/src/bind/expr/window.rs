@@ -148,6 +148,7 @@ impl Binder<'_> {
                 typmod: NO_TYPMOD,
                 collation: Collation::Default,
                 origin: (0, 0),
+                domain: None,
             });
             window.calls.push(call);
         }

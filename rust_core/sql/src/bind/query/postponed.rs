@@ -1,11 +1,13 @@
 //! Volatile result columns, such as `nextval('s')`, are computed after ORDER BY, and only for the rows that
 //! LIMIT reads. As in PostgreSQL, those include the rows that OFFSET skips.
+//!
+//! Likewise, set-returning functions expand only the rows that DISTINCT ON with ORDER BY has chosen.
 
 use phantom_base::Result;
 use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
-use super::rows::column;
+use super::rows::{arguments_mut, column};
 use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::Binder;
 
@@ -32,7 +34,7 @@ impl Binder<'_> {
         for (at, (target, is_late)) in targets.iter_mut().zip(late).enumerate() {
             if is_late {
                 inputs[at] = Expr::null(TypeId::BOOL);
-                read_from(&mut target.expr, relation, &mut inputs);
+                read_from(&mut target.expr, relation, None, &mut inputs);
             } else if target.expr.ty == TypeId::UNKNOWN {
                 // A literal stays outside, where INSERT can still give it a type.
                 inputs[at] = Expr::null(TypeId::TEXT);
@@ -40,19 +42,12 @@ impl Binder<'_> {
                 target.expr.kind = input(relation, at);
             }
         }
-        if inputs.len() > TARGETS_MAX {
-            return Err(too_many_targets(TARGETS_MAX));
-        }
         targets.retain(|target| !target.hidden);
-        let columns = inputs.iter().map(|it| column("?column?", it.ty, it.typmod)).collect();
-        let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
-        query.targets = inputs.into_iter().map(target).collect();
         let offset = query.offset.take();
         if let (Some(limit), Some(offset)) = (&mut query.limit, &offset) {
             *limit = self.rows_read(limit.clone(), offset.clone())?;
         }
-        let rows = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
-        let query = Query::select(vec![JoinTree::Derived(Box::new(rows))], targets);
+        let query = Query::select(vec![subquery(self, query, inputs)?], targets);
         if offset.is_none() {
             return Ok(query);
         }
@@ -90,17 +85,82 @@ impl Binder<'_> {
     }
 }
 
+/// Moves DISTINCT ON below the select list's set-returning functions, unless it compares their results.
+/// `calls` is their relation, the last in FROM.
+pub(super) fn postpone_sets(
+    binder: &mut Binder<'_>,
+    mut query: Query,
+    calls: Option<u16>,
+) -> Result<Query> {
+    if calls.is_none() || query.distinct_on.is_empty() || query.sort.is_empty() {
+        return Ok(query);
+    }
+    let sorted = query.sort.iter().map(|key| key.target);
+    let keys: Vec<usize> = sorted.chain(query.distinct_on.clone()).map(usize::from).collect();
+    if keys.iter().any(|at| query.targets[*at].expr.any(&mut |it| is_column_of(it, calls))) {
+        return Ok(query);
+    }
+    let Some(JoinTree::Derived(mut expanded)) = query.from.pop() else {
+        unreachable!("the calls are the last item of FROM")
+    };
+
+    // The keys keep their positions in the subquery, and the other inputs follow.
+    let relation = DERIVED + binder.next_derived;
+    let mut targets = std::mem::take(&mut query.targets);
+    let mut inputs = vec![Expr::null(TypeId::BOOL); targets.len()];
+    for (at, target) in targets.iter_mut().enumerate() {
+        if keys.contains(&at) {
+            inputs[at] = target.expr.clone();
+            target.expr.kind = input(relation, at);
+        } else {
+            read_from(&mut target.expr, relation, calls, &mut inputs);
+        }
+    }
+    arguments_mut(&mut expanded).for_each(|it| read_from(it, relation, None, &mut inputs));
+
+    let mut around = Query {
+        sort: query.sort.clone(),
+        limit: query.limit.take(),
+        offset: query.offset.take(),
+        with_ties: std::mem::take(&mut query.with_ties),
+        ..Query::select(Vec::new(), targets)
+    };
+    around.from = vec![subquery(binder, query, inputs)?, JoinTree::Derived(expanded)];
+    Ok(around)
+}
+
+/// Makes a query a FROM item whose columns are `inputs`.
+fn subquery(binder: &mut Binder<'_>, mut query: Query, inputs: Vec<Expr>) -> Result<JoinTree> {
+    if inputs.len() > TARGETS_MAX {
+        return Err(too_many_targets(TARGETS_MAX));
+    }
+    let columns = inputs.iter().map(|it| column("?column?", it.ty, it.typmod)).collect();
+    let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
+    query.targets = inputs.into_iter().map(target).collect();
+    let rows = binder.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
+    Ok(JoinTree::Derived(Box::new(rows)))
+}
+
+fn is_column_of(expr: &Expr, of: Option<u16>) -> bool {
+    matches!(expr.kind, ExprKind::Column { relation, .. } if Some(relation) == of)
+}
+
 fn input(relation: u16, at: usize) -> ExprKind {
     ExprKind::Column { relation, attnum: u16::try_from(at + 1).unwrap_or(u16::MAX) }
 }
 
 /// Makes an expression read its columns, keys and aggregates from a relation, whose `inputs` gain them.
-fn read_from(expr: &mut Expr, relation: u16, inputs: &mut Vec<Expr>) {
+/// The columns of relation `except` stay.
+fn read_from(expr: &mut Expr, relation: u16, except: Option<u16>, inputs: &mut Vec<Expr>) {
+    if is_column_of(expr, except) {
+        return;
+    }
     if !matches!(
         expr.kind,
         ExprKind::Column { .. } | ExprKind::GroupKey(_) | ExprKind::AggregateRef(_)
     ) {
-        return expr.for_each_operand_mut(&mut |operand| read_from(operand, relation, inputs));
+        return expr
+            .for_each_operand_mut(&mut |operand| read_from(operand, relation, except, inputs));
     }
     inputs.push(expr.clone());
     expr.kind = input(relation, inputs.len() - 1);

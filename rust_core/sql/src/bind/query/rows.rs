@@ -14,16 +14,18 @@ use phantom_query::bound::{
 };
 use phantom_query::catalog::Collation;
 use phantom_types::catalog::{self, SetProcedure};
-use phantom_types::{NO_TYPMOD, TypeId};
+use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::select::{TARGETS_MAX, too_many_targets};
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domains::{domain_of, result_domain};
 use crate::bind::expr::location_of;
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::polymorphic::resolve;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
 use crate::bind::routines::stage::has_call;
+use crate::bind::routines::table_rows::TableRows;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, foreign, inner, strings_of};
 
@@ -72,9 +74,18 @@ fn side_by_side(node: &Node) -> Vec<Cow<'_, Node>> {
     call.args.iter().map(one).collect()
 }
 
+/// Whether the view being expanded calls a function's only column by the function's alias. Earlier
+/// releases gave it that name even if an OUT parameter had another.
+fn is_named_by_alias(binder: &Binder<'_>, alias: &str) -> bool {
+    binder.views.last().and_then(|it| it.view.as_ref()).is_some_and(|view| {
+        let reference = format!("{0}.{0}", quoted(alias));
+        view.text.split([' ', ',', '(', ')', ':', '[']).any(|word| word == reference)
+    })
+}
+
 pub(in crate::bind) fn column(name: &str, ty: TypeId, typmod: i32) -> RangeColumn {
     let (name, collation) = (name.to_owned(), Collation::Default);
-    RangeColumn { name, ty, typmod, collation, origin: (0, 0) }
+    RangeColumn { name, ty, typmod, collation, origin: (0, 0), domain: None }
 }
 
 impl Binder<'_> {
@@ -161,6 +172,18 @@ impl Binder<'_> {
             .alias
             .clone()
             .unwrap_or_else(|| protobuf::Alias { aliasname: first.clone(), colnames: Vec::new() });
+        let call = if let Rows::Calls { of, .. } = &rows { of.first() } else { None };
+        if let Some(table) = call.and_then(|call| TableRows::of(self, call)) {
+            return table.range(self, rows, columns, alias);
+        }
+        let callee = call.and_then(|call| self.routines.callee(call.procedure));
+        let is_row = !range.coldeflist.is_empty() || callee.is_some_and(|it| it.is_row);
+        if let (None, false, [only]) = (call, is_row, columns.as_mut_slice())
+            && is_named_by_alias(self, &alias.aliasname)
+        {
+            only.name.clear();
+        }
+
         // An unnamed column takes the name of the function or of its alias.
         let nameless = columns.iter().filter(|column| column.name.is_empty()).count();
         for column in columns.iter_mut().filter(|column| column.name.is_empty()) {
@@ -168,13 +191,13 @@ impl Binder<'_> {
                 if nameless == 1 && functions.len() == 1 { &alias.aliasname } else { &first };
             name.clone_into(&mut column.name);
         }
-        if range.coldeflist.is_empty() && columns.iter().any(|column| column.ty.is_composite()) {
+        if !is_row && columns.iter().any(|column| column.ty.is_composite()) {
             let bare = protobuf::Alias { colnames: Vec::new(), ..alias.clone() };
             let (tree, mut scope) = self.range_of(rows, columns, Some(&bare))?;
             self.spread_rows(&mut scope, &alias)?;
             return Ok((tree, scope));
         }
-        let is_scalar = columns.len() == 1 && range.coldeflist.is_empty();
+        let is_scalar = columns.len() == 1 && !is_row;
         let (tree, mut scope) = self.range_of(rows, columns, Some(&alias))?;
         scope.items.iter_mut().for_each(|item| item.is_scalar = is_scalar);
         Ok((tree, scope))
@@ -195,12 +218,13 @@ impl Binder<'_> {
             && !is_set(node)
             && !counted
         {
-            let value = match resolved {
-                Some(Resolved::Value(value)) => value,
-                _ => self.expr(node)?,
+            let (value, name) = match resolved {
+                Some(Resolved::Value(value, name)) => (value, name),
+                _ => (self.expr(node)?, String::new()),
             };
             let value = self.settle(value, location_of(node))?;
-            let columns = vec![column("", value.ty, value.typmod)];
+            let domain = domain_of(self, &value);
+            let columns = vec![RangeColumn { domain, ..column(&name, value.ty, value.typmod) }];
             if !value.reads_columns() && !value.has_subquery() && !has_call(&value) {
                 return Ok((Rows::Values(vec![vec![value]]), columns));
             }
@@ -327,7 +351,11 @@ impl Binder<'_> {
         if known.is_none() {
             let name = strings_of(&call.funcname).last().copied().unwrap_or_default();
             let range = self.ranges.get_mut(&relation).expect("it was made with the list");
-            range.columns.extend(call_of.types.iter().map(|ty| column(name, *ty, NO_TYPMOD)));
+            let callee = self.routines.callee(call_of.procedure);
+            for (at, ty) in call_of.types.iter().enumerate() {
+                let domain = callee.and_then(|it| result_domain(self.context.catalog, it, at));
+                range.columns.push(RangeColumn { domain, ..column(name, *ty, NO_TYPMOD) });
+            }
             listed.calls.push(call_of);
         }
         let attnum = u16::try_from(at + 1).map_err(|_| {

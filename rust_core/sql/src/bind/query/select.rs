@@ -14,7 +14,9 @@ use super::grouping::Keys;
 use super::grouping_sets::{GroupBy, is_grouping_call};
 use super::locking::refuse_locking;
 use super::nested::Selected;
+use super::postponed::postpone_sets;
 use super::rows::{arguments_mut, refuse_repeated_subqueries};
+use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
 use crate::bind::names::{column_name, qualified};
@@ -111,14 +113,10 @@ impl Binder<'_> {
         self.no_sets_in = None;
         self.window_clause(&select.window_clause)?;
         let mut targets = self.target_list(&select.target_list)?;
-        let mut filter = match inner(select.where_clause.as_deref()) {
-            None => None,
-            Some(node) => Some(self.condition(node, "WHERE", "WHERE")?),
-        };
-        let mut having = match inner(select.having_clause.as_deref()) {
-            None => None,
-            Some(node) => Some(self.condition(node, "HAVING", "")?),
-        };
+        let filter = inner(select.where_clause.as_deref());
+        let mut filter = filter.map(|it| self.condition(it, "WHERE", "WHERE")).transpose()?;
+        let having = inner(select.having_clause.as_deref());
+        let mut having = having.map(|it| self.condition(it, "HAVING", "")).transpose()?;
         let distinct = !select.distinct_clause.is_empty();
         let is_on = select.distinct_clause.iter().any(|node| node.node.is_some());
         let mut sort = Vec::new();
@@ -147,7 +145,7 @@ impl Binder<'_> {
         self.assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
         let conditions = filter.iter_mut().chain(&mut having);
         self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
-        let columns = Self::shown_columns(&targets, &collations);
+        let columns = self.shown_columns(&targets, &collations);
         let mut query = Query {
             filter,
             windows,
@@ -159,14 +157,19 @@ impl Binder<'_> {
             with_ties,
             ..Query::select(from, targets)
         };
-        if !group.is_present && self.aggregates.is_empty() && having.is_none() {
+        let calls = if !group.is_present && self.aggregates.is_empty() && having.is_none() {
+            let calls = listed.as_ref().map(|it| it.relation);
             query.from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
             self.locking_clauses(&select.locking_clause, &mut query)?;
-            return Ok(Selected { query, columns });
-        }
-        let per_group = self.group(&mut query, (&group, having), listed.as_ref())?;
-        self.locking_clauses(&select.locking_clause, &mut query)?;
-        Ok(Selected { query: self.above_groups(query, group, per_group)?, columns })
+            calls
+        } else {
+            let per_group = self.group(&mut query, (&group, having), listed.as_ref())?;
+            let calls = per_group.as_ref().map(|it| it.relation);
+            self.locking_clauses(&select.locking_clause, &mut query)?;
+            query = self.above_groups(query, group, per_group)?;
+            calls
+        };
+        Ok(Selected { query: postpone_sets(self, query, calls)?, columns })
     }
 
     /// Binds a select list or RETURNING, expanding stars and naming the columns. A later clause may
@@ -271,6 +274,7 @@ impl Binder<'_> {
 
     /// The result columns of the visible targets, with these collations.
     pub(in crate::bind) fn shown_columns(
+        &self,
         targets: &[Target],
         collations: &[Collation],
     ) -> Vec<RangeColumn> {
@@ -281,6 +285,7 @@ impl Binder<'_> {
             typmod: target.expr.typmod,
             collation: *collation,
             origin: target.origin,
+            domain: domain_of(self, &target.expr),
         };
         visible.map(column).collect()
     }

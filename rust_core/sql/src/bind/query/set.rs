@@ -10,6 +10,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use super::nested::Selected;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domains::common_domain;
 use crate::bind::expr::location_of;
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, words};
@@ -106,6 +107,7 @@ impl Binder<'_> {
         let mut columns = left.selected.columns.clone();
         for (column, other) in columns.iter_mut().zip(&right.selected.columns) {
             column.origin = (0, 0);
+            column.domain = column.domain.filter(|it| other.domain == Some(*it));
             if column.typmod != other.typmod {
                 column.typmod = NO_TYPMOD;
             }
@@ -197,6 +199,7 @@ impl Binder<'_> {
             let of_column: Vec<(&Expr, i32)> =
                 rows.iter().filter_map(|row| row.get(at)).map(|(value, at)| (value, *at)).collect();
             let ty = self.common_type(&of_column, "VALUES")?;
+            let domain = common_domain(self, of_column.iter().map(|(value, _)| *value));
             let mut typmod = None;
             for row in &mut rows {
                 let (value, location) = row.get_mut(at).expect("rows are equally long");
@@ -211,6 +214,7 @@ impl Binder<'_> {
                 typmod: typmod.unwrap_or(NO_TYPMOD),
                 collation: Collation::Default,
                 origin: (0, 0),
+                domain,
             });
         }
         let mut rows: Vec<Vec<Expr>> =

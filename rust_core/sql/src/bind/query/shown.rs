@@ -85,6 +85,7 @@ impl Binder<'_> {
             typmod: NO_TYPMOD,
             collation: Collation::Default,
             origin: (0, 0),
+            domain: None,
         });
         let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
             aliasname: range.relname.clone(),

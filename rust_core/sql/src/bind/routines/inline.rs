@@ -10,7 +10,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SubLinkType, a_const::Val};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::bound::{DERIVED, Expr, ExprKind};
 use phantom_query::catalog::{Routine, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -20,6 +20,7 @@ use super::stage::has_call;
 use super::variables::{Held, Variables, is_true};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::{fold, is_null_test};
+use crate::bind::query::rows::rewrite;
 use crate::bind::{Binder, inner};
 use crate::parse;
 use crate::routine::program::{Op, Query, Sql, Target};
@@ -91,10 +92,22 @@ impl Binder<'_> {
             || matches!(self.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
         let may_read =
             routine.volatility != Volatility::Volatile && !is_aggregated && !is_restricted;
-        let value = self.try_inlining(callee, |binder, loaded| {
+
+        // The body is a query level with aggregates of its own, so the caller's pass as columns.
+        let stand_in = DERIVED + self.next_derived;
+        self.next_derived += u16::from(is_aggregated);
+        let as_column = |kind: &ExprKind| match *kind {
+            ExprKind::AggregateRef(at) => {
+                Some(ExprKind::Column { relation: stand_in, attnum: at + 1 })
+            }
+            _ => None,
+        };
+        let mut value = self.try_inlining(callee, |binder, loaded| {
             let mut body = Symbolic::new(loaded);
             for (slot, argument) in loaded.inputs.iter().zip(arguments) {
-                body.values[*slot] = Held::Scalar(argument.clone());
+                let mut argument = argument.clone();
+                rewrite(&mut argument, &as_column);
+                body.values[*slot] = Held::Scalar(argument);
             }
             let value = if loaded.is_sql {
                 binder.sql_body(&body, ty)?
@@ -105,6 +118,14 @@ impl Binder<'_> {
                 !has_call(&value) && !needs_session(&value) && (may_read || !value.has_subquery());
             is_allowed.then_some(value).ok_or_else(too_complex)
         })?;
+        if is_aggregated {
+            rewrite(&mut value, &|kind| match *kind {
+                ExprKind::Column { relation, attnum } if relation == stand_in => {
+                    Some(ExprKind::AggregateRef(attnum - 1))
+                }
+                _ => None,
+            });
+        }
         Some(strict(&routine, arguments, value))
     }
 

@@ -9,7 +9,8 @@
 //! once       the volatile subject of a CASE
 //! load       programs, and the types of variables       rows       expressions whose value is a row
 //! triggers   the triggers that a write fires            stage      the plan of a statement with calls
-//! pure       bodies that the executor runs
+//! pure       bodies that the executor runs              zones      the time zone of an IMMUTABLE body
+//! table_rows a view's dependency on the table whose rows a function returns
 //! ```
 
 mod inline;
@@ -20,8 +21,10 @@ pub(super) mod pure;
 mod resolve;
 mod rows;
 pub(super) mod stage;
+pub(super) mod table_rows;
 mod triggers;
 pub(super) mod variables;
+pub(super) mod zones;
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
@@ -42,6 +45,7 @@ use crate::routine::staged::{Op, RESULT, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
 use crate::statement::Body;
 pub(super) use resolve::Resolved;
+use table_rows::TableRows;
 use variables::Variables;
 
 /// The state of binding one statement, as far as routines are concerned.
@@ -53,6 +57,8 @@ pub(super) struct Routines {
     pub called: Set<u32>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.
     pub written: phantom_base::Map<i32, (usize, u32)>,
+    /// The table and column behind each column of a function in FROM that returns a table's rows.
+    pub table_columns: phantom_base::Map<(u16, u16), (u32, u16)>,
     /// The variables that the text being bound can read.
     variables: Option<Variables>,
     /// The bodies being inlined, innermost last, and the count of all so far.
@@ -101,7 +107,7 @@ impl Routines {
     }
 
     /// The callee of a function number, unless the function is built in.
-    fn callee(&self, number: u32) -> Option<&Arc<Callee>> {
+    pub fn callee(&self, number: u32) -> Option<&Arc<Callee>> {
         self.callees.get(number.checked_sub(FIRST_ROUTINE_CALL)? as usize)
     }
 }
@@ -145,7 +151,7 @@ impl Binder<'_> {
             (Resolved::Rows { call, columns, is_set, is_row }, _) if is_row || field.is_none() => {
                 (call, columns, is_set, is_row)
             }
-            (Resolved::Value(value), None) => return Ok(value),
+            (Resolved::Value(value, _), None) => return Ok(value),
             (resolved, field) => {
                 let value = self.value_of_call(call, resolved, None)?;
                 return self.field_named(value, field.unwrap_or_default(), call.location);
@@ -156,6 +162,9 @@ impl Binder<'_> {
         if let Some(field) = field.filter(|_| names.is_empty()) {
             let message = format!("could not identify column \"{field}\" in record data type");
             return Err(self.error(sqlstate::UNDEFINED_COLUMN, call.location, message));
+        }
+        if let Some(table) = TableRows::of(self, &rows).filter(|_| field.is_some()) {
+            table.record(self, names.iter().map(|(at, _)| *at));
         }
         let combined = |mut fields: Vec<Visible>| {
             if is_row && field.is_none() { named_row(fields) } else { fields.swap_remove(0).value }
@@ -204,10 +213,14 @@ impl Binder<'_> {
         &mut self,
         call: &protobuf::FuncCall,
     ) -> Result<Option<Vec<Visible>>> {
-        let Some(Resolved::Rows { columns, is_row: true, .. }) = self.routine_call(call, None)?
+        let Some(Resolved::Rows { call: rows, mut columns, is_row: true, .. }) =
+            self.routine_call(call, None)?
         else {
             return Ok(None);
         };
+        if let Some(table) = TableRows::of(self, &rows) {
+            columns.truncate(table.added(self).start);
+        }
         let mut fields = Vec::with_capacity(columns.len());
         for name in columns.into_iter().map(|it| it.name) {
             fields.extend(self.field_of_call(call, &name)?.map(|value| Visible { name, value }));

@@ -80,6 +80,7 @@ fn bind_text(
             | Node::MergeStmt(_)
             | Node::DeleteStmt(_)
             | Node::CallStmt(_)
+            | Node::DeclareCursorStmt(_)
             | Node::CreateTableAsStmt(_)
     );
     let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
@@ -93,12 +94,21 @@ fn bind_text(
     if has_steps {
         used = (0..sources.len()).map(|at| at as u16).collect();
     }
+    if let Some(at) = used.iter().find(|at| usize::from(**at) >= sources.len()) {
+        let message = format!("there is no parameter ${}", at + 1);
+        return Err(Error::new(sqlstate::UNDEFINED_PARAMETER, message));
+    }
     let environment = has_steps.then(|| environment.clone());
     binder.parameters = used.iter().map(|at| binder.parameters[usize::from(*at)]).collect();
     let sources = used.iter().map(|at| sources[usize::from(*at)]).collect();
     let nested = Some(Arc::new(NestedUse { sources, yields_row, environment }));
-    let (prepared, _) = binder.finish((body, columns))?;
-    Ok(Bound::Statement(Arc::new(Prepared { nested, ..prepared })))
+    // A cursor's query runs as a statement of the routine, so it is declared last.
+    let declared = binder.declared.take();
+    let mut prepared = Prepared { nested, ..binder.finish((body, columns))?.0 };
+    if let Some(declared) = declared {
+        prepared = prepared.declared(declared);
+    }
+    Ok(Bound::Statement(Arc::new(prepared)))
 }
 
 /// The only value of a SELECT that has no other clause.
@@ -188,7 +198,7 @@ impl Binder<'_> {
             && let Some(resolved) = self.routine_call(call, None)?
         {
             return Ok(match resolved {
-                Resolved::Value(value) => {
+                Resolved::Value(value, _) => {
                     (self.select_values(vec![(String::new(), value)], None)?, false)
                 }
                 Resolved::Rows { call, columns, is_row, .. } => {

@@ -56,6 +56,7 @@ impl Binder<'_> {
             volatility: Volatility::Volatile,
             is_strict: false,
             ignores_session: false,
+            zone: None,
             slots: arguments.len() as u16,
             code: vec![PureOp::Return(body)],
         };

@@ -4,13 +4,13 @@
 //! way. The session then runs it instead.
 //!
 //! An IMMUTABLE routine is bound under fixed settings. Every session thus gets the same expression, which is what
-//! lets an index store its results and a query find that index.
+//! lets an index store its results and a query find that index. `zones` chooses the time zone.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, SqlState};
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp, depth};
 use phantom_query::catalog::{NEXTVAL, Routine, SETVAL, Volatility};
-use phantom_types::{Datum, EvalContext, NO_TYPMOD, SessionFormat, TypeId, catalog, quoted};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, quoted};
 
 use super::inline::{expression_of, is_repeatable, needs_session};
 use super::stage::has_call;
@@ -23,8 +23,7 @@ use crate::routine::{Callee, Loaded, Shape};
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;
 /// The settings that an IMMUTABLE routine is bound under.
-const FIXED_SETTINGS: [(&str, &str); 5] = [
-    ("timezone", "UTC"),
+const FIXED_SETTINGS: [(&str, &str); 4] = [
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
     ("extra_float_digits", "1"),
@@ -71,16 +70,6 @@ fn volatility_of(expr: &Expr) -> Volatility {
     }
 }
 
-/// Whether sessions with these formats compute what the fixed settings would.
-fn is_default(format: &SessionFormat) -> bool {
-    *format
-        == SessionFormat {
-            names: format.names.clone(),
-            hnsw: format.hnsw,
-            ..SessionFormat::default()
-        }
-}
-
 /// A routine without its instructions.
 pub(super) fn empty(routine: &Routine) -> Pure {
     Pure {
@@ -89,6 +78,7 @@ pub(super) fn empty(routine: &Routine) -> Pure {
         volatility: routine.volatility,
         is_strict: routine.is_strict,
         ignores_session: false,
+        zone: None,
         slots: 0,
         code: Vec::new(),
     }
@@ -113,12 +103,13 @@ pub(in crate::bind) fn unwrapped(pure: &Pure, arguments: &[Expr]) -> Option<Expr
 
 impl Binder<'_> {
     /// A call that the executor can run, if the routine is pure. With `is_stored`, its value must be the same in every
-    /// session.
+    /// session. An IMMUTABLE routine is bound in `zone`.
     pub(super) fn pure_call(
         &mut self,
         callee: &Arc<Callee>,
         arguments: &[Expr],
         is_stored: bool,
+        zone: &TimeZone,
     ) -> Option<Expr> {
         let routine = callee.routine()?;
         let is_immutable = routine.volatility == Volatility::Immutable;
@@ -134,7 +125,7 @@ impl Binder<'_> {
         let own_path = format!("{}, public", quoted(&routine.schema));
         let fixed = FIXED_SETTINGS
             .into_iter()
-            .chain([("search_path", own_path.as_str())])
+            .chain([("search_path", own_path.as_str()), ("timezone", zone.name())])
             .filter(|_| is_immutable);
         for (name, value) in fixed
             .chain(routine.settings.iter().map(|(name, value)| (name.as_str(), value.as_str())))
@@ -151,12 +142,9 @@ impl Binder<'_> {
         let call = inner.whole_body(callee, routine, arguments);
         self.routines.inlined = inner.routines.inlined;
         let call = call.ok().filter(|_| !inner.asks_session && !inner.is_single_use)?;
-        let ignores_session = matches!(&call.kind, ExprKind::Pure(pure, _) if pure.ignores_session);
         // No dependency is recorded on the routines and types that a stored call names in its body.
         let is_closed = inner.routines.called.is_empty() && inner.named.is_empty();
-        if is_stored && !is_closed
-            || !self.is_kept() && ignores_session && !is_default(&self.context.eval.format)
-        {
+        if is_stored && !is_closed {
             return None;
         }
         self.seen.routines.append(&mut inner.seen.routines);

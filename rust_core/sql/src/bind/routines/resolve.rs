@@ -12,6 +12,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_tempora
 use super::rows::RowValue;
 use crate::bind::ddl::check::parsed;
 use crate::bind::expr::coerce::Context;
+use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::{builtin, location_of, polymorphic};
 use crate::bind::names::qualified;
@@ -19,11 +20,12 @@ use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
 use crate::bind::{Binder, inner, strings_of};
 use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
+use crate::statement::ResultColumn;
 
 /// A bound call of a function.
 pub(in crate::bind) enum Resolved {
-    /// It yields one value.
-    Value(Expr),
+    /// It yields one value, with the name of its OUT parameter or an empty one.
+    Value(Expr, String),
     /// It yields rows, with these columns. A single value has a column without a name.
     Rows { call: SetCall, columns: Vec<RangeColumn>, is_set: bool, is_row: bool },
 }
@@ -150,6 +152,7 @@ impl Binder<'_> {
         let mut words = strings_of(&call.funcname);
         if let [KEPT_ROUTINES, _, _] = words[..] {
             // In a view, the name follows the OID, because it also names columns and FROM items.
+            // In an index, a time zone may follow it.
             words.pop();
         }
         Ok(match self.at(call.location, qualified(&words, self.database()))? {
@@ -185,21 +188,27 @@ impl Binder<'_> {
             };
             let arguments = arguments.into_iter().map(value).collect();
             let value = self.call_by_name(&strings_of(&call.funcname), arguments, call.location)?;
-            return Ok(Some(Resolved::Value(value)));
+            return Ok(Some(Resolved::Value(value, String::new())));
         };
         let (callee, arguments) = self.callee(&chosen, arguments, defined, call.location)?;
+        if self.routines.is_printed {
+            // A view reads the fields of a composite result, so the type must not change under it.
+            callee.columns.iter().filter(|it| it.ty.has_rows()).for_each(|it| self.rest_on(it.ty));
+        }
         let (is_set, is_row) = (chosen.routine.returns_set, callee.is_row);
         if is_set || is_row {
             let (call, columns) = self.rows_call(callee, arguments)?;
             return Ok(Some(Resolved::Rows { call, columns, is_set, is_row }));
         }
-        let inlined = self.executable_call(&callee, &arguments);
+        let inlined = self.executable_call(&strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;
-        Ok(Some(Resolved::Value(inlined.unwrap_or_else(|| {
+        let name = callee.columns[0].name.clone();
+        let value = inlined.unwrap_or_else(|| {
             let ty = callee.columns.first().expect("a function of values has one column").ty;
             let kind = ExprKind::Call(self.routines.number(callee), arguments);
             Expr { kind, ty, typmod: NO_TYPMOD }
-        }))))
+        });
+        Ok(Some(Resolved::Value(value, name)))
     }
 
     /// Binds the call of a CALL. Also returns its columns, and the position of each output among the arguments.
@@ -230,7 +239,11 @@ impl Binder<'_> {
         mut arguments: Vec<Expr>,
     ) -> Result<(SetCall, Vec<RangeColumn>)> {
         self.assign_each(&mut arguments)?;
-        let columns = callee.columns.iter().map(|it| column(&it.name, it.ty, it.typmod)).collect();
+        let described = |(at, it): (usize, &ResultColumn)| RangeColumn {
+            domain: result_domain(self.context.catalog, &callee, at),
+            ..column(&it.name, it.ty, it.typmod)
+        };
+        let columns = callee.columns.iter().enumerate().map(described).collect();
         let types = callee.columns.iter().map(|it| it.ty).collect();
         Ok((SetCall { procedure: self.routines.number(callee), arguments, types }, columns))
     }
@@ -241,6 +254,7 @@ impl Binder<'_> {
     /// `0A000` if that is not possible in an expression that a table stores.
     fn executable_call(
         &mut self,
+        name: &[&str],
         callee: &Arc<Callee>,
         arguments: &[Expr],
     ) -> Result<Option<Expr>> {
@@ -265,13 +279,14 @@ impl Binder<'_> {
         let may_be_pure = is_repeated && is_scalar && callee.columns[0].ty != TypeId::VOID;
         let mut found = None;
         if may_be_pure && is_immutable {
-            found = self.pure_call(callee, arguments, is_stored);
+            found = super::zones::immutable_call(self, name, callee, arguments, is_stored);
         }
         if found.is_none() && clause.is_none() {
             found = self.inlined(callee, arguments, false);
         }
         if found.is_none() && may_be_pure && !is_immutable {
-            found = self.pure_call(callee, arguments, false);
+            let zone = &self.context.eval.format.time_zone;
+            found = self.pure_call(callee, arguments, false, zone);
         }
         let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
         Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(

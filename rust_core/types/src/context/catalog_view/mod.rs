@@ -21,7 +21,9 @@ pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
 pub use right::Right;
 pub use routines::{Routine, support_routines};
-pub use user_routines::{KEPT_ROUTINES, RoutinePart, UserRoutine, kept_calls, with_routine_names};
+pub use user_routines::{
+    KEPT_ROUTINES, KEPT_ZONE, RoutinePart, UserRoutine, kept_calls, with_routine_names,
+};
 
 /// The schemas that every database has.
 pub const SCHEMAS: [(u32, &str); 4] =

@@ -10,6 +10,9 @@ use crate::quoting::quoted;
 
 /// The pseudo-schema in which stored expressions name routines by OID.
 pub const KEPT_ROUTINES: &str = "pg_proc";
+/// Begins a third part of such a name, which is the time zone that the call runs in. It is a Unicode
+/// noncharacter, so that it differs from the routine's own name, which views put there.
+pub const KEPT_ZONE: char = '\u{FDD2}';
 
 /// The identity of a function or procedure that a user has defined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +58,8 @@ pub fn kept_calls(text: &str) -> Vec<(Range<usize>, u32)> {
         at = open + length + 2;
         let head = text[..open].strip_suffix('.').and_then(|it| it.strip_suffix(KEPT_ROUTINES));
         if let (Some(head), Ok(oid)) = (head, text[open + 1..at - 1].parse()) {
+            let zone = text[at..].strip_prefix(".\"").filter(|it| it.starts_with(KEPT_ZONE));
+            at += zone.and_then(|it| it.find('"')).map_or(0, |length| length + 3);
             calls.push((head.len()..at, oid));
         }
     }

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_routines::Rows;
 use phantom_sql::needs;
 use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
 use phantom_types::Datum;
@@ -25,6 +26,25 @@ pub(in crate::pg) enum Waiting {
     Piece(Arc<Prepared>, Vec<Datum>, VecDeque<Piece>),
     /// The completion of DECLARE. A cursor that outlives its transaction buffers all rows first.
     Declare(After, Life),
+}
+
+impl Portal {
+    /// The portal of a cursor that a routine has declared, with all its rows.
+    pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows) -> Self {
+        let types: Vec<_> = declare.query.columns.iter().map(|column| column.ty).collect();
+        let mut rest = Rest { end: Some(Ok(rows.count)), ..Rest::default() };
+        while let Some(batch) = rows.pop_batch(&types) {
+            rest.put_last(batch);
+        }
+        Self { rest: Some(rest), ..Self::of_cursor(declare) }
+    }
+
+    fn of_cursor(Declare { is_binary, outlives, query, .. }: &Declare) -> Self {
+        let formats = if *is_binary { vec![1] } else { Vec::new() };
+        let life = if *outlives { Life::SessionOnceCommitted } else { Life::Transaction };
+        let is_locking_cursor = life == Life::Transaction && query.takes_locks();
+        Self { life, is_locking_cursor, ..Self::new(query.clone(), Vec::new(), formats) }
+    }
 }
 
 impl PgSession {
@@ -113,7 +133,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         after: After,
     ) {
-        let Declare { name, is_binary, outlives, query, locking } = declare;
+        let Declare { name, outlives, query, locking, .. } = declare;
         if self.transaction.block == Block::None && !outlives {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             self.fail(&Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message), &after);
@@ -124,14 +144,11 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
-        let formats = if *is_binary { vec![1] } else { Vec::new() };
-        let life = if *outlives { Life::SessionOnceCommitted } else { Life::Transaction };
-        let portal = Portal::new(query.clone(), Vec::new(), formats);
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
         let rest = Some(Rest { candidates, ..Rest::default() });
-        let is_locking_cursor = life == Life::Transaction && query.takes_locks();
-        let portal = Portal { rest, life, is_locking_cursor, ..portal };
+        let portal = Portal { rest, ..Portal::of_cursor(declare) };
+        let life = portal.life;
         if let Err(error) = self.add_portal(name, portal) {
             self.fail(&error, &after);
             return;

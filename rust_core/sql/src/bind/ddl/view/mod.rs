@@ -11,7 +11,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{DERIVED, Expr, ExprKind, JoinTree, Nested, Query, Rows};
+use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows};
 use phantom_query::catalog::{Column, FIRST_USER_OID, Hint, Table, View, ViewTable};
 use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
@@ -155,13 +155,16 @@ impl Binder<'_> {
         let used: Set<(u32, u16)> = used
             .into_iter()
             .filter_map(|(relation, attnum)| {
-                Some((self.relations.get(usize::from(relation))?.table, attnum))
+                let named = self.relations.get(usize::from(relation)).map(|it| (it.table, attnum));
+                named.or_else(|| self.routines.table_columns.get(&(relation, attnum)).copied())
             })
             .collect();
         let mut tables = std::mem::take(&mut self.read);
         for table in &mut tables {
             let columns = used.iter().filter(|(oid, _)| *oid == table.oid);
-            table.used = columns.map(|(_, attnum)| *attnum).collect();
+            table.used.extend(columns.map(|(_, attnum)| *attnum));
+            table.used.sort_unstable();
+            table.used.dedup();
         }
         tables
     }
@@ -286,6 +289,12 @@ impl Binder<'_> {
         }
         let mut rows = Rows::Query(Box::new(Nested::of(query)));
         let seen = table.columns.iter().filter(|column| !column.is_dropped).count();
+        if columns.len() < seen {
+            // Earlier releases let a table lose a column that a view read through a function.
+            let message = format!("view \"{}\" reads a column that was dropped", table.name);
+            return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message)
+                .with_hint("Drop the view, and create it again."));
+        }
         if columns.len() > seen {
             // Inside another view, it has only the columns that it had when that view was created.
             let all = columns.clone();
@@ -335,13 +344,11 @@ impl Binder<'_> {
     }
 }
 
-/// The columns of tables that a query reads, anywhere.
+/// The columns that a query reads, anywhere.
 fn columns_of(query: &Query, used: &mut Set<(u16, u16)>) {
     query.for_each_expr(&mut |expr| {
         expr.any(&mut |expr| {
-            if let ExprKind::Column { relation, attnum } = expr.kind
-                && relation < DERIVED
-            {
+            if let ExprKind::Column { relation, attnum } = expr.kind {
                 used.insert((relation, attnum));
             }
             false
