@@ -408,7 +408,7 @@ impl EntryWrites {
         cx: &StepContext<'_>,
     ) -> Result<()> {
         let (before, after) = self.indexes.difference(old, new, cx.eval)?;
-        before.into_iter().try_for_each(|entry| self.leave(entry, (table, cx.storage)))?;
+        before.into_iter().try_for_each(|entry| self.leave(entry, (table, cx.current())))?;
         let Some((new, key)) = new else { return Ok(()) };
         let key = Arc::from(key);
         for entry in after {

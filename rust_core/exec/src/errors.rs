@@ -1,8 +1,10 @@
 //! Errors about conflicting rows, and the formatting of rows in their details.
 
-use phantom_base::{Error, sqlstate};
+use phantom_base::{Error, SqlState, sqlstate};
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, SessionFormat};
+
+const TRIGGERED_DATA_CHANGE_VIOLATION: SqlState = SqlState(*b"27000");
 
 /// The error for changing a row that was modified after the transaction's snapshot.
 pub fn concurrent_update() -> Error {
@@ -77,8 +79,19 @@ pub(crate) fn shown_value(value: &Datum, format: &SessionFormat) -> String {
     text
 }
 
+/// The error for a row that a routine or trigger has changed before its statement could.
+pub fn changed_by_routine(is_delete: bool) -> Error {
+    let verb = if is_delete { "deleted" } else { "updated" };
+    let message = format!(
+        "tuple to be {verb} was already modified by an operation triggered by the current command"
+    );
+    Error::new(TRIGGERED_DATA_CHANGE_VIOLATION, message).with_hint(
+        "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+    )
+}
+
 /// The error for a row that a MERGE would change twice.
-pub(crate) fn merged_twice() -> Error {
+pub fn merged_twice() -> Error {
     Error::new(sqlstate::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
         .with_hint("Ensure that not more than one source row matches any one target row.")
 }

@@ -42,7 +42,7 @@ mod system_rows;
 mod testing;
 
 pub use backfill::{CatchUp, Copied, Fill, RowCopy};
-pub use errors::{concurrent_update, duplicate_key};
+pub use errors::{changed_by_routine, concurrent_update, duplicate_key, merged_twice};
 pub use explain::PlainExplain;
 pub use foreign::Concerns;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
@@ -54,6 +54,6 @@ pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanRe
 pub use run::SortedRun;
 pub use storage::{
     Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, RowSource, RowWrite, ScannedRow,
-    Seen, Storage, StoredRow, VectorSearch,
+    Seen, SinceView, Storage, StoredRow, VectorSearch,
 };
 pub use system_rows::SystemRows;

@@ -8,7 +8,17 @@ use phantom_types::{Batch, EvalContext};
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
 use crate::run::SortedRun;
-use crate::storage::{RowWrite, Storage};
+use crate::storage::{RowWrite, SinceView, Storage};
+
+/// The state of a row of a statement's view, after the writes that its transaction has made since.
+pub(crate) enum RowState {
+    /// The row has the same values, and now this version.
+    Unchanged(Timestamp),
+    /// An earlier part of the statement has updated or deleted the row.
+    ChangedByStatement,
+    /// A routine or trigger has updated or deleted the row.
+    ChangedByRoutine,
+}
 
 /// The result of one step of an operator.
 pub(crate) enum Progress {
@@ -38,7 +48,33 @@ pub(crate) struct StepContext<'a> {
 impl<'a> StepContext<'a> {
     /// The newest state of storage, which may be ahead of the snapshot.
     pub fn newest(&self) -> &'a dyn Storage {
-        self.storage.newest().unwrap_or(self.storage)
+        self.storage.newest().unwrap_or_else(|| self.current())
+    }
+
+    /// The snapshot with all writes of the transaction, also those after the statement's view.
+    pub fn current(&self) -> &'a dyn Storage {
+        self.storage.since_view().and_then(|since| since.current).unwrap_or(self.storage)
+    }
+
+    /// The state in which foreign keys find their parents.
+    pub fn parents(&self) -> &'a dyn Storage {
+        let sees_newer = self.storage.since_view().is_some_and(|since| since.sees_newer_parents);
+        if sees_newer { self.newest() } else { self.current() }
+    }
+
+    /// Compares a row that a scan has found at `version` with the transaction's later writes.
+    pub fn row_state(&self, table: &Table, key: &[u8], version: Timestamp) -> Result<RowState> {
+        let Some(SinceView { current: Some(current), written_by_routines, .. }) =
+            self.storage.since_view()
+        else {
+            return Ok(RowState::Unchanged(version));
+        };
+        // Versions prove nothing: all buffered rows have the same one, and a flush gives them another.
+        Ok(match (self.storage.get(table, key)?, current.get(table, key)?) {
+            (Some(then), Some(now)) if then.bytes == now.bytes => RowState::Unchanged(now.version),
+            _ if written_by_routines.contains(&table.oid) => RowState::ChangedByRoutine,
+            _ => RowState::ChangedByStatement,
+        })
     }
 
     /// Checks that the transaction's snapshot, if it has one, shows the version of a row that
@@ -48,7 +84,8 @@ impl<'a> StepContext<'a> {
     /// `40001` if it does not.
     pub fn check_seen(&self, table: &Table, key: &[u8], version: Timestamp) -> Result<()> {
         let has_snapshot = self.storage.newest().is_some();
-        if has_snapshot && self.storage.get(table, key)?.is_none_or(|row| row.version != version) {
+        if has_snapshot && self.current().get(table, key)?.is_none_or(|row| row.version != version)
+        {
             return Err(concurrent_update());
         }
         Ok(())

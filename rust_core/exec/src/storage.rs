@@ -2,7 +2,7 @@
 //! locks that it returns.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Timestamp};
+use phantom_base::{Result, Set, Timestamp};
 use phantom_query::bound::{LockStrength, WhenTaken};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, TypeId};
@@ -18,6 +18,11 @@ pub trait Storage: Send + Sync {
     /// The newest state, if this is a snapshot of the past. Uniqueness and references must be
     /// checked against it.
     fn newest(&self) -> Option<&dyn Storage> {
+        None
+    }
+
+    /// Set if these rows are a statement's view, which may lack later changes.
+    fn since_view(&self) -> Option<SinceView<'_>> {
         None
     }
 
@@ -107,6 +112,17 @@ pub trait Storage: Send + Sync {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>>;
+}
+
+/// The states that a write needs beside its statement's view.
+#[derive(Clone, Copy)]
+pub struct SinceView<'a> {
+    /// The same snapshot with all writes of the transaction, if the view lacks some.
+    pub current: Option<&'a dyn Storage>,
+    /// The OIDs of the tables that the statement's routines and triggers have written.
+    pub written_by_routines: &'a Set<u32>,
+    /// Whether a foreign key may reference a parent that was committed after the view.
+    pub sees_newer_parents: bool,
 }
 
 /// Rows from one key, included, to another, not included; `None` is unbounded.

@@ -11,7 +11,9 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_types::{CatalogView, EncodedRows};
 
 use crate::path::Place;
-use crate::storage::{Fetch, Neighbours, RowSource, ScannedRow, Storage, StoredRow, VectorSearch};
+use crate::storage::{
+    Fetch, Neighbours, RowSource, ScannedRow, SinceView, Storage, StoredRow, VectorSearch,
+};
 
 const KEY_BYTES: usize = size_of::<usize>();
 
@@ -63,6 +65,14 @@ impl Storage for Before<'_> {
         let position = usize::from_be_bytes(key.try_into().expect("a scan has made the key"));
         let stored = |bytes: &Vec<u8>| StoredRow { bytes: bytes.clone(), version: Timestamp::MIN };
         Ok(rows.get(position).map(stored))
+    }
+
+    fn newest(&self) -> Option<&dyn Storage> {
+        self.stored.newest()
+    }
+
+    fn since_view(&self) -> Option<SinceView<'_>> {
+        self.stored.since_view()
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {

@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
+use phantom_statements::routine::view::ViewUse;
 use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::settings::{Replaced, Settings};
 use phantom_statements::statement::Prepared;
@@ -19,6 +20,8 @@ pub trait Host {
     fn catalog_version(&self) -> u64;
     /// Sends a notice to the client.
     fn notice(&mut self, notice: Error);
+    /// A number that no earlier view of the session has.
+    fn next_view(&mut self) -> u64;
     /// Creates a savepoint.
     fn savepoint(&mut self) -> Result<()>;
     /// Ends the innermost savepoint. Unless it `keeps` the changes since, they are rolled back.
@@ -46,6 +49,8 @@ pub enum Action {
         parameters: Vec<Datum>,
         /// The number of rows after which a query without effects may be stopped.
         rows_max: usize,
+        /// Its relation to the last of `Machine::open_views`.
+        view: ViewUse,
     },
     /// End the transaction and begin the next; answered with `Input::Go`.
     EndTransaction {

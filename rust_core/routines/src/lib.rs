@@ -9,13 +9,14 @@
 //! host       the session, as the machine sees it              triggers   the AFTER and statement triggers to fire
 //! context    bound code, and the budget of a turn             routine    the frame of a routine
 //! rows       rows that a frame holds                          code       a loaded routine
-//! shortcut   faster forms of the expressions of loops
+//! shortcut   faster forms of the expressions of loops         replaced   the rows that a row loop has replaced
 //! ```
 
 mod code;
 mod context;
 mod host;
 mod machine;
+mod replaced;
 mod routine;
 mod rows;
 mod shortcut;

@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
+use phantom_statements::routine::view::{OpenView, ViewUse, is_outdated};
 use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent};
@@ -9,7 +10,7 @@ use phantom_types::{Datum, RowEvent};
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
-use crate::statement::{Course, StatementFrame, has_effects};
+use crate::statement::{Course, FrameView, StatementFrame, has_effects};
 
 /// The limit on routines that run inside each other.
 const DEPTH_MAX: usize = 1_000;
@@ -48,13 +49,21 @@ pub struct Machine {
 
 impl Machine {
     /// Creates a machine for a staged statement. `events` are those that earlier batches of a COPY have left.
+    /// `view` is the number of the statement's view, which those batches share.
     pub fn new(
         statement: Arc<Prepared>,
         parameters: Vec<Datum>,
         (course, events): (Course, Vec<RowEvent>),
         is_alone: bool,
+        view: u64,
     ) -> Self {
-        let frame = StatementFrame::new(&statement, parameters.clone(), (course, events), 0);
+        let frame = StatementFrame::new(
+            &statement,
+            parameters.clone(),
+            (course, events),
+            0,
+            FrameView::Own(view),
+        );
         Self {
             statement: (statement, parameters),
             course,
@@ -71,6 +80,44 @@ impl Machine {
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
         self.frames.iter().filter(|it| matches!(it, Frame::Routine(it) if it.is_trigger())).count()
+    }
+
+    /// The views of the running statements, outermost first.
+    pub fn open_views(&self) -> impl Iterator<Item = OpenView> {
+        self.frames.iter().filter_map(|frame| match frame {
+            Frame::Statement(frame) => frame.open_view(),
+            Frame::Routine(_) => None,
+        })
+    }
+
+    /// The relation of the top frame's next statement to the innermost view.
+    fn view_use(&self) -> ViewUse {
+        match self.frames.last() {
+            Some(Frame::Routine(frame)) if frame.shares_view() => {}
+            Some(Frame::Statement(frame)) if frame.part().is_some_and(|part| part.reads_view) => {}
+            Some(Frame::Statement(frame)) if frame.view() != FrameView::Unused => {
+                return ViewUse::Newest;
+            }
+            _ => return ViewUse::Independent,
+        }
+        let owner = self.frames.iter().rev().find_map(|frame| match frame {
+            Frame::Statement(frame) if frame.view() != FrameView::Shared => Some(frame),
+            _ => None,
+        });
+        ViewUse::Reads { can_restart: owner.is_some_and(|frame| frame.can_rewind(self.effects)) }
+    }
+
+    /// Starts the statement of the innermost view again. The locks that it has taken stay.
+    fn restart(&mut self, cx: &mut Context<'_>) {
+        loop {
+            if let Some(Frame::Statement(frame)) = self.frames.last_mut()
+                && frame.view() != FrameView::Shared
+            {
+                self.effects = frame.rewind();
+                return;
+            }
+            self.pop(cx);
+        }
     }
 
     /// The memory that the frames hold, in bytes.
@@ -160,19 +207,33 @@ impl Machine {
             }
             Stop::Run(statement, parameters, _) if matches!(statement.body, Body::Staged(_)) => {
                 let course = if self.frames.is_empty() { self.course } else { Course::Whole };
-                let frame =
-                    StatementFrame::new(&statement, parameters, (course, Vec::new()), self.effects);
+                let view = match self.frames.last() {
+                    Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
+                    _ => FrameView::Own(cx.host.next_view()),
+                };
+                let frame = StatementFrame::new(
+                    &statement,
+                    parameters,
+                    (course, Vec::new()),
+                    self.effects,
+                    view,
+                );
                 self.push(Frame::Statement(Box::new(frame)));
                 Reply::None
             }
             Stop::Run(statement, parameters, rows_max) => {
+                let view = self.view_use();
                 self.effects += u64::from(has_effects(&statement));
-                return Err(Action::Run { statement, parameters, rows_max });
+                return Err(Action::Run { statement, parameters, rows_max, view });
             }
             Stop::Trace => Reply::Trace(self.trace(false)),
             Stop::Return(rows) => {
                 let events = self.pop(cx);
                 Reply::Rows(rows, events)
+            }
+            Stop::Fail(error) if is_outdated(&error) => {
+                self.restart(cx);
+                Reply::None
             }
             Stop::Fail(error) if phantom_statements::routine::is_stale(&error) => {
                 return self.bind_again(error, cx);

@@ -1,20 +1,21 @@
 //! The frame of a staged statement: fires its statement triggers, runs its operations, and fires its AFTER triggers.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Set, SqlState, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_exec::{changed_by_routine, merged_twice};
 use phantom_query::bound::SubqueryKind;
-use phantom_query::catalog::{Table, layout_of};
+use phantom_query::catalog::Table;
 use phantom_statements::routine::staged::{
     Event, Op, Part, RESULT, Reduction, Slot, Staged, Verb, Watched, When,
 };
+use phantom_statements::routine::view::OpenView;
 use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent, codec, pack_rows};
 
 use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
+use crate::replaced::ReplacedRows;
 use crate::rows::Rows;
 use crate::triggers::{Queue, has_passed, perform_action};
-
-const TRIGGERED_DATA_CHANGE_VIOLATION: SqlState = SqlState(*b"27000");
 
 /// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,17 @@ struct RowTriggers {
     is_running: bool,
 }
 
+/// The view at which a frame reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FrameView {
+    /// The frame has a view of its own, with this number.
+    Own(u64),
+    /// The frame runs in a stable routine, at the view of the calling statement.
+    Shared,
+    /// Nothing in the frame reads at a view.
+    Unused,
+}
+
 /// A running staged statement.
 pub(crate) struct StatementFrame {
     staged: Arc<Staged>,
@@ -71,6 +83,9 @@ pub(crate) struct StatementFrame {
     seen: Map<usize, Set<Vec<u8>>>,
     /// The machine's count of effects when the frame began.
     effects: u64,
+    /// The rows that its earlier writes have replaced, by table.
+    replaced: Map<u32, ReplacedRows>,
+    view: FrameView,
 }
 
 impl StatementFrame {
@@ -79,6 +94,7 @@ impl StatementFrame {
         mut slots: Vec<Datum>,
         (course, events): (Course, Vec<RowEvent>),
         effects: u64,
+        view: FrameView,
     ) -> Self {
         let Body::Staged(staged) = &statement.body else {
             unreachable!("the machine runs staged statements")
@@ -86,6 +102,9 @@ impl StatementFrame {
         slots.resize(staged.slots, Datum::Null);
         let is_first =
             !matches!(course, Course::Batch { is_first: false } | Course::End { is_first: false });
+        let mut firings = staged.watched.iter().flat_map(|it| &it.firings);
+        let reads_view = staged.view_reads_end.is_some()
+            || firings.any(|it| it.callee.shares_view() || it.condition.is_some());
         Self {
             staged: Arc::clone(staged),
             course,
@@ -100,7 +119,47 @@ impl StatementFrame {
             row_triggers: RowTriggers::default(),
             seen: Map::new(),
             effects,
+            replaced: Map::new(),
+            view: if reads_view { view } else { FrameView::Unused },
         }
+    }
+
+    pub fn view(&self) -> FrameView {
+        self.view
+    }
+
+    /// The frame's own view, if it has one.
+    pub fn open_view(&self) -> Option<OpenView> {
+        let FrameView::Own(number) = self.view else { return None };
+        let is_before_operations =
+            matches!(self.phase, Phase::Before(_)) || matches!(self.course, Course::Batch { .. });
+        let mut firings = self.staged.watched.iter().flat_map(|it| &it.firings);
+        let has_later_reads =
+            self.staged.view_reads_end.is_some_and(|end| is_before_operations || self.at < end)
+                || firings.any(|it| it.callee.shares_view());
+        Some(OpenView { number, has_later_reads })
+    }
+
+    /// The part that the current operation runs, if any.
+    pub fn part(&self) -> Option<&Part> {
+        match self.staged.ops.get(self.at) {
+            Some(Op::Run { part, .. } | Op::Compute { part, .. }) => Some(part),
+            _ => None,
+        }
+    }
+
+    /// Whether the operations are running, and nothing has taken effect. `effects` is the machine's count.
+    pub fn can_rewind(&self, effects: u64) -> bool {
+        self.effects == effects && matches!(self.phase, Phase::Operations)
+    }
+
+    /// Returns to the first operation. Returns the machine's count of effects at that point.
+    pub fn rewind(&mut self) -> u64 {
+        self.at = 0;
+        self.buffers.iter_mut().for_each(Rows::clear);
+        self.seen.clear();
+        self.row_triggers = RowTriggers::default();
+        self.effects
     }
 
     /// Whether it is a CALL or a DO, whose routine may end the transaction.
@@ -110,10 +169,7 @@ impl StatementFrame {
 
     /// Whether nothing has taken effect before the part that has just failed. `effects` is the machine's count.
     pub fn can_restart(&self, effects: u64) -> bool {
-        let failed = match self.staged.ops.get(self.at) {
-            Some(Op::Run { part, .. } | Op::Compute { part, .. }) => has_effects(&part.statement),
-            _ => false,
-        };
+        let failed = self.part().is_some_and(|part| has_effects(&part.statement));
         self.effects + u64::from(failed) == effects
     }
 
@@ -220,7 +276,7 @@ impl StatementFrame {
                 self.row_triggers = RowTriggers::default();
                 return Ok((!is_kept).then_some(*to));
             }
-            Op::Verify { table, old, event } => self.verify(table, *old, *event)?,
+            Op::Verify { tables, old, event } => self.verify(tables, *old, *event)?,
             Op::WrittenOnce(key) => self.check_written_once(key)?,
         }
         Ok(None)
@@ -326,24 +382,23 @@ impl StatementFrame {
     }
 
     /// See `Op::Verify`.
-    fn verify(&self, table: &Table, old: Slot, event: Event) -> Result<()> {
-        let layout = layout_of(table);
-        let found = self.events[self.last_write.1..].iter().find(|it| it.table == table.oid);
-        if let Some(row) = found.and_then(|it| it.old.as_ref()) {
-            let (mut expected, mut stored) = (Vec::new(), Vec::new());
-            layout.encode(&self.slots[usize::from(old)..][..table.columns.len()], &mut expected)?;
-            layout.encode(&layout.open(row)?.values(layout.defaults())?, &mut stored)?;
-            if expected == stored {
+    fn verify(&mut self, tables: &[Arc<Table>], old: Slot, event: Event) -> Result<()> {
+        let table = &tables[0];
+        let row = &self.slots[usize::from(old)..][..table.columns.len()];
+        let (earlier, last) = self.events.split_at(self.last_write.1);
+        if ReplacedRows::default().contains(last, tables, row)? {
+            return Ok(());
+        }
+        if self.replaced.entry(table.oid).or_default().contains(earlier, tables, row)? {
+            // The action of a foreign key may change a later row of its statement, and that is no error.
+            if !table.referenced_by.is_empty() && !table.foreign_keys.is_empty() {
                 return Ok(());
             }
+            if self.staged.verb == Verb::Merge {
+                return Err(merged_twice());
+            }
         }
-        let verb = if event == Event::Delete { "deleted" } else { "updated" };
-        let message = format!(
-            "tuple to be {verb} was already modified by an operation triggered by the current command"
-        );
-        Err(Error::new(TRIGGERED_DATA_CHANGE_VIOLATION, message).with_hint(
-            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
-        ))
+        Err(changed_by_routine(event == Event::Delete))
     }
 }
 

@@ -5,12 +5,12 @@
 //! Each buffered row remembers the version that it replaces, which must still be the newest at
 //! commit.
 
-use std::collections::btree_map;
 use std::ops::Bound;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Timestamp};
 use phantom_lsm::{Cached, Direction};
+use rpds::RedBlackTreeMapSync;
 
 use crate::reader::{Entry, Reader, Row, RowIter};
 
@@ -50,10 +50,11 @@ impl Own {
     }
 }
 
-/// The write buffer of a transaction, by full key.
+/// The write buffer of a transaction, by full key. A clone takes constant time and shares the rows, so a
+/// statement can keep the state in which it began.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overlay {
-    rows: Map<Vec<u8>, Own>,
+    rows: RedBlackTreeMapSync<Vec<u8>, Own>,
     bytes: usize,
     /// Increases by one with each write, and to the next multiple of 2^32 with each undo. Equal
     /// copies that receive the same writes keep the same revision.
@@ -81,34 +82,31 @@ impl Overlay {
     /// Buffers a row, or a deletion, that replaces the version `seen`. `allows` must hold. A key
     /// that is already buffered keeps its first `seen`.
     pub fn write(&mut self, key: Vec<u8>, row: Option<Arc<[u8]>>, seen: Timestamp) {
-        let size = |row: &Option<Arc<[u8]>>| row.as_ref().map_or(0, |row| row.len());
-        self.revision += 1;
-        self.bytes += size(&row);
-        let is_allowed = match self.rows.entry(key) {
-            btree_map::Entry::Occupied(mut there) => {
-                let before = there.get_mut();
-                let is_allowed = before.allows(seen);
-                self.bytes -= size(&before.row);
-                before.row = row;
-                is_allowed
+        let mut own = Own { row, seen };
+        let is_allowed = match self.rows.get(&key) {
+            Some(before) => {
+                own.seen = before.seen;
+                self.bytes -= before.size_bytes(&key);
+                before.allows(seen)
             }
-            btree_map::Entry::Vacant(place) => {
-                self.bytes += place.key().len() + ROW_BYTES;
-                place.insert(Own { row, seen });
-                seen != OWN
-            }
+            None => seen != OWN,
         };
         assert!(is_allowed, "a row is written over what was read there");
+        self.revision += 1;
+        self.bytes += own.size_bytes(&key);
+        self.rows.insert_mut(key, own);
     }
 
     /// Undoes a write by restoring the key's previous entry, `before`.
     pub fn put_back(&mut self, key: Vec<u8>, before: Option<Own>) {
         self.revision = (self.revision | u64::from(u32::MAX)) + 1;
-        let written = self.rows.remove(&key).expect("only what was written is taken back");
+        let written = self.rows.get(&key).expect("an undone key is in the write buffer");
         self.bytes -= written.size_bytes(&key);
         if let Some(before) = before {
             self.bytes += before.size_bytes(&key);
-            self.rows.insert(key, before);
+            self.rows.insert_mut(key, before);
+        } else {
+            self.rows.remove_mut(&key);
         }
     }
 
@@ -133,14 +131,14 @@ impl Overlay {
         start: &[u8],
         end: &[u8],
     ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Own)> + use<'a> {
-        let span = (Bound::Included(start), Bound::Excluded(end));
-        let rows = (start < end).then(|| self.rows.range::<[u8], _>(span));
+        let has_rows = start < end && !self.is_empty();
+        let rows = has_rows.then(|| self.rows.range(start.to_vec()..end.to_vec()));
         rows.into_iter().flatten()
     }
 
     /// How many rows there are.
     pub fn len(&self) -> usize {
-        self.rows.len()
+        self.rows.size()
     }
 
     /// Whether nothing was written.

@@ -428,6 +428,13 @@ impl Sessions {
             Request::Savepoint => self.savepoint(services, id),
             Request::RollbackTo(savepoint) => self.roll_back_to(services, id, savepoint),
             Request::Release(savepoint) => self.release_savepoint(id, savepoint),
+            Request::CloseViews => {
+                if let Some(transaction) =
+                    self.live.get_mut(&id).and_then(|it| it.transaction.as_mut())
+                {
+                    transaction.views = transaction::Views::default();
+                }
+            }
             Request::More => {
                 let session = self.live.get_mut(&id).expect("it has just asked");
                 session.timing.asked_for_more(services.now);

@@ -23,7 +23,7 @@ use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::slow::Timing;
-use super::transaction::Transaction;
+use super::transaction::{Snapshot, Transaction, ViewRead};
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
@@ -130,6 +130,8 @@ pub struct Running {
     pub progress: Option<Box<Progress>>,
     /// The sessions of the other fronts, once they have answered.
     pub census: Option<Box<Census>>,
+    /// Set if the query reads at the view of an enclosing statement.
+    pub view: Option<Box<ViewRead>>,
 }
 
 /// The progress of a running statement.
@@ -195,6 +197,8 @@ pub enum Procedure {
     IdempotencyKey(Box<Again>),
     /// The flush of a write buffer: the statement that begins after it, and the rows that stay buffered.
     Flush(Box<Again>, Arc<phantom_mvcc::Overlay>),
+    /// The request for a view's timestamp: the statement that begins after it, and the catalog from before it.
+    ViewSnapshot(Box<Again>, Arc<CatalogSnapshot>),
     /// A LOCK TABLE, and the locks that it still needs.
     LockTables(PendingLocks),
 }
@@ -255,7 +259,29 @@ impl Running {
             original: None,
             progress: None,
             census: None,
+            view: None,
         }
+    }
+
+    /// The snapshot of the view that the query reads, at READ COMMITTED.
+    pub fn view_snapshot(&self) -> Option<&Snapshot> {
+        self.view.as_ref()?.snapshot.as_ref()
+    }
+
+    /// Whether the query must not see some of its transaction's writes.
+    pub fn hides_writes(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| view.writes.is_some())
+    }
+
+    /// Takes the state with which `statement`, the running one, can begin again.
+    pub fn take_again(&mut self, statement: Arc<Prepared>) -> Again {
+        let values = match self.procedure.take() {
+            Procedure::InternalRequests(requests) => requests.values,
+            _ => Vec::new(),
+        };
+        let (statement, parameters) =
+            self.original.clone().unwrap_or((statement, self.parameters.clone()));
+        Again { statement, parameters, is_part: self.is_part, rebound: self.rebound, values }
     }
 
     /// The statement's plan, if it is a query.

@@ -47,6 +47,11 @@ impl RoutineFrame {
         matches!(self.callee.code, routine::Code::Trigger(..) | routine::Code::Action(..))
     }
 
+    /// See `Callee::shares_view`.
+    pub fn shares_view(&self) -> bool {
+        self.callee.shares_view()
+    }
+
     /// Whether a procedure that it calls may end the transaction, as far as this frame is concerned.
     pub fn lets_callee_commit(&self) -> bool {
         self.may_commit() && self.body.as_ref().is_none_or(Body::may_commit)

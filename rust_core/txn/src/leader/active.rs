@@ -47,8 +47,6 @@ pub struct Active {
     pub is_cancelled: bool,
     /// The cancellation flag shared with workers, created on first use.
     cancelled: Option<Arc<AtomicBool>>,
-    /// The number of times that the statement was restarted.
-    pub repeats: u32,
     /// Intents written but not yet handed to the transaction, or the intents being committed.
     pub intents: Vec<Timestamp>,
     /// Set if the commit is one part of a commit across groups.
@@ -92,7 +90,6 @@ impl Active {
             waits_until: None,
             is_cancelled: false,
             cancelled: None,
-            repeats: 0,
             prepare: None,
             has_met_prepared: false,
             admitted_upto: Timestamp::MIN,

@@ -422,7 +422,7 @@ impl GroupLeader {
             Asked::Held => self.latched(context, request),
             Asked::Waits if is_prepare => self.fail(context, request, lost_registration()),
             Asked::Waits => self.begin_to_wait(context, request),
-            Asked::Deadlock => self.fail(context, request, deadlock()),
+            Asked::Deadlock => self.on_deadlock(context, request),
         }
     }
 

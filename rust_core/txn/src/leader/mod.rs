@@ -82,7 +82,9 @@ use shards::Shards;
 pub use shards::lost_registration;
 pub(crate) use shared::stale_schema;
 pub use shared::{PLAN_BYTES_MAX, Shared, is_stale_schema};
-pub(crate) use steps::{Progress, REPEATS_MAX, Running, Stepped, too_much_returned, write_modes};
+pub(crate) use steps::{
+    Progress, Restarts, Running, Stepped, removal_locks, too_much_returned, write_modes,
+};
 pub(crate) use steps::{encode_run, run_bytes};
 pub use steps::{has_left_its_shard, leaves_its_shard};
 pub use storage::whole_key_of;
@@ -92,11 +94,11 @@ pub use transactions::commits::Commits;
 use transactions::commits::Ended;
 use transactions::gates::Gates;
 use transactions::intents::GivenUp;
-use transactions::locks::lost_locks;
-pub(crate) use transactions::locks::mode_of;
+pub(crate) use transactions::locks::{lost_locks, mode_of};
 pub use transactions::outcomes::expired as expired_outcomes;
 pub use transactions::schema::WRITER;
 pub use transactions::schema::schema_key_in;
+pub use transactions::snapshots::is_snapshot_conflict;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::watches::Watches;
 use transactions::{OWNERS, Recent, Scope, Transaction};

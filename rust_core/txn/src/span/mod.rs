@@ -92,6 +92,19 @@ pub struct Query {
     pub pushdown: Option<Pushdown>,
     /// The values of sequences that were drawn for it already.
     pub values: Vec<SequenceValues>,
+    /// Set if the query reads at a statement's view that lacks later writes to its tables.
+    pub view: Option<ViewWrites>,
+    /// The first flow of an attempt at an outdated view, whose locks the query takes over.
+    pub former_locks: Option<FlowId>,
+}
+
+/// A transaction's writes as a statement's view shows them.
+#[derive(Clone)]
+pub struct ViewWrites {
+    /// The writes from before the statement.
+    pub groups: Map<GroupId, gateway::Written>,
+    /// The OIDs of the tables that the statement's routines and triggers have written since.
+    pub written_by_routines: Set<u32>,
 }
 
 impl Query {
@@ -102,6 +115,11 @@ impl Query {
     fn read_ts(&self) -> Option<Timestamp> {
         let served = self.pushdown.as_ref().and_then(Pushdown::read_ts);
         served.or_else(|| self.caller.transaction.as_ref()?.read_ts)
+    }
+
+    /// Whether it reads at the timestamp of a statement's view, which the session renews after a conflict.
+    fn has_view_timestamp(&self) -> bool {
+        self.level() == Level::ReadCommitted && self.read_ts().is_some()
     }
 
     /// The rows and the intents that its transaction has written in a group.

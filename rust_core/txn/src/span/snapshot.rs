@@ -25,7 +25,7 @@ use super::storage::{SetStorage, ShardedStorage};
 use super::writes::tables_in;
 use super::{Context, Flows, Query, Wait};
 use crate::catalog::bound_table;
-use crate::gateway::LEADER_WAIT_NS;
+use crate::gateway::{LEADER_WAIT_NS, Written};
 use crate::leader::work::{Fence, KeyRange, Level, ShardWork, Work};
 use crate::leader::{GroupStorage, StorageCheck, TakenRows, WRITER, schema_key_in, stale_schema};
 
@@ -46,6 +46,14 @@ pub fn groups_of(query: &Query) -> Set<GroupId> {
         groups.insert(GroupId::ROWS);
     }
     groups
+}
+
+/// The storages of a statement's sets.
+struct OpenSets {
+    sets: Map<u32, SetStorage>,
+    /// Empty unless the statement writes at an older snapshot.
+    newest_sets: Map<u32, SetStorage>,
+    check: Option<(StorageCheck, Reader)>,
 }
 
 /// The fences of one run of a statement.
@@ -70,7 +78,10 @@ impl Fences {
         let is_serializable = query.level() == Level::Serializable;
         for group in groups_of(query) {
             let mut fence = fence_of(&query.planned, set_of_group(group), fences.at);
-            if may_be_remote(group, flows.context) {
+            // A serializable transaction's commit checks that these tables are unchanged.
+            let notes_tables =
+                is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
+            if notes_tables || may_be_remote(group, flows.context) {
                 fence.tables = committed_tables(query, group);
             }
             let only_reads = fence.skips.is_empty();
@@ -195,19 +206,44 @@ impl Fences {
     /// # Errors
     /// A stale schema, or `40001` if the versions were collected while this node was paused.
     pub fn open(
-        mut self,
+        &self,
         query: &Query,
         snapshot: Option<Timestamp>,
         context: &Context<'_>,
     ) -> Result<(ShardedStorage, Option<(StorageCheck, Reader)>)> {
+        let mut fetcher = None;
+        let mut open = |written| self.open_sets(query, snapshot, written, &mut fetcher, context);
+        let current = open(query.caller.transaction.as_ref().map(|it| &it.groups))?;
+        let earlier = query.view.as_ref().map(|view| open(Some(&view.groups))).transpose()?;
+
+        let mut storage = ShardedStorage::new(current.sets, current.newest_sets, fetcher);
+        storage.sees_newer_parents = query.has_view_timestamp();
+        if let Some((earlier, view)) = earlier.zip(query.view.as_ref()) {
+            storage.show_view(earlier.sets, view.written_by_routines.clone());
+        }
+        Ok((storage, current.check))
+    }
+
+    /// Opens the groups with these uncommitted writes on top. Creates `fetcher` if a shard is remote.
+    fn open_sets(
+        &self,
+        query: &Query,
+        snapshot: Option<Timestamp>,
+        written: Option<&Map<GroupId, Written>>,
+        fetcher: &mut Option<Arc<Fetcher>>,
+        context: &Context<'_>,
+    ) -> Result<OpenSets> {
         let (mut sets, mut newest_sets, mut check) = (Map::new(), Map::new(), None);
-        let (at, mut fetcher) = (snapshot.unwrap_or(self.at), None::<Arc<Fetcher>>);
+        let at = snapshot.unwrap_or(self.at);
+        let is_of_transaction = snapshot.is_some() && !query.has_view_timestamp();
         let has_newest = snapshot.is_some() && query.planned.query.is_write();
         let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
         for group in groups_of(query) {
-            let (overlay, intents) = query.written_in(group);
+            let Written { overlay, intents, .. } =
+                written.and_then(|all| all.get(&group)).cloned().unwrap_or_default();
             let is_fenced = self.taken.contains_key(&group);
-            let (set, taken) = (set_of_group(group), self.taken.remove(&group).unwrap_or_default());
+            let (set, taken) =
+                (set_of_group(group), self.taken.get(&group).cloned().unwrap_or_default());
             let view = |at| {
                 let reading = context.node.horizon.read_replica(group, at, &intents)?;
                 Some(View::new(Reader::new(Arc::clone(&context.node.engine), reading), &overlay))
@@ -217,10 +253,13 @@ impl Fences {
                 let newest = has_newest.then(|| view(self.at).ok_or_else(late)).transpose()?;
                 if group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty()
                 {
-                    let tables = StorageCheck::of(query.changed_tables.clone());
+                    let tables = StorageCheck::of(
+                        query.changed_tables.clone(),
+                        context.node.catalog.snapshot(),
+                    );
                     check = Some((tables, seen.stored().clone()));
                 }
-                let level = (snapshot.is_some(), None);
+                let level = (is_of_transaction, None);
                 let local = GroupStorage::over(set, (seen, newest), taken, intents, level)
                     .searching(&context.node.indexes);
                 newest_sets.extend(local.shared_newest().map(|it| (set, SetStorage::Local(it))));
@@ -235,10 +274,10 @@ impl Fences {
                 // Peers keep their versions for the reads that this node has registered.
                 let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
                 let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
-                fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
+                *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
             let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
-            let mut remote = RemoteStorage::new(set, pages, overlay, taken, snapshot.is_some());
+            let mut remote = RemoteStorage::new(set, pages, overlay, taken, is_of_transaction);
             if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
                 remote.assume_empty(target);
             }
@@ -247,7 +286,7 @@ impl Fences {
             }
             sets.insert(set, SetStorage::Remote(remote));
         }
-        Ok((ShardedStorage::new(sets, newest_sets, fetcher), check))
+        Ok(OpenSets { sets, newest_sets, check })
     }
 }
 
@@ -276,11 +315,11 @@ fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
     group > GroupId::ROWS && context.cluster.common_features() & MEMBERS != 0
 }
 
-/// The tables of which this group is the first shard read, except those that the transaction has changed.
+/// The tables of which this group is the first group read, except those that the transaction has changed.
 fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
     let (set, (overlay, _)) = (set_of_group(group), query.written_in(group));
     let tables = query.planned.tables.iter().filter(|table| {
-        table.is_distributed()
+        table.colocation != NO_COLOCATION
             && table.read_sets().next() == Some(set)
             && overlay.get(&schema_key_in(set, table.oid)).is_none()
     });

@@ -10,32 +10,39 @@
 //!   once the parents are locked, no child can be added unseen.
 //! - Intents cannot be discarded while their locks are kept. A statement that has written some
 //!   and must run again is undone; if that repeats, or it checks for child rows, it locks its tables.
+//! - A statement does not wait while it holds the locks of a discarded run, which could deadlock. It
+//!   releases them and runs again.
+//! - At the timestamp of a statement's view, a changed row ends the job. The locks stay, and the session
+//!   renews the view.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
+use phantom_base::{Error, GroupId, Map, Result, Timestamp, mark, sqlstate};
 use phantom_exec::{
     Finished, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
 };
+use phantom_mvcc::Mode;
 use phantom_query::bound::Command;
+use phantom_query::catalog::NO_COLOCATION;
+use phantom_replication::features::TABLE_QUEUES;
 use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
 use super::parents::lock_proxies;
 use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
-use super::writes::{Applying, empty, locked_keys, split};
-use super::{Flows, Query, Wait};
+use super::writes::{Applying, empty, split};
+use super::{Flows, Query, TableLocking, Wait};
 use crate::gateway::{Delivery, FlowEvent, Spanned};
 use crate::leader::work::{
     Apply, FlowId, Kept, Level, Rows, ShardReply, ShardWork, Then, Verdict, Work,
 };
 use crate::leader::{
-    CREDIT_BYTES, Progress, REPEATS_MAX, Running, Stepped, changed_reads, hidden_keys,
-    too_much_returned,
+    CREDIT_BYTES, Progress, Restarts, Running, Stepped, changed_reads, hidden_keys, lost_locks,
+    removal_locks, too_much_returned,
 };
 
-/// After this many runs that were undone, a statement locks its tables.
-const UNDONE_MAX: u32 = 2;
+/// A statement that has ended this many deadlocks by running again reports the next one.
+const YIELDS_MAX: u32 = 8;
 
 /// The stage at which a statement is waiting.
 enum Stage {
@@ -51,6 +58,8 @@ enum Stage {
     Credit,
     /// Waiting for the leaders to accept writes. Holds the run's result if these are its last writes.
     Applying(Applying, Then, Option<Finished>),
+    /// Waiting for the locks of distributed tables.
+    Locking(TableLocking),
     /// Returning unused sequence values to their leader.
     Returning(Finished),
 }
@@ -75,6 +84,7 @@ struct Run {
 }
 
 /// The state of a statement that spans groups and executes on this node.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Statement {
     query: Query,
     stage: Stage,
@@ -85,11 +95,12 @@ pub struct Statement {
     values: Vec<SequenceValues>,
     /// The size of the next request for sequence values, as a multiple of one row's needs.
     values_factor: u64,
-    repeats: u32,
-    undone: u32,
-    /// The keys that were locked before this run began.
-    held_keys: Option<Set<Vec<u8>>>,
+    restarts: Restarts,
+    /// How often it has released its locks to end a deadlock.
+    yields: u32,
     has_tables: bool,
+    /// Whether it holds row locks of discarded runs.
+    has_former_locks: bool,
     /// The lock grants of discarded runs, by group.
     grants: Vec<(GroupId, Kept)>,
     /// The first flow of the statement, and the first that is undone when it runs again.
@@ -109,16 +120,17 @@ impl Drop for Statement {
 impl Statement {
     /// Creates a statement without starting it. Its flows will begin with `first_flow`.
     pub fn new(mut query: Query, first_flow: FlowId) -> Self {
+        let first_flow = query.former_locks.unwrap_or(first_flow);
         Self {
+            has_former_locks: query.former_locks.is_some(),
             values: std::mem::take(&mut query.values),
             is_unfenced: is_plain_insert(&query),
             query,
             stage: Stage::Values,
             run: Run::default(),
             values_factor: 1,
-            repeats: 0,
-            undone: 0,
-            held_keys: None,
+            restarts: Restarts::default(),
+            yields: 0,
             has_tables: false,
             grants: Vec::new(),
             first_flows: (first_flow, first_flow),
@@ -201,13 +213,13 @@ impl Statement {
         let Stage::Fences(fences) = std::mem::replace(&mut self.stage, Stage::Working) else {
             unreachable!("matched above")
         };
-        self.open(fences, keys, flows)
+        self.open(&fences, keys, flows)
     }
 
     /// Opens the snapshot and gives the run to a worker.
     fn open(
         &mut self,
-        fences: Fences,
+        fences: &Fences,
         hidden_keys: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
@@ -261,6 +273,13 @@ impl Statement {
         result: FlowEvent,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
+        if matches!(&result, FlowEvent::Failed(error) if error.sqlstate == sqlstate::DEADLOCK_DETECTED)
+            && self.can_yield(flows)
+        {
+            self.yields += 1;
+            self.release_locks(flows);
+            return self.run_again(flows);
+        }
         match (result, &mut self.stage) {
             (FlowEvent::Failed(error), _) => Err(error),
             (FlowEvent::Shard(ShardReply::Values(values)), Stage::Values) => {
@@ -271,6 +290,13 @@ impl Statement {
                 fences.note(group, index, taken, flows.context.now);
                 self.resume(flows)
             }
+            (result, Stage::Locking(locking)) => match locking.answered(group, result, flows)? {
+                Some(kept) => {
+                    self.run.kept = kept;
+                    self.on_tables_locked(flows)
+                }
+                None => Ok(()),
+            },
             (FlowEvent::Kept(kept), Stage::Applying(applying, ..)) => {
                 match applying.answered(group, *kept, flows) {
                     Some((verdict, kept)) => self.applied(verdict, kept, flows),
@@ -285,6 +311,14 @@ impl Statement {
             }
             _ => Err(Error::internal("a leader has answered another request of the statement")),
         }
+    }
+
+    /// Whether the statement can end a deadlock by releasing its locks, because its session has no others.
+    fn can_yield(&self, flows: &Flows<'_, '_>) -> bool {
+        let caller = &self.query.caller;
+        let has_other_locks = caller.held.is_some()
+            || caller.transaction.as_ref().is_some_and(|it| !it.groups.is_empty());
+        !has_other_locks && !self.has_tables && !flows.is_waiting() && self.yields < YIELDS_MAX
     }
 
     /// Handles the result of a worker's step.
@@ -345,13 +379,16 @@ impl Statement {
         Ok(())
     }
 
-    /// A constraint violation becomes `40001` where a serializable transaction could not see its cause.
+    /// A constraint violation becomes `40001` where a serializable transaction or a view could not see its cause.
     fn conflict_or(&self, error: Error) -> Error {
         let violations = [sqlstate::UNIQUE_VIOLATION, sqlstate::FOREIGN_KEY_VIOLATION];
-        let is_conflict = self.query.level() == Level::Serializable
-            && violations.contains(&error.sqlstate)
+        let is_conflict = violations.contains(&error.sqlstate)
             && self.run.storage.as_ref().is_some_and(|storage| storage.has_met_newer_row());
-        if is_conflict { changed_reads() } else { error }
+        match self.query.level() {
+            Level::Serializable if is_conflict => changed_reads(),
+            Level::ReadCommitted if is_conflict => concurrent_update(),
+            _ => error,
+        }
     }
 
     fn send_rows(&mut self, rows: Vec<Rows>, flows: &mut Flows<'_, '_>) -> Result<()> {
@@ -416,16 +453,14 @@ impl Statement {
             (std::mem::take(&mut finished.writes), std::mem::take(&mut finished.locks));
         self.check_snapshot(&writes)?;
         if finished.looked_for_children && !self.has_tables {
-            if self.run.has_intents {
-                self.discard_run(flows);
+            let has_new = self.restarts.add_parents(removal_locks(&planned.tables, &writes));
+            if self.run.has_intents || has_new && self.restarts.needs_tables() {
                 self.lock_tables(flows);
                 return Ok(());
             }
-            let applies = self.split((&writes, &locks), (Then::Hold, true), flows);
-            let keys = locked_keys(&applies);
-            if !keys.is_empty() && !self.held_keys.as_ref().is_some_and(|it| keys.is_subset(it)) {
+            if has_new {
                 mark!("a_spanning_statement_looks_for_children_again");
-                self.held_keys = Some(keys);
+                let applies = self.split((&writes, &locks), (Then::Hold, true), flows);
                 self.apply(applies, Then::Hold, None, flows);
                 return Ok(());
             }
@@ -479,17 +514,42 @@ impl Statement {
         end: Option<Finished>,
         flows: &mut Flows<'_, '_>,
     ) {
-        self.stage = Stage::Applying(Applying::start(applies, flows), then, end);
+        let may_wait = !self.has_former_locks || self.run.has_intents;
+        self.stage = Stage::Applying(Applying::start(applies, may_wait, flows), then, end);
     }
 
     fn lock_tables(&mut self, flows: &mut Flows<'_, '_>) {
         mark!("a_spanning_statement_locks_its_tables");
+        // The writers that it will wait for may be waiting for its rows.
+        self.discard_run(flows);
+        self.release_locks(flows);
+        let stored = self.query.planned.tables.iter().filter(|it| it.colocation != NO_COLOCATION);
+        let has_queues = flows.context.cluster.common_features() & TABLE_QUEUES != 0;
+        if let Some(mut locking) = TableLocking::of(stored, Mode::Update).filter(|_| has_queues) {
+            locking.start(flows);
+            self.stage = Stage::Locking(locking);
+            return;
+        }
         let lock = |group| {
             let apply = empty(&self.query.planned.tables, group, Then::HoldTables);
             (group, Apply { needs_locks: true, ..apply })
         };
         let applies = groups_of(&self.query).into_iter().map(lock).collect();
         self.apply(applies, Then::HoldTables, None, flows);
+    }
+
+    fn on_tables_locked(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        self.has_tables = true;
+        self.restarts = Restarts::default();
+        self.first_flows.1 = flows.next_flow();
+        self.run_again(flows)
+    }
+
+    /// Releases the row locks and intents of all runs so far.
+    fn release_locks(&mut self, flows: &mut Flows<'_, '_>) {
+        flows.undo(self.first_flows.1);
+        self.restarts.forget_parents();
+        self.has_former_locks = false;
     }
 
     /// All leaders have answered a batch of `Apply` requests.
@@ -506,6 +566,15 @@ impl Statement {
         self.run.has_intents |= kept.iter().any(|(_, kept)| !kept.intents.is_empty());
         self.run.kept.extend(kept);
         match (verdict, then, end) {
+            // A run without storage has waited for a table, and must see its holder's commit.
+            _ if self.query.has_view_timestamp()
+                && (verdict == Verdict::Changed
+                    || then == Then::Hold && self.run.storage.is_none()) =>
+            {
+                self.discard_run(flows);
+                flows.end(FlowEvent::Failed(concurrent_update()));
+                Ok(())
+            }
             (Verdict::Changed, ..) if self.query.read_ts().is_some() && !self.is_unfenced => {
                 Err(concurrent_update())
             }
@@ -517,34 +586,34 @@ impl Statement {
                 self.next_step(flows);
                 Ok(())
             }
-            (Verdict::Applied, Then::HoldTables, _) => {
-                self.has_tables = true;
-                self.first_flows.1 = flows.next_flow();
+            (Verdict::Applied, Then::HoldTables, _) => self.on_tables_locked(flows),
+            (Verdict::Applied, ..) => {
+                self.has_former_locks |= self.run.storage.is_some();
                 self.run_again(flows)
             }
-            (Verdict::Applied, ..) => self.run_again(flows),
             (Verdict::Skipped, ..) => {
                 // Other transactions take rows from the same queue, so this run's locks must be
                 // released.
-                self.held_keys = None;
-                flows.undo(self.first_flows.1);
+                self.release_locks(flows);
                 self.run_again(flows)
             }
             (Verdict::Changed | Verdict::Busy, ..) => {
                 mark!("a_row_changed_under_a_spanning_statement");
-                self.held_keys = None;
+                self.restarts.note_conflict(self.run.has_intents);
+                if verdict == Verdict::Busy {
+                    self.release_locks(flows);
+                } else {
+                    self.has_former_locks = true;
+                }
                 // A queue's worker may lose any number of races, since another one wins each.
-                self.repeats += u32::from(self.query.planned.queue().is_none());
-                if self.repeats > REPEATS_MAX {
-                    let detail = format!("The statement was repeated {REPEATS_MAX} times.");
-                    return Err(concurrent_update().with_detail(detail));
+                if !self.restarts.needs_tables() || self.query.planned.queue().is_some() {
+                    return self.run_again(flows);
                 }
-                if self.run.has_intents && self.undone >= UNDONE_MAX && !self.has_tables {
-                    self.discard_run(flows);
-                    self.lock_tables(flows);
-                    return Ok(());
+                if self.has_tables {
+                    return Err(lost_locks());
                 }
-                self.run_again(flows)
+                self.lock_tables(flows);
+                Ok(())
             }
         }
     }
@@ -560,8 +629,7 @@ impl Statement {
     fn discard_run(&mut self, flows: &mut Flows<'_, '_>) {
         let run = std::mem::take(&mut self.run);
         if run.has_intents {
-            flows.undo(self.first_flows.1);
-            (self.undone, self.held_keys) = (self.undone + 1, None);
+            self.release_locks(flows);
         }
         let with_grant = run.kept.into_iter().filter(|(_, kept)| kept.grant.is_some());
         self.grants.extend(with_grant.map(|(group, Kept { grant, .. })| {

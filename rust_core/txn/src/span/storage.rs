@@ -7,9 +7,10 @@ use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Timestamp};
+use phantom_base::{Error, Map, Result, Set, Timestamp};
 use phantom_exec::{
-    Fetch, KeySpan, Neighbours, Place, RowSource, ScannedRow, Storage, StoredRow, VectorSearch,
+    Fetch, KeySpan, Neighbours, Place, RowSource, ScannedRow, SinceView, Storage, StoredRow,
+    VectorSearch,
 };
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
@@ -42,6 +43,10 @@ pub struct ShardedStorage {
     newest: Option<Box<Self>>,
     /// Present if any set is remote.
     fetcher: Option<Arc<Fetcher>>,
+    /// See `SinceView` for these three.
+    current: Option<Box<Self>>,
+    written_by_routines: Set<u32>,
+    pub sees_newer_parents: bool,
 }
 
 impl ShardedStorage {
@@ -52,7 +57,21 @@ impl ShardedStorage {
         fetcher: Option<Arc<Fetcher>>,
     ) -> Self {
         let newest = (!newest.is_empty()).then(|| Box::new(Self::new(newest, Map::new(), None)));
-        Self { sets, newest, fetcher }
+        Self {
+            sets,
+            newest,
+            fetcher,
+            current: None,
+            written_by_routines: Set::new(),
+            sees_newer_parents: false,
+        }
+    }
+
+    /// Makes reads use the sets of a statement's view. The present sets remain for the checks of writes.
+    pub fn show_view(&mut self, sets: Map<u32, SetStorage>, written_by_routines: Set<u32>) {
+        let current = std::mem::replace(&mut self.sets, sets);
+        self.current = Some(Box::new(Self::new(current, Map::new(), None)));
+        self.written_by_routines = written_by_routines;
     }
 
     /// The same rows for another reader that runs at the same time. Remote reads serve one at a time.
@@ -105,7 +124,8 @@ impl ShardedStorage {
 
     /// Whether the snapshot, or the transaction itself, has this version of a row.
     pub fn sees(&self, table: &Table, key: &[u8], version: Timestamp) -> bool {
-        self.sets.get(&table.set_of(key)).is_some_and(|storage| match storage {
+        let current = self.current.as_deref().unwrap_or(self);
+        current.sets.get(&table.set_of(key)).is_some_and(|storage| match storage {
             SetStorage::Local(local) => local.sees(version),
             SetStorage::Remote(remote) => remote.sees(version),
         })
@@ -161,6 +181,14 @@ impl Storage for ShardedStorage {
 
     fn newest(&self) -> Option<&dyn Storage> {
         self.newest.as_deref().map(|newest| newest as &dyn Storage)
+    }
+
+    fn since_view(&self) -> Option<SinceView<'_>> {
+        (self.current.is_some() || self.sees_newer_parents).then(|| SinceView {
+            current: self.current.as_deref().map(|current| current as &dyn Storage),
+            written_by_routines: &self.written_by_routines,
+            sees_newer_parents: self.sees_newer_parents,
+        })
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{GroupId, Map, Set};
+use phantom_base::{GroupId, Map};
 use phantom_exec::{LockedRow, RowWrite};
 use phantom_mvcc::key::{group_of_set, set_of_group};
 use phantom_query::bound::WhenTaken;
@@ -64,12 +64,6 @@ pub fn tables_in(tables: &[Arc<Table>], group: GroupId) -> Vec<BoundTable> {
     tables.iter().filter(is_here).map(|table| bound_table(table)).collect()
 }
 
-/// The whole keys that requests lock.
-pub fn locked_keys(applies: &Map<GroupId, Apply>) -> Set<Vec<u8>> {
-    let keys = applies.values().flat_map(Apply::compared);
-    keys.map(|(key, _)| key.clone()).collect()
-}
-
 /// One batch of `Apply` requests in flight.
 pub struct Applying {
     applies: Map<GroupId, Arc<Apply>>,
@@ -77,23 +71,26 @@ pub struct Applying {
     queue: VecDeque<GroupId>,
     /// The first flow of the batch: undoing goes back to before it.
     first_flow: FlowId,
+    /// If false, a busy group ends the batch with `Verdict::Busy`.
+    may_wait: bool,
     verdict: Verdict,
     kept: Vec<(GroupId, Kept)>,
 }
 
 impl Applying {
     /// Sends the requests. There is at least one.
-    pub fn start(applies: Map<GroupId, Apply>, flows: &mut Flows<'_, '_>) -> Self {
+    pub fn start(applies: Map<GroupId, Apply>, may_wait: bool, flows: &mut Flows<'_, '_>) -> Self {
         // Wait for table locks in all groups at once, so that later writers queue before they hold
         // any lock.
-        let waits = applies.len() == 1 || applies.values().all(|it| it.then == Then::HoldTables);
+        let waits = may_wait && applies.len() == 1
+            || applies.values().all(|it| it.then == Then::HoldTables);
         let applies: Map<_, _> = applies.into_iter().map(|(of, it)| (of, Arc::new(it))).collect();
         let first_flow = flows.next_flow();
         for (group, apply) in &applies {
             flows.send_part(*group, Work::Shard(ShardWork::Apply(Arc::clone(apply), waits)));
         }
         let (queue, kept) = (VecDeque::new(), Vec::new());
-        Self { applies, queue, first_flow, verdict: Verdict::Applied, kept }
+        Self { applies, queue, first_flow, may_wait, verdict: Verdict::Applied, kept }
     }
 
     /// Takes a leader's answer. Once all have answered, returns the worst verdict and the answers.
@@ -108,7 +105,7 @@ impl Applying {
         if flows.is_waiting() {
             return None;
         }
-        if self.verdict == Verdict::Busy {
+        if self.verdict == Verdict::Busy && self.may_wait {
             phantom_base::mark!("a_spanning_write_locks_its_groups_in_order");
             flows.undo(self.first_flow);
             self.verdict = Verdict::Applied;

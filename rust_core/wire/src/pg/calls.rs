@@ -10,6 +10,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{Action, Cache, Course, Finished, Host, Input, Machine, Rows};
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
+use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_sql::settings::{Replaced, Settings};
 use phantom_sql::statement::{Body, Declare, Discard, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
@@ -41,6 +42,10 @@ pub(super) struct Calls {
     interrupt: Option<Error>,
     /// Whether the session gives up its turn.
     pub is_yielding: bool,
+    /// The number of the newest view.
+    last_view: u64,
+    /// The number of the view that the batches of a COPY share.
+    copy_view: u64,
 }
 
 /// A machine, and the work that waits for its statement.
@@ -48,6 +53,8 @@ struct Call {
     /// `None` while it runs.
     machine: Option<Machine>,
     types: Vec<TypeId>,
+    /// Whether its statement is a COPY that goes on after it.
+    is_batch: bool,
     caller: Activity,
     steps: Option<Box<Steps>>,
     /// The rows of the nested statement so far, and the number that suffices.
@@ -55,6 +62,8 @@ struct Call {
     rows_max: usize,
     /// The cursor that takes those rows, if the nested statement is a DECLARE.
     cursor: Option<Arc<Declare>>,
+    /// The relation of the nested statement to the innermost view.
+    view: ViewUse,
     /// The session's portals, which a procedure's COMMIT must not close.
     portals: Option<ByName<Box<Portal>>>,
 }
@@ -78,6 +87,20 @@ impl Calls {
         self.result = None;
     }
 
+    /// The number of the view for a new machine.
+    fn view_for(&mut self, course: Course) -> u64 {
+        self.last_view += 1;
+        match course {
+            Course::Whole => self.last_view,
+            Course::Batch { is_first } | Course::End { is_first } => {
+                if is_first {
+                    self.copy_view = self.last_view;
+                }
+                self.copy_view
+            }
+        }
+    }
+
     /// Whether a routine is running.
     pub fn is_running(&self) -> bool {
         !self.running.is_empty()
@@ -93,6 +116,13 @@ impl PgSession {
             .filter_map(|it| it.machine.as_ref())
             .map(Machine::trigger_depth)
             .sum()
+    }
+
+    /// The open views, outermost first, and the running statement's relation to the last one.
+    pub fn views(&self) -> (Vec<OpenView>, ViewUse) {
+        let calls = &self.calls.running;
+        let open = calls.iter().flat_map(|call| &call.machine).flat_map(Machine::open_views);
+        (open.collect(), calls.last().map(|call| call.view).unwrap_or_default())
     }
 
     /// The time that the next statement may take, in milliseconds; 0 is no limit. A nested statement gets the rest
@@ -157,21 +187,20 @@ impl PgSession {
             incoming.last_insert = Some(Arc::clone(&statement));
         }
         let types = statement.columns.iter().map(|column| column.ty).collect();
-        let machine = Machine::new(
-            statement,
-            parameters,
-            course.unwrap_or((Course::Whole, Vec::new())),
-            is_alone,
-        );
+        let (course, events) = course.unwrap_or((Course::Whole, Vec::new()));
+        let view = self.calls.view_for(course);
+        let machine = Machine::new(statement, parameters, (course, events), is_alone, view);
         let (machine, steps) = (Some(machine), self.steps.take());
         self.calls.running.push(Call {
             machine,
             types,
+            is_batch: matches!(course, Course::Batch { .. }),
             caller,
             steps,
             rows: Rows::default(),
             rows_max: 0,
             cursor: None,
+            view: ViewUse::Independent,
             portals: None,
         });
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, Activity::Resuming);
@@ -244,12 +273,14 @@ impl PgSession {
         self.calls.events.clear();
         let action = machine.resume(input, self, &mut cache);
         self.calls.cache = cache;
-        self.calls.running.last_mut().expect("it is still there").machine = Some(machine);
+        let call = self.calls.running.last_mut().expect("it is still there");
+        call.machine = Some(machine);
+        call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
         match action {
             Action::Bind(binding) => self.ask(Request::Bind(binding), Activity::Resuming),
             Action::Compile(source) => self.ask(Request::Compile(source), Activity::Resuming),
             Action::Renew(statement) => self.ask(Request::Renew(statement), Activity::Resuming),
-            Action::Run { statement, parameters, rows_max } => {
+            Action::Run { statement, parameters, rows_max, .. } => {
                 if let Err(error) = self.run_nested(statement, parameters, rows_max) {
                     self.answer_later(Outcome::Failed(error), Activity::Calling);
                 }
@@ -267,9 +298,12 @@ impl PgSession {
     }
 
     fn end_call(&mut self, result: Result<Finished>) {
-        let Call { types, caller, steps, .. } =
+        let Call { types, caller, steps, is_batch, .. } =
             self.calls.running.pop().expect("a machine has ended");
         self.steps = steps;
+        if !self.calls.is_running() && !is_batch {
+            self.notify(Request::CloseViews);
+        }
         match result {
             Ok(Finished { rows, events }) => {
                 if let Some(incoming) =
@@ -411,6 +445,10 @@ impl Host for PgSession {
     fn notice(&mut self, notice: Error) {
         self.notices(&[notice]);
         self.sendable = self.out.len();
+    }
+
+    fn next_view(&mut self) -> u64 {
+        self.calls.view_for(Course::Whole)
     }
 
     fn savepoint(&mut self) -> Result<()> {

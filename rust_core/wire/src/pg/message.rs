@@ -73,6 +73,8 @@ pub enum Request {
     RollbackTo(usize),
     /// Release a savepoint and those nested in it.
     Release(usize),
+    /// Drop the views of the statements that have ended.
+    CloseViews,
     /// Release all session-level advisory locks.
     Unlock,
     /// The session has begun to listen on some channel, or listens on none any more.

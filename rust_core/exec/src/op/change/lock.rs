@@ -11,7 +11,7 @@ use phantom_query::catalog::Table;
 use phantom_types::{Batch, Datum};
 
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, StepContext};
+use crate::operator::{Operator, Progress, RowState, StepContext};
 use crate::storage::LockedRow;
 
 /// The memory overhead of a recorded row, apart from its key.
@@ -142,22 +142,43 @@ impl LockRows {
     pub fn new(input: Box<dyn Operator>, of: Vec<RowsOf>, width: usize, into: LockedRows) -> Self {
         Self { input, of, width, into }
     }
+
+    /// Records the locks of a row. Returns false if the statement has changed the row, which is then left out.
+    fn note_locks(&self, batch: &Batch, row: usize, cx: &StepContext<'_>) -> Result<bool> {
+        for of in &self.of {
+            let (key, version) = of.identity(batch, row)?;
+            let version = match cx.row_state(&of.table, &key, version)? {
+                RowState::Unchanged(version) => Some(version),
+                RowState::ChangedByStatement => return Ok(false),
+                // The routine's write has locked the row.
+                RowState::ChangedByRoutine => continue,
+            };
+            let RowLock { strength, taken, .. } = of.lock;
+            let table = Arc::clone(&of.table);
+            self.into.note(LockedRow { table, key, version, strength, taken });
+        }
+        Ok(true)
+    }
 }
 
 impl Operator for LockRows {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let batch = match self.input.step(cx)? {
+        let mut batch = match self.input.step(cx)? {
             Progress::Batch(batch) => batch,
             other => return Ok(other),
         };
+        let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
-            for of in &self.of {
-                let (key, version) = of.identity(&batch, row)?;
-                let RowLock { strength, taken, .. } = of.lock;
-                let table = Arc::clone(&of.table);
-                let version = Some(version);
-                self.into.note(LockedRow { table, key, version, strength, taken });
+            if self.note_locks(&batch, row, cx)? {
+                kept.push(row as u32);
             }
+        }
+        if kept.is_empty() {
+            return Ok(Progress::Yield);
+        }
+        if kept.len() < batch.rows() {
+            batch.select(kept);
+            batch = batch.compact();
         }
         let rows = batch.rows();
         let mut columns = batch.into_columns();

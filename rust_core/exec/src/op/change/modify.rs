@@ -20,7 +20,7 @@ use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::operator::{Operator, Progress, RowState, StepContext, TableKey, Writer};
 use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
 
@@ -165,7 +165,18 @@ impl Modify {
                 }
                 continue;
             }
-            let seen = Seen::Version(Timestamp(version.cast_unsigned()));
+            let version = Timestamp(version.cast_unsigned());
+            let seen = match cx.row_state(&self.parts.table, &key, version)? {
+                RowState::Unchanged(version) => Seen::Version(version),
+                RowState::ChangedByStatement if self.parts.is_merge => {
+                    return Err(crate::errors::merged_twice());
+                }
+                RowState::ChangedByStatement => continue,
+                RowState::ChangedByRoutine => {
+                    let is_delete = matches!(self.parts.change, Change::Delete);
+                    return Err(crate::errors::changed_by_routine(is_delete));
+                }
+            };
             kept.push(row as u32);
             let is_delete =
                 matches!(self.parts.change, Change::Delete) || self.move_out(&batch, row, cx)?;
@@ -238,7 +249,7 @@ impl Modify {
         let changed = new.map(|(values, key)| (values, &**key));
         let (before, after) = self.entries.indexes.difference(old, changed, cx.eval)?;
         for entry in before {
-            self.entries.leave(entry, (&self.parts.table, cx.storage))?;
+            self.entries.leave(entry, (&self.parts.table, cx.current()))?;
         }
         if let Some((_, key)) = new {
             let first = self.arriving.len();

@@ -70,6 +70,8 @@ impl Sessions {
             defers: true,
             changed_tables: Vec::new(),
             pushdown: None,
+            view: None,
+            former_locks: None,
             values: Vec::new(),
         };
         let load = Load::new(query, earlier.map(|round| *round), chunks);

@@ -6,7 +6,7 @@
 //! placing  one group or several for a query    shard_views  the live relations of Citus
 //! planning distributed plans                   pins         the shard of a query that has only one
 //! draws    sequence values for shards          own_rows     reads of the transaction's own writes
-//! loads    the steps of a bulk load
+//! loads    the steps of a bulk load            views        the view of a nested statement
 //! ```
 
 mod draws;
@@ -18,6 +18,7 @@ mod placing;
 mod planning;
 mod results;
 mod shard_views;
+mod views;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId};
@@ -42,7 +43,7 @@ use super::decisions::routes::Route;
 use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
-use super::state::{Again, Procedure, Running, Stage};
+use super::state::{Again, Running, Stage};
 use super::{SessionId, Sessions, TxnServices, plans, progress};
 pub(super) use draws::SharedDraws;
 pub(super) use here::{LocalQuery, LocalRun};
@@ -54,6 +55,7 @@ const REBOUND_MAX: u32 = 8;
 impl Sessions {
     /// Starts a statement, for the first time or after it was bound again.
     pub(super) fn begin(&mut self, services: &mut TxnServices<'_>, id: SessionId, begun: Again) {
+        let Some(begun) = views::enter(self, services, id, begun) else { return };
         let is_current = plans::is_current(&begun.statement, &self.catalog_of(id));
         let session = self.live.get_mut(&id).expect("it has just asked");
         if session.lacks_key(&begun) {
@@ -81,11 +83,13 @@ impl Sessions {
         if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
             runs = Arc::new(switched);
         }
+        let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
+        let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
         let original =
             (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
         let progress = self.first_progress(id, &runs.body).map(Box::new);
-        self.run_next(services, id, Running { rebound, original, progress, ..running });
+        self.run_next(services, id, Running { rebound, original, progress, view, ..running });
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
             Some(error) => return self.fail_running(services, id, error),
@@ -530,19 +534,8 @@ impl Sessions {
         }
         running.stage = Stage::Local;
         session.timing.wait(services.now, Some(Wait::Text));
-        let values = match running.procedure.take() {
-            Procedure::InternalRequests(requests) => requests.values,
-            _ => Vec::new(),
-        };
-        let (statement, parameters) =
-            running.original.clone().unwrap_or((statement, running.parameters.clone()));
-        session.again = Some(Again {
-            statement,
-            parameters,
-            is_part: running.is_part,
-            rebound: running.rebound + 1,
-            values,
-        });
+        session.again =
+            Some(Again { rebound: running.rebound + 1, ..running.take_again(statement) });
         self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
         true
     }

@@ -13,7 +13,7 @@ use phantom_txn::leader::whole_key_of;
 use phantom_txn::leader::work::Level;
 use phantom_types::{Datum, EvalContext, Meter};
 
-use crate::session::state::Session;
+use crate::session::state::{Running, Session};
 
 /// More than this is read at the leader, which has workers to copy it.
 const BYTES_MAX: usize = 64 << 10;
@@ -34,6 +34,7 @@ impl OwnRows {
         // The leader keeps snapshots and read sets, and knows whether advisory locks are lost.
         let needs_leader = state.level != Level::ReadCommitted
             || transaction.changes_catalog
+            || session.running.as_ref().is_some_and(Running::hides_writes)
             || session.held().is_some()
             || !planned.sequences.is_empty();
         if needs_leader || !transaction.has_written_in(planned.tables.first()?) {

@@ -40,7 +40,11 @@ impl Sessions {
         let session = self.live.get(&id).expect("its statement runs");
         let running = session.running.as_ref().expect("its statement runs");
         let transaction = session.transaction.as_deref();
-        let snapshot = transaction.and_then(|transaction| transaction.snapshot.as_ref());
+        // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
+        if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
+            return None;
+        }
+        let snapshot = running.view_snapshot().or_else(|| transaction?.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
@@ -88,8 +92,11 @@ impl Sessions {
             self.begin_implicit_transaction(services, id);
         }
         let caller = self.caller(services, id);
-        let own = self.live.get(&id).and_then(|session| session.transaction.as_deref());
-        let snapshot = own.and_then(|transaction| transaction.snapshot.as_ref());
+        let session = self.live.get(&id).expect("its statement runs");
+        let running = session.running.as_ref().expect("its statement runs");
+        let snapshot =
+            running.view_snapshot().or_else(|| session.transaction.as_ref()?.snapshot.as_ref());
+        let view = running.view.as_ref().and_then(|view| view.writes.clone());
         let changed = caller.transaction.as_ref().map(|it| changed_tables(&planned, it, snapshot));
         // Storage that the applied catalog does not name is the transaction's own, and complete.
         let applied = self.snapshot();
@@ -115,6 +122,8 @@ impl Sessions {
             changed_tables,
             pushdown,
             values,
+            view,
+            former_locks: running.view.as_ref().and_then(|view| view.former_locks),
         };
         self.submit_job(services, id, Request::Query(Box::new(query)), Stage::Submitted);
     }
@@ -191,7 +200,8 @@ fn changed_tables<'p>(
         let then = snapshot.and_then(|snapshot| snapshot.catalog.table_by_oid(table.oid));
         table.colocation == NO_COLOCATION || then.is_some_and(|then| then.version == table.version)
     };
-    let tables = planned.tables.iter().filter(|_| transaction.read_ts.is_some());
+    let tables =
+        planned.tables.iter().filter(|_| transaction.read_ts.is_some() || snapshot.is_some());
     tables.filter(|table| !is_unchanged(table)).collect()
 }
 

@@ -5,6 +5,7 @@ use phantom_mvcc::Reading;
 use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, Spanned};
 use phantom_wire::pg::Outcome;
 
+use super::views;
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::Snapshot;
 use crate::session::{SessionId, Sessions, TxnServices};
@@ -89,9 +90,16 @@ impl Sessions {
                 return self.part_ended(services, id, end);
             }
             FlowEvent::Loaded(loaded) => return self.on_loaded(services, id, *loaded),
+            FlowEvent::Snapshot(reading)
+                if matches!(running.procedure, Procedure::ViewSnapshot(..)) =>
+            {
+                return views::on_snapshot(self, services, id, reading);
+            }
             FlowEvent::Snapshot(reading) => return self.on_snapshot(services, id, reading),
             FlowEvent::Failed(error) => {
-                if self.bind_again_for(services, id, &error) || self.span_for(services, id, &error)
+                if self.bind_again_for(services, id, &error)
+                    || self.span_for(services, id, &error)
+                    || views::renew_for(self, services, id, &error)
                 {
                     return;
                 }

@@ -34,7 +34,7 @@ impl Transaction {
 }
 
 impl Snapshot {
-    fn again(&self) -> Self {
+    pub(super) fn again(&self) -> Self {
         Self { reading: self.reading.again(), catalog: Arc::clone(&self.catalog) }
     }
 }

@@ -7,11 +7,13 @@
 //! ```text
 //! writes  buffered writes by group, and savepoints     commit  COMMIT
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
+//! views   the states that running statements read
 //! ```
 
 mod commit;
 mod exports;
 mod flush;
+mod views;
 mod writes;
 
 use phantom_base::sync::Arc;
@@ -29,6 +31,7 @@ use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub(super) use self::exports::Exports;
+pub use self::views::{ViewRead, Views, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::decisions::schema::Change;
 use super::state::Session;
@@ -80,7 +83,7 @@ impl Sessions {
             None => it.has_written(),
         });
         let is_committed = session.pg.settings().isolation().is_read_committed();
-        running.is_part && (takes_locks || has_written || !is_committed)
+        running.is_part && (takes_locks || has_written || !is_committed || running.view.is_some())
     }
 
     /// Whether a session's statement reads at a snapshot that its transaction does not have yet.
@@ -114,6 +117,7 @@ impl Sessions {
         let enforces = running.procedure.change().is_some_and(Change::enforces);
         // The change itself comes first and takes the snapshot, as any first statement does.
         let is_step = running.query().is_some() && session.pg.reads_newest_rows();
+        let view_ts = running.view_snapshot().map(|snapshot| snapshot.reading.at());
         let transaction = self.transaction(services, id);
         if !std::mem::replace(&mut transaction.has_begun, true) {
             // SET TRANSACTION may follow a savepoint, but not a query, so the level is fixed only now.
@@ -123,7 +127,7 @@ impl Sessions {
             // Constraints and rewrites cover all committed rows, also those that the snapshot lacks.
             return (Level::ReadCommitted, None);
         }
-        (transaction.state.level, transaction.state.read_ts)
+        (transaction.state.level, transaction.state.read_ts.or(view_ts))
     }
 
     /// Adds the writes that a leader has returned to the session's open transaction.
@@ -159,6 +163,7 @@ impl Sessions {
             }
             (Ok(_), Some(change)) => {
                 transaction.changes_catalog = true;
+                transaction.views.note_schema_change();
                 change.end()
             }
         }

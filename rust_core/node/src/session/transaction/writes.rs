@@ -6,12 +6,14 @@ use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, Overlay, Own, Reading};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_replication::entry::{BoundTable, TxnId};
+use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_txn::gateway;
 use phantom_txn::leader::ENTRY_BYTES_MAX;
 use phantom_txn::leader::work::{FlowId, Kept, Level};
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
+use super::Views;
 use crate::session::internal_requests::locks::OwnLocks;
 
 /// Keys of advisory locks, and the modes in which they are still held.
@@ -37,6 +39,8 @@ pub struct Transaction {
     pub(super) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
     /// The groups whose buffers are to become intents before the next write.
     pub(super) to_flush: Vec<GroupId>,
+    /// The views of its running statements.
+    pub(in crate::session) views: Views,
     /// The savepoints, innermost last.
     savepoints: Vec<Savepoint>,
     /// Memory for the buffered writes and the savepoints' undo data.
@@ -89,6 +93,7 @@ impl Transaction {
             changes_catalog: false,
             catalog: None,
             to_flush: Vec::new(),
+            views: Views::default(),
             savepoints: Vec::new(),
             memory,
         }
@@ -108,6 +113,11 @@ impl Transaction {
     pub fn set_snapshot(&mut self, snapshot: Snapshot) {
         self.state.read_ts = Some(snapshot.reading.at());
         self.snapshot = Some(snapshot);
+    }
+
+    /// See `Views::update`.
+    pub fn update_views(&mut self, open: &[OpenView], usage: ViewUse) {
+        self.views.update(open, usage, &self.state.groups);
     }
 
     /// The buffered writes in the catalog's group.
@@ -141,6 +151,7 @@ impl Transaction {
         if !has_rows {
             return Ok(kept.count);
         }
+        self.views.note_writes(tables, &kept);
         if !kept.intents.is_empty() {
             let new = kept.intents.iter().map(|at| at.0);
             written.intents = written.intents.iter().copied().chain(new).collect();

@@ -2,15 +2,17 @@
 //!
 //! - `program` has the instructions of a routine's body, with its SQL still as text.
 //! - `staged` has the plan of a statement that calls routines or fires triggers.
+//! - `view` describes the state of the database that such a statement reads.
 //! - The interpreter cannot bind, so it sends a `Binding` to the parse pool and receives a `Bound`.
 
 pub mod program;
 pub mod staged;
+pub mod view;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
 use phantom_query::bound::Expr;
-use phantom_query::catalog::{Routine, Table};
+use phantom_query::catalog::{Routine, Table, Volatility};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use crate::statement::{Prepared, ResultColumn};
@@ -106,6 +108,12 @@ impl Callee {
             Code::Routine(routine) | Code::Trigger(routine, _) => Some(routine),
             Code::Block(_) | Code::Condition(..) | Code::Action(..) => None,
         }
+    }
+
+    /// Whether its queries read at the view of the calling statement. Otherwise each takes a new view.
+    pub fn shares_view(&self) -> bool {
+        matches!(self.code, Code::Condition(..))
+            || self.routine().is_some_and(|routine| routine.volatility != Volatility::Volatile)
     }
 
     /// Whether it returns any number of rows.

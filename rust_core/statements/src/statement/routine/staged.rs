@@ -40,13 +40,16 @@ pub struct Staged {
     pub actions: Vec<KeyAction>,
     /// For CALL: the position of each output among the arguments.
     pub outputs: Vec<Option<usize>>,
+    /// From this operation on, no further read at the statement's view can follow. `None` if no operation makes one.
+    pub view_reads_end: Option<usize>,
 }
 
 impl Staged {
     /// A plan that needs no slots, and no buffer but its result.
     pub fn of(verb: Verb, ops: Vec<Op>) -> Self {
         let (watched, actions, outputs) = Default::default();
-        Self { verb, ops, slots: 0, buffers: 1, watched, actions, outputs }
+        let view_reads_end = view_reads_end(&ops);
+        Self { verb, ops, slots: 0, buffers: 1, watched, actions, outputs, view_reads_end }
     }
 
     /// The statements of its parts.
@@ -56,6 +59,21 @@ impl Staged {
             _ => None,
         })
     }
+}
+
+/// See `Staged::view_reads_end`.
+fn view_reads_end(ops: &[Op]) -> Option<usize> {
+    let last = ops.iter().rposition(|op| match op {
+        Op::Run { part, .. } | Op::Compute { part, .. } => part.reads_view,
+        Op::Call { callee, .. } => callee.shares_view(),
+        _ => false,
+    })?;
+    let loop_end = ops
+        .iter()
+        .rposition(|op| matches!(op, Op::Jump { to, .. } | Op::Next { to, .. } if *to <= last));
+    // A part reads once, but a routine may read until it returns.
+    let end = last + usize::from(matches!(ops[last], Op::Call { .. }));
+    Some(end.max(loop_end.unwrap_or(0)))
 }
 
 /// The kind of a staged statement.
@@ -164,6 +182,8 @@ pub struct Part {
     pub inputs: Vec<Slot>,
     /// See `Prepared::is_inline`.
     pub is_inline: bool,
+    /// Whether it scans tables at the statement's view. Otherwise it scans none, or needs the newest rows.
+    pub reads_view: bool,
 }
 
 /// The reduction of a buffer's rows to a value.
@@ -217,9 +237,9 @@ pub enum Op {
     /// Fires the BEFORE ROW triggers of `Staged::watched[watched]`. The rows have a slot for each column, from
     /// `old` and `new` on. Jumps if a trigger skips the row.
     Before { watched: usize, old: Option<Slot>, new: Option<Slot>, to: usize },
-    /// Fails unless the last write has changed the row of `table` that is in the slots from `old` on. A routine
-    /// may have changed it since it was read.
-    Verify { table: Arc<Table>, old: Slot, event: Event },
+    /// Fails unless the last write has changed the row that is in the slots from `old` on. A routine may have changed
+    /// it since the view. `tables` holds the row's table, and then its partitions.
+    Verify { tables: Vec<Arc<Table>>, old: Slot, event: Event },
     /// Fails if the last write of an upsert has changed a row whose key, in these slots, it has written before.
     WrittenOnce(Vec<Slot>),
 }

@@ -2,13 +2,11 @@
 
 use phantom_exec::{Seen, StoredRow, concurrent_update};
 
-use super::{Tables, compared, leaves_its_shard};
+use super::{Restarts, Tables, compared, leaves_its_shard};
 use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::admit::deadlock;
 use crate::leader::commit::{bound_to, keyed};
 use crate::leader::{Context, GroupLeader, RequestId};
-
-/// The limit on restarts of a statement that scans and writes. Beyond it, the statement fails with 40001.
-pub const REPEATS_MAX: u32 = 50;
 
 impl GroupLeader {
     /// Checks that the latched rows still have the versions that the query read, then writes or restarts.
@@ -32,7 +30,10 @@ impl GroupLeader {
         });
         if !is_same {
             phantom_base::mark!("a_scanned_row_changed");
-            self.leave_absent(request, found);
+            // An autocommit statement ends soon. Until then, its locks keep the other waiters in line.
+            if self.get(request).scope.keeps() {
+                self.leave_absent(request, found);
+            }
             self.repeat(context, request);
             return;
         }
@@ -53,8 +54,10 @@ impl GroupLeader {
             self.write_intents(context, request, &tables, writes, None);
             return;
         }
+        let can_look_again = !self.steps_job(request).restarts.needs_tables()
+            && self.get(request).intents.is_empty();
         if finished.looked_for_children && !self.has_seen_all(request) {
-            if self.get(request).intents.is_empty() {
+            if can_look_again {
                 self.look_again(context, request);
             } else {
                 self.take_tables(context, request);
@@ -63,7 +66,7 @@ impl GroupLeader {
         }
         if !self.has_current_parents(request) {
             phantom_base::mark!("a_pinned_query_reads_its_parents_again");
-            if self.get(request).intents.is_empty() {
+            if can_look_again {
                 self.look_again(context, request);
             } else {
                 self.fail(context, request, leaves_its_shard());
@@ -88,10 +91,12 @@ impl GroupLeader {
     /// between its read and its locks on the parents, or it held the locks before it read.
     fn has_seen_all(&mut self, request: RequestId) -> bool {
         let (last, term) = (self.recent.last(), self.get(request).latched_in);
+        // Rows that have become intents are no longer locked.
+        let has_row_locks = self.get(request).intents.is_empty();
         let job = self.steps_job(request);
         job.tables_since == Some(Tables::Had(term))
             || last <= job.read_at
-            || job.has_held_its_locks(term)
+            || has_row_locks && job.has_held_its_locks(term)
     }
 
     /// Restarts a statement under the locks that it holds, to read the newest children or parents.
@@ -101,13 +106,8 @@ impl GroupLeader {
         let held = job.held_since.take();
         job.reset();
         job.held_since = held;
-        let active = self.get(request);
-        active.held.release();
-        active.repeats += 1;
-        if active.repeats > REPEATS_MAX {
-            self.fail(context, request, concurrent_update());
-            return;
-        }
+        job.has_former_locks = true;
+        self.get(request).held.release();
         context.shared.repeats += 1;
         self.ask_barrier(context, request, Stage::Barrier);
     }
@@ -152,17 +152,37 @@ impl GroupLeader {
             self.fail(context, request, concurrent_update());
             return;
         }
-        active.repeats += 1;
-        if active.repeats > REPEATS_MAX {
-            let detail = format!("The statement was repeated {REPEATS_MAX} times.");
-            let error = concurrent_update().with_detail(detail);
-            self.fail(context, request, error);
-            return;
+        let (term, has_intents) = (active.latched_in, !active.intents.is_empty());
+        let job = self.steps_job(request);
+        job.restarts.note_conflict(has_intents);
+        // The rows that it has waited for stay locked, so they cannot change again.
+        job.has_former_locks = true;
+        // A queue's worker may lose any number of races, since another one wins each.
+        if job.restarts.needs_tables() && !job.takes_tables() && job.planned.queue().is_none() {
+            job.tables_since = Some(Tables::Wanted(term));
+            // The writers that it will wait for may be waiting for its rows.
+            self.release(request);
         }
         self.run_again(context, request);
     }
 
-    /// Restarts a statement after a new barrier.
+    /// Handles a lock wait that would deadlock. If locks of discarded runs may be the cause, the statement releases
+    /// them and starts afresh.
+    pub(in crate::leader) fn on_deadlock(&mut self, context: &mut Context<'_>, request: RequestId) {
+        match &mut self.get(request).job {
+            Job::Steps(job) if job.has_former_locks => {
+                job.has_former_locks = false;
+                if job.tables_since.take().is_some() {
+                    job.restarts = Restarts::default();
+                }
+                self.release(request);
+                self.run_again(context, request);
+            }
+            _ => self.fail(context, request, deadlock()),
+        }
+    }
+
+    /// Restarts a statement after a new barrier. Its locks stay.
     pub(in crate::leader) fn run_again(&mut self, context: &mut Context<'_>, request: RequestId) {
         self.steps_job(request).reset();
         let active = self.get(request);
@@ -170,13 +190,7 @@ impl GroupLeader {
         active.kept.clear();
         let intents = std::mem::take(&mut active.intents);
         self.give_up_intents(intents);
-        let active = self.get(request);
         context.shared.repeats += 1;
-        // An open transaction keeps the locks that it waited for, so those rows cannot change again.
-        let has_tables = matches!(&active.job, Job::Steps(job) if job.takes_tables());
-        if !active.scope.keeps() && !has_tables {
-            self.release(request);
-        }
         if let Some(table) = self.get(request).job.queue() {
             self.claims.contest(table, request);
         }

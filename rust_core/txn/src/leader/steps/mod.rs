@@ -8,11 +8,13 @@
 //! running  a query on its worker     checked  validation of its writes, and restarts
 //! pinned   a query in a shard        tally    the progress of a bulk statement
 //! build    a query that fills a new index with runs
+//! restarts the limits that end its restarts
 //! ```
 
 mod build;
 mod checked;
 mod pinned;
+mod restarts;
 mod running;
 mod tally;
 
@@ -41,11 +43,12 @@ use super::{Context, GroupLeader, RequestId};
 use running::PART_BYTES;
 
 pub use build::{encode_run, run_bytes};
-pub use checked::REPEATS_MAX;
 pub use pinned::{has_left_its_shard, leaves_its_shard};
+pub use restarts::{Restarts, removal_locks};
 pub use running::{Progress, Running, Stepped};
 
 /// A query with its parameters and its progress.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct StepsJob {
     planned: Arc<Planned>,
     parameters: Arc<[Datum]>,
@@ -67,9 +70,12 @@ pub struct StepsJob {
     pub(in crate::leader) drawn: SideEffects,
     /// The timestamp at which the query read.
     read_at: Timestamp,
-    /// In a second run, the keys that have been locked since before the read.
-    held_since: Option<Held>,
-    /// Set if the query locks whole tables, because it has written too much to keep its row locks.
+    /// In a second search for children or parents, the term in which the first took its locks.
+    held_since: Option<Term>,
+    pub(in crate::leader) restarts: Restarts,
+    /// Whether it holds locks of discarded runs, which the current run may not need.
+    has_former_locks: bool,
+    /// Set if the query locks whole tables, because its row locks do not let it finish.
     tables_since: Option<Tables>,
     /// The multiplier for sequence values, doubled whenever the query runs out of them.
     values_factor: u64,
@@ -80,9 +86,6 @@ pub struct StepsJob {
     /// The run that such a build is writing.
     run: Option<Run>,
 }
-
-/// Keys that are locked, and the term in which they are.
-type Held = (Option<Term>, Set<Vec<u8>>);
 
 /// The progress of a statement that locks whole tables, with the term.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -115,6 +118,8 @@ impl StepsJob {
             drawn: SideEffects::default(),
             read_at: Timestamp::MIN,
             held_since: None,
+            restarts: Restarts::default(),
+            has_former_locks: false,
             tables_since: None,
             values_factor: 1,
             pin: None,
@@ -217,15 +222,14 @@ impl StepsJob {
         self.pin.as_ref().map_or(&[], |pin| &pin.proxies)
     }
 
-    /// Whether the query has held all of its locks since before it read. If not, notes them for its next run.
+    /// Whether the query has held its locks on parents since before it read. If not, notes them for its next run.
     fn has_held_its_locks(&mut self, term: Option<Term>) -> bool {
-        let locks = self.latched_keys().into_iter().chain(self.proxies().iter().cloned());
-        let keys: Set<Vec<u8>> = locks.map(|(key, _)| key).collect();
-        if self.held_since.as_ref().is_some_and(|(of, held)| *of == term && keys.is_subset(held)) {
-            return true;
+        if std::mem::replace(&mut self.held_since, term) != term {
+            self.restarts.forget_parents();
         }
-        self.held_since = Some((term, keys));
-        false
+        let writes = self.finished.as_ref().map_or(&[][..], |finished| &finished.writes);
+        let proxies = self.pin.iter().flat_map(|pin| pin.proxies.iter().cloned());
+        !self.restarts.add_parents(removal_locks(&self.planned.tables, writes).chain(proxies))
     }
 
     /// Takes back the RETURNING rows of a commit that was postponed.

@@ -17,7 +17,6 @@ use super::began;
 use super::locks::lost_locks;
 use super::schema::schema_key_in;
 use crate::leader::active::{Blocker, Job, Stage};
-use crate::leader::admit::deadlock;
 use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork, TableLocks, TableStep, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -203,7 +202,7 @@ impl GroupLeader {
         match asked {
             Asked::Held => self.freed.push_back(request),
             Asked::Waits => self.begin_to_wait(context, request),
-            Asked::Deadlock => self.fail(context, request, deadlock()),
+            Asked::Deadlock => self.on_deadlock(context, request),
         }
         asked == Asked::Waits
     }

@@ -305,6 +305,9 @@ impl GroupLeader {
         }
         phantom_base::mark!("a_write_waits_for_intents");
         active.stage = Stage::Intents(at);
+        if let Job::Steps(job) = &mut active.job {
+            job.restarts.forget_parents();
+        }
         let (owner, mark) = (active.scope.owner, active.scope.mark);
         let locked = active.job.latched_keys(&active.overlay);
         let mut keys: Vec<Vec<u8>> = locked.into_iter().map(|(key, _)| key).collect();

@@ -150,7 +150,9 @@ impl GroupLeader {
             let new = || Transaction::new(&scope, origin.gateway, visit);
             let transaction = self.transactions.entry(scope.txn).or_insert_with(new);
             transaction.is_serializable |= scope.level == Level::Serializable;
-            transaction.read_ts = transaction.read_ts.or(scope.read_ts);
+            // At READ COMMITTED, a timestamp belongs to one statement's view.
+            transaction.read_ts =
+                transaction.read_ts.or(scope.read_ts.filter(|_| scope.has_snapshot()));
             if transaction.is_serializable {
                 self.recent.begin();
             }
@@ -221,11 +223,16 @@ impl GroupLeader {
 
     /// Adds to the read set of a serializable transaction, for validation at commit.
     pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
-        let Scope { txn, level, .. } = self.get(request).scope;
+        let set = self.set();
+        let active = self.active.get(&request).expect("a request in hand is active");
+        let Scope { txn, level, .. } = active.scope;
         // Rewrites and constraint checks run at a lower level: locks protect their reads.
         let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
         if let Some(transaction) = self.transactions.get_mut(&txn).filter(is_checked) {
             transaction.reads.add(reads);
+            for table in active.job.bound_tables() {
+                transaction.reads.add_table(schema::schema_key_in(set, table.oid));
+            }
         }
     }
 

@@ -19,6 +19,8 @@ pub struct ReadSet {
     keys: Set<Vec<u8>>,
     /// Spans with an inclusive start and an exclusive end.
     spans: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The schema keys of the tables that were read. They are never merged into a span.
+    tables: Set<Vec<u8>>,
     bytes: usize,
 }
 
@@ -47,16 +49,21 @@ impl ReadSet {
         }
     }
 
+    /// Adds a table's schema key. After a schema change, the table's rows may be written under other keys.
+    pub fn add_table(&mut self, schema_key: Vec<u8>) {
+        self.tables.insert(schema_key);
+    }
+
     /// Whether nothing was read.
     pub fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.spans.is_empty()
+        self.keys.is_empty() && self.spans.is_empty() && self.tables.is_empty()
     }
 
     /// Whether the set covers a key, whether or not a row was found under it.
     pub fn has(&self, key: &[u8]) -> bool {
         let is_in =
             |(start, end): &(Vec<u8>, Vec<u8>)| key >= start.as_slice() && key < end.as_slice();
-        self.keys.contains(key) || self.spans.iter().any(is_in)
+        self.keys.contains(key) || self.tables.contains(key) || self.spans.iter().any(is_in)
     }
 
     fn merge_into_one_span(&mut self) {

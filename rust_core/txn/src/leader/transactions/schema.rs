@@ -76,7 +76,7 @@ impl GroupLeader {
     pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
         let active = self.active.get(&request).expect("a request in hand is active");
         let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table.oid);
-        if active.scope.has_snapshot() && active.job.tables().iter().any(is_changing) {
+        if active.scope.read_ts.is_some() && active.job.tables().iter().any(is_changing) {
             return Reads::Span(Vec::new(), vec![u8::MAX]);
         }
         reads

@@ -2,34 +2,38 @@
 //! They get `40001`, so that the client retries the transaction.
 //!
 //! - TRUNCATE and rewrites give a table new storage, in which an older snapshot would find no rows.
+//! - Statements are bound to the newest catalog, in which a name may lead to other tables, partitions or columns.
 //! - A constraint is checked against the newest rows. A violation that a concurrent commit has caused is a
 //!   serialization failure if the transaction has seen a state in which the write was valid.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Result, sqlstate};
+use phantom_base::{Error, GroupId, Result, Set, sqlstate};
+use phantom_exec::concurrent_update;
 use phantom_lsm::Cached;
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
-use phantom_query::catalog::{NO_COLOCATION, Object, Table};
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBound, Table};
 
 use super::schema::schema_key;
-use crate::catalog::{number_key, schema_value};
+use crate::catalog::{name_key, number_key, schema_value};
 use crate::leader::shared::{Shared, stale_schema};
 use crate::leader::{Context, GroupLeader, RequestId};
 
-/// Tables that may have got new storage since a snapshot. Finding out may read the disk, so a worker does it.
+/// Tables that may have changed since a snapshot. Finding out may read the disk, so a worker does it.
 #[derive(Default)]
 pub struct StorageCheck {
     /// Their newest committed descriptors.
     tables: Vec<Arc<Table>>,
+    /// The catalog of those descriptors, if there are any.
+    catalog: Option<Arc<CatalogSnapshot>>,
     /// Whether the statement reads a replica, and can simply start again at a newer timestamp.
     is_of_replica: bool,
 }
 
 impl StorageCheck {
-    /// A check of these committed tables against a transaction's snapshot.
-    pub fn of(tables: Vec<Arc<Table>>) -> Self {
-        Self { tables, is_of_replica: false }
+    /// A check of these tables of the applied catalog against a snapshot.
+    pub fn of(tables: Vec<Arc<Table>>, catalog: Arc<CatalogSnapshot>) -> Self {
+        Self { tables, catalog: Some(catalog), is_of_replica: false }
     }
 
     /// Whether there is nothing to check.
@@ -37,28 +41,90 @@ impl StorageCheck {
         self.tables.is_empty()
     }
 
-    /// Checks that each table had its present storage in the snapshot, if it existed then.
+    /// Checks that each table's descriptor leads to the rows that its name had in the snapshot.
     ///
     /// # Errors
-    /// `40001` for a table that was truncated or rewritten since.
+    /// `40001` if one does not.
     pub fn run(&self, snapshot: &Reader) -> Result<()> {
+        let Some(catalog) = &self.catalog else { return Ok(()) };
         for table in &self.tables {
-            if snapshot.get(&schema_key(table))?.is_none()
-                || storage_in(snapshot, table.oid)? == Some(table.storage_id)
-            {
-                continue;
+            if let Some(change) = change_since(snapshot, table, catalog)? {
+                return Err(if self.is_of_replica {
+                    stale_schema()
+                } else {
+                    changed_table(table, change)
+                });
             }
-            return Err(if self.is_of_replica { stale_schema() } else { rewritten(table) });
         }
         Ok(())
     }
 }
 
-/// The storage that a table's descriptor names in a snapshot.
-fn storage_in(snapshot: &Reader, oid: u32) -> Result<Option<u32>> {
+/// Describes the change, if any, after which a table shows other rows of a snapshot than it did then.
+fn change_since(
+    snapshot: &Reader,
+    table: &Table,
+    catalog: &CatalogSnapshot,
+) -> Result<Option<&'static str>> {
+    let name = snapshot.get(&RelationId::NAMES.key(&name_key(&table.schema, &table.name)))?;
+    if name.is_some_and(|row| row.bytes() != u64::from(table.oid).to_be_bytes()) {
+        return Ok(Some("was replaced"));
+    }
+    // A table that is newer than the snapshot is empty in it.
+    let Some(then) = table_in(snapshot, table.oid)? else { return Ok(None) };
+
+    let sources = |of: &Table| -> Set<u32> {
+        of.view.iter().flat_map(|view| &view.tables).map(|source| source.oid).collect()
+    };
+    let is_replaced =
+        |name: &str| table.attnum(name).is_some_and(|now| then.attnum(name) != Some(now));
+    Ok(if then.storage_id != table.storage_id {
+        Some("was truncated or rewritten")
+    } else if sources(&then) != sources(table) {
+        Some("was replaced")
+    } else if then.columns.iter().any(|column| !column.is_dropped && is_replaced(&column.name)) {
+        Some("had a column replaced")
+    } else if then.version != table.version
+        && !has_same_partitions(snapshot, &then, table, catalog)?
+    {
+        Some("had its partitions changed")
+    } else {
+        None
+    })
+}
+
+/// Whether the partitions of `now` divide a snapshot's rows as those of `then` did.
+fn has_same_partitions(
+    snapshot: &Reader,
+    then: &Table,
+    now: &Table,
+    catalog: &CatalogSnapshot,
+) -> Result<bool> {
+    let partitions = |of: &Table| -> Set<u32> {
+        of.partitioning.iter().flat_map(|it| &it.partitions).copied().collect()
+    };
+    let (mut has_new, mut has_default) = (false, false);
+    for oid in partitions(then).union(&partitions(now)) {
+        let Some(newest) = catalog.table_by_oid(*oid) else { return Ok(false) };
+        match table_in(snapshot, *oid)? {
+            Some(former) if former.partition == newest.partition => {
+                has_default |=
+                    former.partition.is_some_and(|it| it.bound == PartitionBound::Default);
+            }
+            // A new partitioned table may have taken over older ones.
+            None if newest.partitioning.is_none() => has_new = true,
+            _ => return Ok(false),
+        }
+    }
+    // The rows of a new partition's keys were in the default partition.
+    Ok(!(has_new && has_default))
+}
+
+/// A table's descriptor in a snapshot.
+fn table_in(snapshot: &Reader, oid: u32) -> Result<Option<Table>> {
     for relation in [RelationId::TABLES, RelationId::FORMER_TABLES] {
         if let Some(row) = snapshot.get(&relation.key(&number_key(oid)))? {
-            return Ok(Object::decode(row.bytes())?.table().map(|table| table.storage_id));
+            return Ok(Object::decode(row.bytes())?.table().cloned());
         }
     }
     Ok(None)
@@ -85,14 +151,14 @@ impl GroupLeader {
         });
         let is_unchanged = |table: &Table| match snapshot.get_cached(&schema_key(table)) {
             Ok(Cached::Hit(row)) => {
-                row.is_none_or(|row| row.bytes() == schema_value(table.oid, table.version))
+                row.is_some_and(|row| row.bytes() == schema_value(table.oid, table.version))
             }
             Ok(Cached::Miss) | Err(_) => false,
         };
         let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
         let doubtful = local.filter(|it| !is_unchanged(it));
         let is_of_replica = active.scope.staleness.is_some();
-        StorageCheck { tables: doubtful.cloned().collect(), is_of_replica }
+        StorageCheck { tables: doubtful.cloned().collect(), catalog: Some(catalog), is_of_replica }
     }
 
     /// A view of the transaction's snapshot with its own writes on top, if it has a snapshot.
@@ -128,12 +194,18 @@ pub fn changed_reads() -> Error {
         .with_hint("Nothing was done; the transaction might succeed if retried.")
 }
 
-fn rewritten(table: &Table) -> Error {
-    let message = format!(
-        "could not serialize access: table \"{}\" was truncated or rewritten after the \
-         transaction's snapshot was taken",
-        table.name
-    );
+/// Whether an error reports a row or a table that has changed since the snapshot. No result rows precede it.
+pub fn is_snapshot_conflict(error: &Error) -> bool {
+    error.sqlstate == sqlstate::SERIALIZATION_FAILURE
+        && (error.message == concurrent_update().message || error.message.ends_with(AFTER_SNAPSHOT))
+}
+
+const AFTER_SNAPSHOT: &str = "after the transaction's snapshot was taken";
+
+fn changed_table(table: &Table, change: &str) -> Error {
+    let (kind, name) = (table.kind(), &table.name);
+    let message =
+        format!("could not serialize access: {kind} \"{name}\" {change} {AFTER_SNAPSHOT}");
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
         .with_table(&table.schema, &table.name)
         .with_hint("Retry the transaction. LOCK TABLE before its first query prevents this.")

@@ -169,7 +169,18 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         Served { read_ts: order.read_ts, shard_count: order.shard_count, fenced: order.fenced };
     let pushdown = Some(Pushdown { served: Some(served), ..Pushdown::new(plan) });
     let (caller, changed_tables, values) = (Caller::default(), Vec::new(), Vec::new());
-    Ok(Query { caller, planned, parameters, eval, defers: false, changed_tables, pushdown, values })
+    Ok(Query {
+        caller,
+        planned,
+        parameters,
+        eval,
+        defers: false,
+        changed_tables,
+        pushdown,
+        values,
+        view: None,
+        former_locks: None,
+    })
 }
 
 /// The query that returns the rows of fragment 0 as they are.

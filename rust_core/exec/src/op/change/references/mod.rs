@@ -222,7 +222,7 @@ impl References {
             _ => None,
         };
         let stored = |key: Option<&Key>| {
-            let row = key.map(|key| cx.storage.get(&rows.table, key)).transpose()?.flatten();
+            let row = key.map(|key| cx.current().get(&rows.table, key)).transpose()?.flatten();
             row.map(|row| rows.values(&row.bytes)).transpose()
         };
         let old = stored(before)?;
@@ -564,16 +564,16 @@ impl References {
         let is_stored = match place.index {
             None => match rows.by_key.get(key.as_slice()) {
                 Some((row, _)) => return Ok(row.is_some()),
-                None => cx.storage.get(parent, &key)?.is_some(),
+                None => cx.parents().get(parent, &key)?.is_some(),
             },
             Some(at) => {
                 let entry =
                     crate::entries::Entry { index: at, key: key.clone(), is_contended: true };
-                match rows.entries.holder(&entry, cx.storage)? {
+                match rows.entries.holder(&entry, cx.parents())? {
                     Some(Holder::Own) => return Ok(true),
                     Some(Holder::Stored(_)) => true,
                     // An index that is newer than the snapshot has no entries in it.
-                    None if !cx.storage.is_as_new_as(parent)?
+                    None if !cx.parents().is_as_new_as(parent)?
                         && rows.entries.holder(&entry, cx.newest())?.is_some() =>
                     {
                         return Err(concurrent_update());

@@ -34,8 +34,8 @@ pub(super) struct Emitter<'b, 'a> {
     relations: Vec<Relation>,
     /// The type of each slot.
     slots: Vec<TypeId>,
-    /// The number of slots that hold the statement's parameters.
-    pub parameters: usize,
+    /// The first slot of the outermost loop that is being emitted. Earlier slots do not change in that loop.
+    pub first_loop_slot: Option<Slot>,
     buffers: usize,
     ops: Vec<Op>,
     pub watched: Vec<Watched>,
@@ -92,7 +92,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
         Self {
             binder,
             relations,
-            parameters: slots.len(),
+            first_loop_slot: None,
             slots,
             buffers: 1,
             ops: Vec::new(),
@@ -176,8 +176,17 @@ impl<'b, 'a> Emitter<'b, 'a> {
 
     /// Runs a query without calls, and appends its rows to a buffer.
     pub fn run(&mut self, query: Query, into: Buffer) -> Result<()> {
+        self.run_part(query, into, true)
+    }
+
+    /// Like `run`, but on the newest rows instead of the statement's view.
+    pub fn run_on_newest(&mut self, query: Query, into: Buffer) -> Result<()> {
+        self.run_part(query, into, false)
+    }
+
+    fn run_part(&mut self, query: Query, into: Buffer, is_at_view: bool) -> Result<()> {
         let counts = self.counts && (query.command != Command::Select || query.is_merge());
-        let part = self.part(query)?;
+        let part = self.part(query, is_at_view)?;
         self.push(Op::Run { part, into, counts });
         Ok(())
     }
@@ -193,7 +202,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
 
     /// Computes expressions without calls into the slots from `first` on.
     pub fn assign(&mut self, first: Slot, exprs: Vec<Expr>) -> Result<()> {
-        let part = self.part(select(Vec::new(), exprs))?;
+        let part = self.part(select(Vec::new(), exprs), true)?;
         self.push(Op::Compute { part, first });
         Ok(())
     }
@@ -229,14 +238,17 @@ impl<'b, 'a> Emitter<'b, 'a> {
         let (first, values) = self.slots(types)?;
         let top = self.here();
         let exit = self.forward(Op::Next { from, first, to: 0 });
+        let outer = self.first_loop_slot;
+        self.first_loop_slot = outer.or(Some(first));
         each(self, values)?;
+        self.first_loop_slot = outer;
         self.push(Op::Jump { when: When::Always, to: top });
         self.land([exit]);
         Ok(())
     }
 
     /// Makes an ordinary statement of a query, with its own numbers for tables and parameters.
-    fn part(&mut self, mut query: Query) -> Result<Part> {
+    fn part(&mut self, mut query: Query, is_at_view: bool) -> Result<Part> {
         query.checks.retain(|it| !is_session_check(it));
         if query_has_call(&query) {
             return Err(misplaced());
@@ -248,6 +260,15 @@ impl<'b, 'a> Emitter<'b, 'a> {
         self.binder.relations =
             used.iter().map(|at| self.relations[usize::from(*at)].clone()).collect();
         self.binder.connect(&query);
+        let reads_view = is_at_view && !query.scanned().is_empty();
+        if reads_view && self.first_loop_slot.is_none() {
+            // A snapshot is checked against the statement's SQL views too.
+            let catalog = self.binder.context.catalog;
+            let is_view = |it: &&Relation| {
+                catalog.table_by_oid(it.table).is_some_and(|table| table.is_view())
+            };
+            self.binder.relations.extend(self.relations.iter().filter(is_view).cloned());
+        }
         query.relations = std::mem::take(&mut self.binder.relations);
         if query.is_write() {
             query.watched.clone_from(&self.reported);
@@ -263,7 +284,12 @@ impl<'b, 'a> Emitter<'b, 'a> {
         crate::bind::temporary::refuse_others(&body, self.binder.context)?;
         let statement = Prepared::new(self.binder.text, body, parameters, columns);
         let statement = Prepared { plan_error, nested: Some(Arc::default()), ..statement };
-        Ok(Part { is_inline: statement.is_inline(), statement: Arc::new(statement), inputs })
+        Ok(Part {
+            is_inline: statement.is_inline(),
+            statement: Arc::new(statement),
+            inputs,
+            reads_view,
+        })
     }
 }
 

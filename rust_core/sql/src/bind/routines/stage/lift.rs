@@ -51,9 +51,23 @@ pub(super) fn detached(mut nested: Nested) -> Query {
     nested.query
 }
 
+/// Whether an expression has a call or, in a loop, an uncorrelated subquery, which must not run for each row.
+fn needs_lifting(emitter: &Emitter<'_, '_>, expr: &Expr) -> bool {
+    let mut is_uncorrelated = |node: &Expr| matches!(&node.kind, ExprKind::Subquery(subquery) if subquery.nested.outer.is_empty());
+    has_call(expr) || emitter.first_loop_slot.is_some() && expr.any(&mut is_uncorrelated)
+}
+
+/// Skips a subquery that has run before, if it reads nothing of the current row.
+fn skip_if_known(emitter: &mut Emitter<'_, '_>, query: &Query) -> Option<Jump> {
+    let first_changing = emitter.first_loop_slot?;
+    let inputs = super::compact_parameters(&mut query.clone());
+    let is_constant = inputs.iter().all(|slot| *slot < first_changing);
+    is_constant.then(|| emitter.jump(When::Repeated(Vec::new())))
+}
+
 /// Emits the calls of an expression, and replaces them with their results.
 pub(super) fn lift(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()> {
-    if !has_call(expr) {
+    if !needs_lifting(emitter, expr) {
         return Ok(());
     }
     match &mut expr.kind {
@@ -86,13 +100,16 @@ pub(super) fn lift(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()>
                 store(emitter, &mut outer.value)?;
             }
             let query = detached(subquery.nested.clone());
-            // A subquery that reads nothing of the current row runs once.
-            let inputs = super::compact_parameters(&mut query.clone());
-            let is_constant = inputs.iter().all(|slot| usize::from(*slot) < emitter.parameters);
-            let known = is_constant.then(|| emitter.jump(When::Repeated(Vec::new())));
+            let known = skip_if_known(emitter, &query);
             let into = emitter.buffer();
             rows::emit(emitter, query, into)?;
             *expr = emitter.reduce(into, Reduction::Subquery(subquery.kind), expr.ty)?;
+            emitter.land(known);
+            Ok(())
+        }
+        ExprKind::Subquery(subquery) if subquery.nested.outer.is_empty() => {
+            let known = skip_if_known(emitter, &subquery.nested.query);
+            *expr = emitter.compute(vec![expr.clone()])?.remove(0);
             emitter.land(known);
             Ok(())
         }
@@ -106,7 +123,8 @@ fn in_turn(
     of: &mut [Expr],
     decides: fn(Slot) -> When,
 ) -> Result<()> {
-    let last = of.iter().rposition(has_call).expect("the caller has found a call");
+    let last =
+        of.iter().rposition(|it| needs_lifting(emitter, it)).expect("an operand needs lifting");
     let mut ends = Vec::new();
     for operand in &mut of[..last] {
         let slot = store(emitter, operand)?;
@@ -160,17 +178,6 @@ fn hoist_from(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()> {
         lift(emitter, expr)?;
     }
     Ok(())
-}
-
-/// Evaluates the uncorrelated subqueries of a select list before any call, so that they do not see its writes.
-pub(super) fn pin_subqueries(emitter: &mut Emitter<'_, '_>, expr: &mut Expr) -> Result<()> {
-    match &expr.kind {
-        ExprKind::Case { .. } | ExprKind::Coalesce(_) => Ok(()),
-        ExprKind::Subquery(it) if it.nested.outer.is_empty() && !has_call(expr) => {
-            store(emitter, expr).map(drop)
-        }
-        _ => each_operand(expr, &mut |operand| pin_subqueries(emitter, operand)),
-    }
 }
 
 /// Visits the operands of an expression until one fails.

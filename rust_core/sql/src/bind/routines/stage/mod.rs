@@ -146,7 +146,12 @@ impl Binder<'_> {
             nested: Some(Arc::default()),
             ..Prepared::new(self.text, body, Vec::new(), Vec::new())
         };
-        let part = Part { statement: Arc::new(statement), inputs: Vec::new(), is_inline: false };
+        let part = Part {
+            statement: Arc::new(statement),
+            inputs: Vec::new(),
+            is_inline: false,
+            reads_view: false,
+        };
         let ops = vec![Op::Run { part, into: RESULT, counts: false }];
         Body::Staged(Arc::new(Staged { watched, ..Staged::of(Verb::Write(Event::Truncate), ops) }))
     }

@@ -59,9 +59,6 @@ fn reduce(emitter: &mut Emitter<'_, '_>, mut query: Query) -> Result<Query> {
         return Ok(query);
     }
     sources::materialize_with(emitter, &mut query)?;
-    if emitter.binder.routines.may_write() {
-        query.targets.iter_mut().try_for_each(|it| lift::pin_subqueries(emitter, &mut it.expr))?;
-    }
     if !sources::is_streamed(&query) {
         sources::materialize_from(emitter, &mut query)?;
     }

@@ -1,6 +1,6 @@
 //! Computes the items of WITH and FROM that have calls, and replaces them with their packed rows.
 
-use phantom_base::{Error, Result, Set};
+use phantom_base::{Error, Result};
 use phantom_query::bound::{
     Command, Common, Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows, SetCall,
 };
@@ -83,12 +83,9 @@ pub(super) fn materialize_while(
     query: &mut Query,
     is_due: fn(&Query) -> bool,
 ) -> Result<()> {
-    let mut written: Set<u32> = Set::new();
     let counts = std::mem::replace(&mut emitter.counts, false);
     while query.with.first().is_some_and(|it| is_due(&it.query)) {
         let Common { number, query: own, recursion } = query.with.remove(0);
-        check_unwritten(emitter, &own, &written)?;
-        written.extend((own.command != Command::Select).then(|| emitter.table(own.target).oid));
         let types: Vec<TypeId> = own.visible_targets().map(|it| it.expr.ty).collect();
         let into = emitter.buffer();
         if recursion.is_some() {
@@ -116,18 +113,7 @@ pub(super) fn materialize_while(
         });
     }
     emitter.counts = counts;
-    check_unwritten(emitter, query, &written)
-}
-
-/// Refuses a query that scans a table which an earlier write of its WITH has changed. It must not see that write.
-fn check_unwritten(emitter: &Emitter<'_, '_>, query: &Query, written: &Set<u32>) -> Result<()> {
-    let mut tables = query.scanned().into_iter().map(|relation| emitter.table(relation));
-    let Some(table) = tables.find(|table| written.contains(&table.oid)) else { return Ok(()) };
-    let what = format!(
-        "reading table \"{}\" after a write in WITH, beside routines or BEFORE triggers,",
-        table.name
-    );
-    Err(Error::unsupported(what).with_hint("Run the write as a statement of its own."))
+    Ok(())
 }
 
 /// Removes all calls from the FROM of a query. Conditions of inner joins move to its filter.

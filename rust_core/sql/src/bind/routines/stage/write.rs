@@ -6,20 +6,20 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Command, Expr, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows, SubqueryKind,
-    Upsert, WhenTaken,
+    Command, Expr, ExprKind, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows, Upsert,
+    WhenTaken,
 };
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
 use super::emitter::{Each, Emitter, Jump, column_at, select, slot_of};
 use super::lift::{self, evaluate, lift};
-use super::rows::{self, Inputs, conjunction, conjuncts, placeholder, row_of};
+use super::rows::{self, Inputs, conjunction, placeholder, row_of};
 use super::{has_call, query_has_call, sources};
 use crate::bind::ddl::generated;
 use crate::bind::rewrite::policies::SESSION_CHECKS;
 use crate::bind::rewrite::substituted;
-use crate::routine::staged::{Buffer, Event, Op, Reduction, When};
+use crate::routine::staged::{Buffer, Event, Op, When};
 use crate::simplify::{Values, replace_in};
 
 /// Emits any query that may write, and appends its rows to a buffer.
@@ -104,7 +104,17 @@ fn policy_checks(write: &Query, event: Event) -> impl Iterator<Item = &Expr> {
         .map(|it| &it.condition)
 }
 
-/// Makes those checks on one row.
+/// A new row with the expressions of its generated columns.
+fn with_generated(write: &Query, row: &[Expr]) -> Vec<Expr> {
+    let given = row_of(0, row.to_vec());
+    let mut complete = row.to_vec();
+    for (attnum, formula) in &write.generated {
+        complete[usize::from(*attnum) - 1] = substituted(formula.clone(), &given);
+    }
+    complete
+}
+
+/// Makes the checks of policies on one row.
 fn check_policies(
     emitter: &mut Emitter<'_, '_>,
     write: &Query,
@@ -112,13 +122,7 @@ fn check_policies(
     row: &[Expr],
 ) -> Result<()> {
     for check in policy_checks(write, event) {
-        let (given, mut values) = (row_of(0, row.to_vec()), row_of(write.target, row.to_vec()));
-        values.extend(
-            write
-                .generated
-                .iter()
-                .map(|(at, it)| ((write.target, *at), substituted(it.clone(), &given))),
-        );
+        let values = row_of(write.target, with_generated(write, row));
         evaluate(emitter, vec![substituted(check.clone(), &values)])?;
     }
     Ok(())
@@ -219,7 +223,7 @@ fn by_row_key(
 }
 
 /// Emits `each` for the rows that a write takes its values from. If no call is volatile, all calls come first,
-/// because a stable function must not see the statement's own writes.
+/// because reading at the view costs more once the statement has written.
 fn for_each_input(emitter: &mut Emitter<'_, '_>, source: Query, each: Each<'_>) -> Result<()> {
     let types: Vec<TypeId> = source.targets.iter().map(|it| it.expr.ty).collect();
     if !emitter.is_prefetching {
@@ -297,6 +301,9 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         let command =
             Command::Insert(Insert { rows: vec![row.clone()], skip_conflicts, ..insert.clone() });
         let one = Query { command, ..write.clone() };
+        if key.is_some() && !write.generated.is_empty() {
+            row = evaluate(emitter, with_generated(&write, &row))?;
+        }
         match &upsert {
             Some(update) => insert_or_update(emitter, one, (update, row.clone()), into)?,
             None => whole(emitter, one, into)?,
@@ -350,43 +357,36 @@ fn insert_or_update(
         Error::unsupported("ON CONFLICT on this index beside routines or BEFORE triggers")
     })?;
     let conflict = has_values(emitter, target, &columns, &excluded)?;
-    let mut change = Query {
-        command: Command::Update { assignments: update.assignments.clone() },
-        from: vec![JoinTree::Relation(target)],
-        filter: conjunction(
-            [conjuncts(conflict.clone()), conjuncts(update.filter.clone())].concat(),
-        ),
-        ..insert.clone()
-    };
-    replace_in(&mut change, &row_of(update.excluded, excluded));
-    let (top, inserted) = (emitter.here(), emitter.buffer());
-    whole(emitter, insert, into)?;
+    let top = emitter.here();
+    whole(emitter, insert.clone(), into)?;
     let end = emitter.jump(When::Wrote);
-    // The conflicting row may be gone before it is locked. The INSERT then runs again.
-    let locks = vec![RowLock {
-        relation: target,
-        strength: LockStrength::NoKeyUpdate,
-        taken: WhenTaken::Wait,
-    }];
-    emitter.run(
-        Query { filter: conflict, locks, ..select(change.from.clone(), vec![placeholder()]) },
-        inserted,
-    )?;
-    let is_locked =
-        emitter.reduce(inserted, Reduction::Subquery(SubqueryKind::Exists), TypeId::BOOL)?;
-    emitter.push(Op::Jump { when: When::NotTrue(slot_of(&is_locked)), to: top });
-    modify(emitter, change, into)?;
-    emitter.land([end]);
+
+    // Lock the conflicting row, which the view may lack. If it is gone by then, the INSERT runs again.
+    let change = RowChange::new(table, Event::Update, &update.assignments);
+    let stored = change.stored_columns(target);
+    let (first, mut old) = emitter.slots(&stored.iter().map(|it| it.ty).collect::<Vec<_>>())?;
+    let from = emitter.buffer();
+    let found = select(vec![JoinTree::Relation(target)], stored);
+    let locks = vec![change.lock(target)];
+    emitter.run_on_newest(Query { filter: conflict, locks, ..found }, from)?;
+    emitter.push(Op::Next { from, first, to: top });
+
+    // Update it, if it meets the condition.
+    let (_, filter) = change.identify(emitter, target, &mut old)?;
+    let mut both = row_of(update.excluded, excluded);
+    both.extend(row_of(target, old.clone()));
+    let skip = lift::unless(emitter, update.filter.clone().map(|it| substituted(it, &both)))?;
+    let values = update.assignments.iter().map(|(_, it)| substituted(it.clone(), &both)).collect();
+    change.emit(emitter, (Query { filter, ..insert }, &Values::new()), (&old, values), into)?;
+    emitter.land(skip.into_iter().chain([end]));
     Ok(())
 }
 
 fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
     let (table, target) = (emitter.table(write.target), write.target);
-    let (event, strength, assignments) = match &write.command {
-        Command::Update { assignments } => {
-            (Event::Update, LockStrength::NoKeyUpdate, assignments.clone())
-        }
-        _ => (Event::Delete, LockStrength::Update, Vec::new()),
+    let (event, assignments) = match &write.command {
+        Command::Update { assignments } => (Event::Update, assignments.clone()),
+        _ => (Event::Delete, Vec::new()),
     };
     let (from, filter) = (std::mem::take(&mut write.from), write.filter.take());
     write.command = Command::Delete;
@@ -394,40 +394,16 @@ fn modify(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     others.remove(&target);
     let mut joined = Inputs::new(emitter);
     joined.take_columns(&mut write, &others);
-    let mut values: Vec<Expr> =
-        table.columns.iter().enumerate().map(|(at, it)| column_at(target, at, it.ty)).collect();
+    let change = RowChange::new(table, event, &assignments);
+    let mut values = change.stored_columns(target);
     let width = values.len();
-    let hidden_key = table
-        .primary_key
-        .is_empty()
-        .then(|| column_at(target, usize::from(ROW_KEY) - 1, TypeId::BYTEA));
-    values.extend(
-        joined
-            .values
-            .iter()
-            .chain(&hidden_key)
-            .chain(assignments.iter().map(|(_, value)| value))
-            .cloned(),
-    );
-    let locks = vec![RowLock { relation: target, strength, taken: WhenTaken::Wait }];
-    let source = Query { filter, locks, ..select(from, values) };
-    let change = RowChange {
-        table,
-        event,
-        assigned: assignments.iter().map(|(attnum, _)| *attnum).collect(),
-    };
+    values.extend(joined.values.iter().chain(assignments.iter().map(|(_, value)| value)).cloned());
+    let source = Query { filter, locks: vec![change.lock(target)], ..select(from, values) };
     for_each_input(emitter, source, &mut |emitter, mut values| {
         let assigned = values.split_off(values.len() - assignments.len());
         let mut old = evaluate(emitter, values)?;
-        let (key, filter) = if let Some(column) = hidden_key.clone() {
-            let value = old.pop().expect("the key was selected");
-            by_row_key(emitter, target, (column, value), &old)?
-        } else {
-            let columns = &change.table.primary_key;
-            let slots = columns.iter().map(|attnum| slot_of(&old[usize::from(*attnum) - 1]));
-            (slots.collect(), has_values(emitter, target, columns, &old)?)
-        };
         let row = joined.row(old.split_off(width));
+        let (key, filter) = change.identify(emitter, target, &mut old)?;
         // A row that has several partners in a join is changed once.
         let repeated = (!others.is_empty()).then(|| emitter.jump(When::Repeated(key)));
         change.emit(emitter, (Query { filter, ..write.clone() }, &row), (&old, assigned), into)?;
@@ -456,6 +432,47 @@ struct RowChange {
 }
 
 impl RowChange {
+    fn new(table: Arc<Table>, event: Event, assignments: &[(u16, Expr)]) -> Self {
+        Self { table, event, assigned: assignments.iter().map(|(attnum, _)| *attnum).collect() }
+    }
+
+    fn lock(&self, relation: u16) -> RowLock {
+        let is_update = self.event == Event::Update;
+        let strength = if is_update { LockStrength::NoKeyUpdate } else { LockStrength::Update };
+        RowLock { relation, strength, taken: WhenTaken::Wait }
+    }
+
+    fn hidden_key(&self, target: u16) -> Option<Expr> {
+        let column = column_at(target, usize::from(ROW_KEY) - 1, TypeId::BYTEA);
+        self.table.primary_key.is_empty().then_some(column)
+    }
+
+    /// The table's columns, followed by its hidden key if it has one.
+    fn stored_columns(&self, target: u16) -> Vec<Expr> {
+        let columns = self.table.columns.iter().enumerate();
+        columns
+            .map(|(at, it)| column_at(target, at, it.ty))
+            .chain(self.hidden_key(target))
+            .collect()
+    }
+
+    /// Returns the slots that identify a row of `stored_columns`, and the condition that finds it. Removes the hidden
+    /// key from the row.
+    fn identify(
+        &self,
+        emitter: &mut Emitter<'_, '_>,
+        target: u16,
+        old: &mut Vec<Expr>,
+    ) -> Result<(Vec<u16>, Option<Expr>)> {
+        if let Some(column) = self.hidden_key(target) {
+            let value = old.pop().expect("the key was selected");
+            return by_row_key(emitter, target, (column, value), old);
+        }
+        let columns = &self.table.primary_key;
+        let slots = columns.iter().map(|attnum| slot_of(&old[usize::from(*attnum) - 1]));
+        Ok((slots.collect(), has_values(emitter, target, columns, old)?))
+    }
+
     /// Fires the row's BEFORE triggers and writes it. `joined` has the values of other tables for RETURNING.
     fn emit(
         &self,
@@ -492,20 +509,37 @@ impl RowChange {
         let skip = fire(emitter, (&write, *event), old, &new)?;
         write.from = vec![JoinTree::Relation(write.target)];
         replace_in(&mut write, joined);
-        // The table's own foreign keys may change a later row, and that is no error.
-        let verifies = !table.referenced_by.contains(&table.oid) && table.partitioning.is_none();
-        if verifies && !emitter.reported.contains(&table.oid) {
-            emitter.reported.push(table.oid);
-        }
-        whole(emitter, write, into)?;
-        if verifies {
-            emitter.push(Op::Verify {
-                table: Arc::clone(table),
-                old: slot_of(&old[0]),
-                event: *event,
-            });
-        }
+        let tree = emitter.binder.context.catalog.partition_tree(table);
+        let tables: Vec<Arc<Table>> = tree.into_iter().cloned().collect();
+        emitter.reported.extend(tables.iter().map(|it| it.oid));
+        emitter.reported.sort_unstable();
+        emitter.reported.dedup();
+        write_locked_row(emitter, write, into)?;
+        emitter.push(Op::Verify { tables, old: slot_of(&old[0]), event: *event });
         emitter.land(skip);
         Ok(())
     }
+}
+
+/// Writes the newest version of a locked row. Calls and subqueries in RETURNING follow, at the statement's view.
+fn write_locked_row(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Result<()> {
+    if !write.targets.iter().any(|it| has_call(&it.expr) || it.expr.has_subquery()) {
+        return emitter.run_on_newest(write, into);
+    }
+    let mut returned: Vec<Expr> = write.visible_targets().map(|it| it.expr.clone()).collect();
+    let mut inputs = Inputs::new(emitter);
+    for expr in &mut returned {
+        inputs.take_references(expr, &|kind| matches!(kind, ExprKind::Column { .. }));
+    }
+    write.targets = inputs.exprs().into_iter().map(super::emitter::target).collect();
+    let from = emitter.buffer();
+    emitter.run_on_newest(write, from)?;
+    emitter.for_each(from, &inputs.types(), &mut |emitter, values| {
+        let row = inputs.row(values);
+        rows::output(
+            emitter,
+            returned.iter().map(|it| substituted(it.clone(), &row)).collect(),
+            into,
+        )
+    })
 }

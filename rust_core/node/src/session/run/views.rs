@@ -1,0 +1,99 @@
+//! Gives a nested statement the view of the statement around it (`transaction::views`).
+
+use phantom_base::Error;
+use phantom_base::sync::Arc;
+use phantom_mvcc::Reading;
+use phantom_sql::routine::view::outdated;
+use phantom_sql::statement::Prepared;
+use phantom_txn::leader::is_snapshot_conflict;
+use phantom_txn::span::Request;
+
+use crate::session::state::{Again, Procedure, Running, Stage};
+use crate::session::transaction::{Snapshot, has_stored_table};
+use crate::session::{SessionId, Sessions, TxnServices};
+
+/// Opens and closes a session's views before a statement. Returns the statement, unless it must wait for their snapshot.
+pub(super) fn enter(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    begun: Again,
+) -> Option<Again> {
+    let session = sessions.live.get(&id)?;
+    let (open, usage) = session.pg.views();
+    if open.is_empty() && session.transaction.is_none() {
+        return Some(begun);
+    }
+    let is_read_committed = session.pg.settings().isolation().is_read_committed();
+    let transaction = sessions.transaction(services, id);
+    transaction.update_views(&open, usage);
+    if !(is_read_committed
+        && transaction.views.lacks_snapshot()
+        && reads_or_waits(&begun.statement))
+    {
+        return Some(begun);
+    }
+
+    sessions.live.get_mut(&id)?.timing.begin(services.now, &begun.statement.text);
+    let procedure = Procedure::ViewSnapshot(Box::new(begun), sessions.snapshot());
+    sessions.run_next(
+        services,
+        id,
+        Running { procedure, ..Running::new(None, Arc::from([]), true) },
+    );
+    sessions.submit_job(services, id, Request::Snapshot, Stage::Submitted);
+    None
+}
+
+/// Whether a statement could reveal that a snapshot was taken after it, and not before.
+fn reads_or_waits(statement: &Prepared) -> bool {
+    statement
+        .query()
+        .is_none_or(|planned| has_stored_table(planned) || planned.has_internal_requests)
+}
+
+/// Starts the statement that has waited for the snapshot of its views.
+pub(super) fn on_snapshot(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    reading: Reading,
+) {
+    let Some(running) = sessions.live.get_mut(&id).and_then(|it| it.running.as_mut()) else {
+        return;
+    };
+    running.stage = Stage::Local;
+    let Procedure::ViewSnapshot(begun, catalog) = running.procedure.take() else {
+        unreachable!("no statement waits for the snapshot of a view")
+    };
+    if let Some(error) = running.cancelled.take() {
+        return sessions.fail_running(services, id, error);
+    }
+    sessions.transaction(services, id).views.set_snapshot(&Snapshot { reading, catalog });
+    sessions.begin(services, id, *begun);
+}
+
+/// Gives the running query's view a new timestamp, if `error` reports a change since the present one. The view's
+/// statement then starts again or, if it has had effects, only the query does. Returns whether the error was handled.
+pub(super) fn renew_for(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    error: &Error,
+) -> bool {
+    let Some(running) = sessions.live.get_mut(&id).and_then(|it| it.running.as_mut()) else {
+        return false;
+    };
+    let is_outdated = running.view_snapshot().is_some() && is_snapshot_conflict(error);
+    let Some(statement) = running.statement.clone().filter(|_| is_outdated) else { return false };
+    running.stage = Stage::Local;
+    let again = running.take_again(statement);
+    if let Some(reason) = running.cancelled.take() {
+        sessions.fail_running(services, id, reason);
+    } else if sessions.transaction(services, id).views.renew(again.statement.takes_locks()) {
+        sessions.fail_running(services, id, outdated(error.clone()));
+    } else {
+        sessions.begin(services, id, again);
+    }
+    true
+}

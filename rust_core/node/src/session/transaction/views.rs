@@ -1,0 +1,160 @@
+//! The contents of the views of a transaction's running statements (`phantom_sql::routine::view`).
+//!
+//! A view keeps the write buffers as they were when its statement began. At READ COMMITTED it also gets a timestamp,
+//! before the first of several queries; higher levels use the transaction's. A query that would write or lock a row
+//! which has changed since that timestamp gives the view a new one.
+
+use phantom_base::sync::Arc;
+use phantom_base::{GroupId, Map, Set};
+use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_sql::routine::view::{OpenView, ViewUse};
+use phantom_sql::statement::{Planned, Prepared};
+use phantom_txn::gateway::Written;
+use phantom_txn::leader::work::{FlowId, Kept};
+use phantom_txn::span::ViewWrites;
+
+use super::Snapshot;
+
+/// After this many new timestamps, each locking query of a view takes its own, with which it is certain to finish.
+const RENEWALS_MAX: u32 = 50;
+
+/// The open views, outermost first.
+#[derive(Default)]
+pub struct Views {
+    stack: Vec<View>,
+    /// The running statement's relation to the innermost view.
+    usage: ViewUse,
+    /// The first flow of the last statement that has taken locks.
+    locks_from: FlowId,
+    /// Whether that statement has met an outdated view. Its locks stay for the next attempt.
+    has_former_locks: bool,
+}
+
+struct View {
+    open: OpenView,
+    snapshot: Option<Snapshot>,
+    renewals: u32,
+    writes: ViewWrites,
+    /// The OIDs of the tables that were written since the view began.
+    written: Set<u32>,
+    /// Whether the transaction has changed a schema since.
+    has_schema_change: bool,
+}
+
+/// The differences between a view and the newest state, as far as they concern one query.
+pub struct ViewRead {
+    pub snapshot: Option<Snapshot>,
+    /// Set if the transaction has written a table that the query scans.
+    pub writes: Option<ViewWrites>,
+    /// See `span::Query::former_locks`.
+    pub former_locks: Option<FlowId>,
+}
+
+impl View {
+    fn lacks_snapshot(&self) -> bool {
+        self.open.has_later_reads && self.snapshot.is_none()
+    }
+}
+
+impl Views {
+    /// Closes the views that are no longer `open`, and opens the new ones over the transaction's writes.
+    pub fn update(&mut self, open: &[OpenView], usage: ViewUse, groups: &Map<GroupId, Written>) {
+        self.usage = usage;
+        self.stack.truncate(open.len());
+        for (at, open) in open.iter().copied().enumerate() {
+            match self.stack.get_mut(at) {
+                Some(view) if view.open.number == open.number => view.open = open,
+                _ => {
+                    self.stack.truncate(at);
+                    self.stack.push(View {
+                        open,
+                        snapshot: None,
+                        renewals: 0,
+                        writes: ViewWrites {
+                            groups: groups.clone(),
+                            written_by_routines: Set::new(),
+                        },
+                        written: Set::new(),
+                        has_schema_change: false,
+                    });
+                }
+            }
+        }
+    }
+
+    /// Whether a view that later queries read has no timestamp.
+    pub fn lacks_snapshot(&self) -> bool {
+        self.stack.iter().any(View::lacks_snapshot)
+    }
+
+    /// Gives a snapshot to the views that lack one.
+    pub fn set_snapshot(&mut self, snapshot: &Snapshot) {
+        for view in self.stack.iter_mut().filter(|view| view.lacks_snapshot()) {
+            view.snapshot = Some(snapshot.again());
+        }
+    }
+
+    /// Drops the innermost view's timestamp after a conflict. Returns whether its statement can start again.
+    pub fn renew(&mut self, has_locked: bool) -> bool {
+        self.has_former_locks |= has_locked;
+        if let Some(view) = self.stack.last_mut() {
+            view.snapshot = None;
+            view.renewals += 1;
+        }
+        self.usage == ViewUse::Reads { can_restart: true }
+    }
+
+    /// Starts a statement, whose flows begin with `next_flow`. Returns the state that it must read, or `None` if the
+    /// newest one will do.
+    pub fn begin_read(&mut self, statement: &Prepared, next_flow: FlowId) -> Option<Box<ViewRead>> {
+        let mut former_locks = None;
+        if statement.query().is_none_or(|it| it.takes_locks() || it.has_internal_requests) {
+            former_locks = std::mem::take(&mut self.has_former_locks).then_some(self.locks_from);
+            self.locks_from = former_locks.unwrap_or(next_flow);
+        }
+
+        let view = self.stack.last_mut().filter(|_| matches!(self.usage, ViewUse::Reads { .. }))?;
+        let planned = statement.query().filter(|planned| has_stored_table(planned))?;
+        if view.renewals >= RENEWALS_MAX && planned.takes_locks() {
+            view.snapshot = None;
+        }
+        let is_written = view.has_schema_change
+            || planned.scanned_tables().any(|(_, table)| view.written.contains(&table.oid));
+        let snapshot = view.snapshot.as_ref().map(Snapshot::again);
+        let writes = is_written.then(|| view.writes.clone());
+        // Advisory locks precede the query, and must not be released with the former locks.
+        let former_locks = former_locks.filter(|_| !planned.has_internal_requests);
+        let is_needed = snapshot.is_some() || writes.is_some() || former_locks.is_some();
+        is_needed.then(|| Box::new(ViewRead { snapshot, writes, former_locks }))
+    }
+
+    /// Records which of its tables the running statement has written.
+    pub fn note_writes(&mut self, tables: &[Arc<Table>], kept: &Kept) {
+        let Some(innermost) = self.stack.len().checked_sub(1) else { return };
+        let relations = kept.writes.iter().filter_map(|(key, _)| RelationId::parse(key));
+        let storages: Set<u32> = relations.map(|(relation, _)| relation.number).collect();
+        // The keys of intents are not known here.
+        let is_written =
+            |table: &&Arc<Table>| !kept.intents.is_empty() || storages.contains(&table.storage_id);
+        let written = tables.iter().filter(is_written).map(|table| table.oid);
+        for (at, view) in self.stack.iter_mut().enumerate() {
+            view.written.extend(written.clone());
+            if at < innermost || self.usage == ViewUse::Independent {
+                view.writes.written_by_routines.extend(written.clone());
+            }
+        }
+    }
+
+    /// Records that the running statement has changed a schema.
+    pub fn note_schema_change(&mut self) {
+        for view in &mut self.stack {
+            view.has_schema_change = true;
+        }
+    }
+}
+
+/// Whether a query uses a table other than the system relations.
+pub fn has_stored_table(planned: &Planned) -> bool {
+    planned.tables.iter().any(|table| table.colocation != NO_COLOCATION)
+}

@@ -1,0 +1,43 @@
+//! A statement's *view*: one snapshot, plus the writes that its transaction had made when the statement began.
+//!
+//! All parts of a staged statement, and the stable routines that it calls, read at its view. The interpreter names the
+//! views with these types, and the session's transaction holds their contents.
+
+use phantom_base::Error;
+
+/// Marks the error that restarts a statement.
+const OUTDATED: &str = "OutdatedView";
+
+/// The view of a running statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenView {
+    /// Identifies the view in its session.
+    pub number: u64,
+    /// Whether a query after the running one may read at the view. Only then must its timestamp be kept.
+    pub has_later_reads: bool,
+}
+
+/// The relation of a nested statement to the innermost open view.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ViewUse {
+    /// The statement belongs to a volatile routine, and sees all earlier changes.
+    #[default]
+    Independent,
+    /// The statement is a part of the view's statement that needs the newest rows.
+    Newest,
+    /// The statement reads at the view.
+    Reads {
+        /// Whether the view's statement has had no effect yet, and so can start again.
+        can_restart: bool,
+    },
+}
+
+/// Turns a conflict into a request to start the statement of the innermost view again.
+pub fn outdated(conflict: Error) -> Error {
+    conflict.with_routine(OUTDATED)
+}
+
+/// Whether an error comes from `outdated`.
+pub fn is_outdated(error: &Error) -> bool {
+    error.place.routine == OUTDATED
+}
