@@ -1,7 +1,7 @@
 """Detects callbacks of the application that return before they have done their work.
 
-Steps, compensations and resolvers are called synchronously. A coroutine or a generator runs none
-of its body until it is consumed, so such a call must not count as done.
+Transactions, steps, compensations and resolvers are called synchronously. A coroutine or a
+generator runs none of its body until it is consumed, so such a call must not count as done.
 """
 
 import inspect

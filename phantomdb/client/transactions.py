@@ -8,10 +8,10 @@ retried only if running it twice is harmless, which an idempotency key guarantee
 import math
 import random
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar, cast
 
 import psycopg
 from psycopg.abc import Params
@@ -20,6 +20,7 @@ from psycopg.rows import TupleRow, tuple_row
 from psycopg.sql import SQL, Composed
 from psycopg_pool import PoolTimeout
 
+from phantomdb.base.callbacks import NotRun, check_ran, is_lazy
 from phantomdb.base.retries import (
     CONFLICT,
     CONNECTION_FAILED,
@@ -102,10 +103,24 @@ class Client:
 
         Under a `key` the transaction commits at most once, however often it is run. An exception
         from the function rolls back and propagates. Raises `OutcomeUnknown` if the transaction may
-        have committed, and `DeadlineExceeded` if time ran out and it has not.
+        have committed, and `DeadlineExceeded` if time ran out and it has not. Raises `TypeError`,
+        and commits nothing, if the function is async or a generator, or returns a coroutine.
         """
         _check_key(key)
-        call = Call(self.pool, function, _begin(isolation), deadline_s, key=key, wants_token=True)
+        if is_lazy(function):
+            raise NotRun("run takes a plain function, not an async function or a generator")
+
+        def checked(connection: Connection) -> T:
+            value = function(connection)
+            if isinstance(value, Generator | map | filter):
+                # Its items may run statements, which belong in the transaction.
+                items = list(value)
+                check_ran(items, "the function")
+                return cast("T", iter(items))
+            check_ran(value, "the function")
+            return value
+
+        call = Call(self.pool, checked, _begin(isolation), deadline_s, key=key, wants_token=True)
         return call.run()
 
     def read(

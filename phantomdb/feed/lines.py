@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
+from phantomdb.base.callbacks import check_ran
 from phantomdb.base.errors import PhantomError
 from phantomdb.feed.connection import Gap
 from phantomdb.feed.source import COUNTER_BITS, Source
@@ -86,7 +87,7 @@ class Feed:
         self,
         after: int | None,
         every_s: float | None,
-        write: Callable[[Window], None],
+        write: Callable[[Window], object],
         cluster: str = "",
     ) -> None:
         """Pass one window after another to `write`, or just one if `every_s` is `None`.
@@ -100,7 +101,7 @@ class Feed:
         with self._holding():
             while True:
                 due = time.monotonic() + (every_s or 0.0)
-                write(window)
+                check_ran(write(window), "write")
                 self._held = max(self._held, window.upto - _MARGIN)
                 if every_s is None:
                     self._renew()

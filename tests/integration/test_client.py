@@ -41,6 +41,39 @@ def tally(db):
     return db.read("SELECT sum(n) FROM tally")[0][0]
 
 
+async def add_later(connection):
+    add(connection)
+
+
+def add_and_yield(connection):
+    yield add(connection)
+
+
+async def add_later_and_yield(connection):
+    yield add(connection)
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        *(add_later, add_and_yield, add_later_and_yield),
+        lambda it: add(it) and add_later(it),
+        lambda it: [add(it), add_later(it)],
+        lambda it: map(add_later, [it]),
+    ],
+)
+def test_work_that_nothing_runs_gets_no_receipt_and_leaves_its_key_free(db, function):
+    key = str(uuid.uuid4())
+    with pytest.raises(TypeError, match=r"plain function|nothing runs"):
+        db.run(function, key=key)
+    assert db.run(add, key=key).value == 1
+
+
+def test_a_returned_generator_runs_before_the_commit(db):
+    receipt = db.run(lambda it: (add(it, row) for row in (1, 2)))
+    assert (tally(db), list(receipt.value)) == (2, [1, 1])
+
+
 def test_a_key_commits_once_and_a_second_call_is_repeated(db):
     key = f"it's {uuid.uuid4()}"
     first, second = db.run(add, key=key), db.run(add, key=key)
