@@ -14,6 +14,8 @@ from phantomdb.tools.importing.values import KINDS, is_value
 #: PostgreSQL's bound of a name, in bytes.
 _NAME_BYTES_MAX = 63
 _TOTAL = re.compile(r"\s*(grand total|totals?|sum|summe|gesamt)\s*:?\s*", re.IGNORECASE)
+#: Texts that stand for a missing number or date.
+_NO_VALUE = re.compile(r"\s*([-?.]*|#?n/?a|nan|null|none|unknown|\\N)\s*", re.IGNORECASE)
 _HEADER_HINT = (
     "Name the header's line with --header-line, which is 0 if there is no header. "
     "--columns gives the file's columns other names."
@@ -116,6 +118,8 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
     header = _header(sample, table, options)
     if header is not None and options.header_line is None:
         _check_titles(sample, header)
+        if table is None:
+            _check_short_header(sample, header)
     first = header or _first_of_data(sample)
     if len(first.cells) > 1 and all(it != it.strip() for it in first.cells[1:] if it):
         source = replace(source, is_padded=any(first.cells[1:]))
@@ -189,6 +193,31 @@ def _check_titles(sample: Sequence[Row], header: Row) -> None:
             )
 
 
+def _check_short_header(sample: Sequence[Row], header: Row) -> None:
+    """Raise `BadFile` if a title may be a header that lacks names, and `header` its first data.
+
+    A header is certain below an empty row, or with a text above a column of numbers or dates.
+    """
+    at = sample.index(header)
+    if at == 0:
+        return
+    above, below = sample[at - 1], [it for it in sample[at + 1 :] if it.cells != header.cells]
+    # An empty row proves nothing in a file that has one below every row.
+    spacing = below[0].line - header.line if below else 1
+    if header.line - above.line - "".join(above.cells).count("\n") > spacing:
+        return
+    for column, name in enumerate(header.cells):
+        cells = [row.cells[column] for row in below if column < len(row.cells)]
+        filled = [it for it in cells if not _NO_VALUE.fullmatch(it)]
+        if filled and all(map(is_value, filled)) and not _NO_VALUE.fullmatch(name):
+            return
+    raise BadFile(
+        f"line {header.line} may be the header, or data below a short header in line {above.line}",
+        hint=f"--header-line {header.line} leaves out the lines above it. Otherwise put quotes "
+        "around values that contain the separator, or name another one with --delimiter.",
+    )
+
+
 def _header(sample: Sequence[Row], table: Sequence[Column] | None, options: Options) -> Row | None:
     if options.header_line == 0:
         return None
@@ -224,7 +253,8 @@ def _header_by_shape(sample: Sequence[Row]) -> Row:
     used = {at for row in sample for at, cell in enumerate(row.cells[:width]) if cell.strip()}
     for row, following in zip(sample, [*sample[1:], None], strict=True):
         has_values = any(map(is_value, row.cells))
-        may_be_title = len(used) == 1 and following is not None and following.line > row.line + 1
+        is_apart = following is not None and following.line > row.line + 1
+        may_be_title = len(used) == 1 and (is_apart or row.cells[0].startswith(("# ", "```")))
         if row.filled >= len(used) and not has_values and not may_be_title:
             return row
         if row.filled >= len(used) or (2 * row.filled > len(used) and not has_values):

@@ -152,10 +152,16 @@ WORDS = [Column("word", "text")]
         ("apple\nbook\nword\nzebra", WORDS, "line 1 above", {"header_line": 0}, 4),
         ("Words\n\nword\nzebra", WORDS, "line 1 above", {"header_line": 3}, 1),
         ("apple\n\nbook\ncloud", None, "line 1 may", {"header_line": 0}, 3),
+        ("# Exported today\nword\napple", None, "line 1 may", {"header_line": 2}, 1),
         ("word\napple\nword\nzebra", WORDS, "line 3 equals", {"header_line": 1}, 3),
         ("1,Ann\nid,full_name\n2,Bo", TABLE, "line 1 above", {"header_line": 2}, 1),
         ("7,,\nid,full_name,price\n2,Bo,1", TABLE, "line 1 above", {"header_line": 2}, 1),
         ("a,,1\nb,c,d\ne,f,2", None, "line 1 above", {"header_line": 0}, 3),
+        ("name\nLind, Mara\nSato, Ken", None, "short header", {"delimiter": ";"}, 2),
+        ("name,\nLind,Mara\nSato,Ken", None, "short header", {"header_line": 2}, 1),
+        ("name\n\nLind,Mara\n\nSato,Ken", None, "short header", {"header_line": 3}, 1),
+        ("a,b\nc,d,e,f\ng,h,i,j", None, "short header", {"header_line": 2}, 1),
+        ("name\nLind,NA\nSato,7", None, "short header", {"header_line": 2}, 1),
         ("7\n1,a,2,\n2,b,3,", TABLE, "line 1 has only", {"fills_short_rows": True}, 3),
     ],
 )
@@ -165,6 +171,11 @@ def test_no_row_that_may_be_data_is_left_out_as_a_title_or_header(
     with pytest.raises(BadFile, match=message):
         plan_of(tmp_path, data, table)
     assert plan_of(tmp_path, data, table, **decision).row_count == count
+
+
+@pytest.mark.parametrize("data", ["Staff\n\nname,room\nAnn,east", "Staff\nname,room\nAnn,7\nBo,NA"])
+def test_an_empty_row_or_a_column_of_numbers_marks_the_header(tmp_path: Path, data: str) -> None:
+    assert [it.name for it in plan_of(tmp_path, data, None).columns] == ["name", "room"]
 
 
 def test_a_value_that_equals_a_name_does_not_make_its_row_the_header(tmp_path: Path) -> None:
