@@ -120,7 +120,8 @@ class Source:
 
         `tables` are names as in SQL, and `upto` is the present by default. Raises `Gap` if the
         cluster no longer has all of the changes, or is not the `cluster` that `after` comes from.
-        A caller that tracks columns `by_number` gets no reset when a name passes to another column.
+        A caller that tracks columns and labels `by_number` gets no reset when a name passes to
+        another column, or when a label is renamed.
         """
         if cluster and cluster != self.cluster_id():
             raise Gap(f"timestamp {after} is of cluster {cluster}, but this is {self.cluster_id()}")

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from phantomdb.base.oids import shown_type_oid
+
 #: A row's values by column; `None` is NULL.
 Row = dict[str, str | None]
 #: The name of the key of a table without a primary key.
@@ -16,7 +18,7 @@ ROW_ID = "rowid"
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column, with its type as `pg_attribute` has it."""
+    """A column, with its type as `pg_attribute` has it. A domain shows as its base type."""
 
     name: str
     type_oid: int
@@ -84,8 +86,9 @@ class Window:
 
 def _table(shown: Mapping[str, Any]) -> Table:
     numbers = shown.get("numbers") or [0] * len(shown["columns"])
+    # A node of an earlier release sends the stored OIDs of vector types.
     columns = tuple(
-        Column(it[0], it[1], it[2], it[3], number)
+        Column(it[0], shown_type_oid(it[1]), it[2], it[3], number)
         for it, number in zip(shown["columns"], numbers, strict=True)
     )
     altered = int(shown["altered"]) if "altered" in shown else None
@@ -99,4 +102,9 @@ def _changes(table: Table, rows: list[Any]) -> Iterator[Change]:
         after = None if new is None else dict(zip(names, new, strict=True))
         row = after or before or {}
         key = {name: row[name] for name in table.key} if table.key else {ROW_ID: row_id}
+        # An update to an equal key, as from 1.0 to 1.00, is a new key to a reader of texts.
+        if before and any(before[name] != key[name] for name in table.key):
+            old_key = {name: before[name] for name in table.key}
+            yield Change(table.name, old_key, before, None, int(ts))
+            before = None
         yield Change(table.name, key, before, after, int(ts))

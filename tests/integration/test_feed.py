@@ -90,6 +90,27 @@ def test_the_versions_of_one_key_may_fill_many_pages(db, source):
     assert rows_of(apply_lines(found), "fed.t") == db.execute("TABLE fed.t").fetchall()
 
 
+def test_a_new_spelling_of_a_key_is_a_delete_and_an_insert(db, source):
+    db.execute("CREATE TABLE fed.n (k numeric PRIMARY KEY); INSERT INTO fed.n VALUES (1.0), (2.0)")
+    first = source.window(["fed.n"], None)
+    db.execute("UPDATE fed.n SET k = k * 1.0")
+    db.execute("DELETE FROM fed.n WHERE k = 2")
+    copy = apply_lines(printed(first) + printed(source.window(["fed.n"], first.upto)))
+    assert rows_of(copy, "fed.n") == [("1.00",)]
+
+
+@pytest.mark.parametrize(("column", "value"), [("fed.stage", "new"), ("fed.held", "({new})")])
+def test_a_renamed_label_resets_the_table_and_a_new_one_does_not(db, source, column, value):
+    db.execute("CREATE TYPE fed.stage AS ENUM ('new'); CREATE TYPE fed.held AS (s fed.stage[])")
+    db.execute(f"CREATE TABLE fed.e (k {column} PRIMARY KEY); INSERT INTO fed.e VALUES ('{value}')")
+    first = source.window(["fed.e"], None)
+    db.execute("ALTER TYPE fed.stage ADD VALUE 'done'")
+    assert not source.window(["fed.e"], first.upto).tables[0].is_reset
+    db.execute("ALTER TYPE fed.stage RENAME VALUE 'new' TO 'open'")
+    copy = apply_lines(printed(first) + printed(source.window(["fed.e"], first.upto)))
+    assert rows_of(copy, "fed.e") == [(value.replace("new", "open"),)]
+
+
 def test_values_are_the_text_that_sql_gives(db, source):
     db.execute("CREATE TYPE fed.mood AS ENUM ('sad', 'glad')")
     values = [

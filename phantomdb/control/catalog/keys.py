@@ -44,9 +44,8 @@ BACKUP_REPORTS = 39
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000
 
-#: The OID counter, and its first value. As in PostgreSQL, users' objects have no lower OID.
+#: The counter of OIDs, which begins at `FIRST_USER_OID`.
 OID_COUNTER = 1
-FIRST_USER_OID = 16_384
 
 #: A row's key.
 Key = list[int | str]

@@ -6,6 +6,7 @@ from pathlib import Path
 import cbor2
 
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog import keys
 from phantomdb.core.changes.survivor import NEWEST
 from phantomdb.core.rows import RowWrite
@@ -47,7 +48,7 @@ def write(plan: Plan, directory: Path, progress: Callable[[int, int], None]) -> 
 
 def _counters(plan: Plan) -> list[RowWrite]:
     rows = {key: row for key, row, _ in plan.survivor_of(SYSTEM_GROUP).rows(keys.COUNTERS)}
-    used = [keys.FIRST_USER_OID, keys.value_number(rows.get(keys.OID_COUNTER, b""))]
+    used = [FIRST_USER_OID, keys.value_number(rows.get(keys.OID_COUNTER, b""))]
     for table in plan.catalog.tables + plan.catalog.sequences:
         used += [table.storage_id, *(index.storage_id for index in table.indexes)]
     value = keys.number_value(max(used) + _SKIPPED_OIDS)

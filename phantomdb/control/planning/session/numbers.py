@@ -10,9 +10,9 @@ import trio
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.control.catalog.keys import (
     COUNTERS,
-    FIRST_USER_OID,
     OID_COUNTER,
     Key,
     number_value,

@@ -13,7 +13,8 @@ import cbor2
 
 from phantomdb.base.errors import by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.control.catalog.descriptors import TABLE, Table
+from phantomdb.base.oids import FIRST_USER_OID, shown_type_oid
+from phantomdb.control.catalog.descriptors import TABLE, Column, Enumeration, Table
 from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import Node
@@ -48,7 +49,9 @@ class Followed:
         return {
             "name": self.name,
             "oid": table.oid,
-            "columns": [[it.name, it.type_oid, it.typmod, it.not_null] for it in columns],
+            "columns": [
+                [it.name, shown_type_oid(it.type_oid), it.typmod, it.not_null] for it in columns
+            ],
             "numbers": list(_numbers(table).values()),
             "key": [table.columns[number - 1].name for number in table.primary_key],
             "reset": self.after is None,
@@ -86,7 +89,10 @@ async def follow(
     *,
     by_number: bool,
 ) -> list[Followed]:
-    """Describe the tables that `resolve` has found. A reader `by_number` ignores column names."""
+    """Describe the tables that `resolve` has found.
+
+    A reader `by_number` tracks the names of columns and labels itself.
+    """
     after, upto = window
     if after is not None and await _was_renamed(changes, oids[0], after, upto):
         after = None
@@ -105,6 +111,8 @@ async def follow(
             old = await _descriptor(changes, oid, after)
             if not (old and _is_continued(Table.decode(old[1]), table, by_number=by_number)):
                 start = None
+        if start is not None and not by_number:
+            start = None if await _has_renamed_label(changes, table.columns, start, upto) else start
         tables.append(Followed(name, encoded, table, altered, start))
     return tables
 
@@ -140,6 +148,24 @@ async def _was_renamed(changes: Changes, database: int, after: int, upto: int) -
     # The first database has no descriptor until it is altered.
     old = await changes.row_at(TABLES, database, after)
     return old is not None and cbor2.loads(old)[_NAME] != cbor2.loads(new[1])[_NAME]
+
+
+async def _has_renamed_label(
+    changes: Changes, columns: Sequence[Column], after: int, upto: int
+) -> bool:
+    """Whether an enumerated type in these columns, at any depth, has a new text for old values."""
+    # The OID of an array type is that of its elements with the lowest bit set.
+    types = {it.type_oid & ~1 for it in columns if not it.is_dropped}
+    for oid in sorted(it for it in types if it >= FIRST_USER_OID):
+        if (found := await _descriptor(changes, oid, upto)) is None:
+            raise by_sqlstate("42704", f"type {oid} does not exist at timestamp {upto}")
+        altered, new = found[0], Enumeration.decode(found[1])
+        old = await _descriptor(changes, oid, after) if altered > after else None
+        if old and not set(Enumeration.decode(old[1]).labels) <= set(new.labels):
+            return True
+        if await _has_renamed_label(changes, new.columns, after, upto):
+            return True
+    return False
 
 
 def _has_name_of(old: Table, new: Table) -> bool:
