@@ -12,8 +12,9 @@ resolution  decides what happens to one row; pure
 repair      removes the orphans and duplicates of a round, and orders its writes
 resolver    loads and calls the user's function that merges rows
 tables      inspects tables, and refuses those that cannot converge
+datatypes   the definitions of the columns' types, and which types can identify a row
 constraints foreign keys and unique indexes, and which of them a repair can judge
-pairing     which tables and columns of the two clusters hold the same data
+pairing     which tables, columns and labels of the two clusters hold the same data
 recopy      merges the clusters' rows for --recopy
 history     a cluster's unsent writes, read across rewrites of its tables
 site        one cluster: its feed, its SQL session and its spool

@@ -104,6 +104,7 @@ class Applier:
             if held:
                 self._apply_with_repairs(held)
             if done:
+                self.site.verify_labels()
                 store.store_counts(sql, self.position)
         return self.position
 
@@ -163,7 +164,10 @@ class Applier:
         """Record what has happened to a batch of rows."""
         sql, position = self.site.sql, self.position
         if echoes or deletions:
-            applied = Applied(table.name, position.local_ts, echoes, deletions)
+            labels = table.key_labels()
+            applied = Applied(
+                table.name, position.local_ts, echoes, deletions, labels if any(labels) else None
+            )
             store.record_applied(sql, position.name, next(self._parts), applied)
         if conflicts:
             store.record_conflicts(sql, position.name, conflicts)

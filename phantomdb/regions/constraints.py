@@ -9,10 +9,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.regions import datatypes
+from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.session import Session
 
-#: Types whose equal values can be written differently, such as 1.0 and 1.00.
-AMBIGUOUS = re.compile(r"(numeric|real|double precision|bpchar|interval.*|jsonb?|vector.*)(\[\])?")
 #: Within each of these families, equal values have equal texts.
 _FAMILIES = (r"smallint|integer|bigint", r"text|character varying(\(\d+\))?")
 _NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_class c"
@@ -24,7 +24,7 @@ _FOREIGN_KEYS = f"""
 """
 _KEY = "SELECT conkey FROM pg_constraint WHERE contype = 'p' AND conrelid = $1"
 _COLUMNS = """
-    SELECT attnum, attname, format_type(atttypid, atttypmod), attnotnull,
+    SELECT attnum, attname, format_type(atttypid, atttypmod), atttypid, atttypmod, attnotnull,
         attgenerated::text <> '', attidentity::text = 'a'
     FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped
 """
@@ -66,7 +66,7 @@ class Unique:
 
     name: str = field(compare=False)
     #: Its key columns or expressions as SQL, each with its type.
-    expressions: tuple[tuple[str, str], ...]
+    expressions: tuple[tuple[str, DataType], ...]
     condition: str
     flaw: str
 
@@ -79,14 +79,17 @@ class Unique:
 @dataclass(frozen=True, slots=True)
 class _Attribute:
     name: str
-    type: str
+    type: DataType
     is_required: bool
     is_generated: bool
     is_always_identity: bool
 
 
 def _attributes(sql: Session, oid: int) -> dict[int, _Attribute]:
-    return {number: _Attribute(*rest) for number, *rest in sql.run(_COLUMNS, oid)}
+    return {
+        number: _Attribute(name, datatypes.describe(sql, type_name, type_oid, typmod), *flags)
+        for number, name, type_name, type_oid, typmod, *flags in sql.run(_COLUMNS, oid)
+    }
 
 
 def _key(sql: Session, oid: int) -> list[int]:
@@ -113,7 +116,8 @@ def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
         elif any(it.is_generated for it in columns):
             flaw = "has a generated column"
         elif not all(
-            _is_alike(it.type, theirs[to].type) for it, to in zip(columns, key, strict=True)
+            _is_alike(it.type.name, theirs[to].type.name)
+            for it, to in zip(columns, key, strict=True)
         ):
             flaw = "has another type than the key that it refers to"
         elif any(it.is_always_identity for number, it in theirs.items() if number not in key):
@@ -141,7 +145,7 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
         )
         read = " ".join([*(text for text, _ in parts), condition or ""])
         flaw = "is NULLS NOT DISTINCT" * has_equal_nulls
-        if any(AMBIGUOUS.fullmatch(type_name) for _, type_name in parts):
+        if not all(it.has_one_spelling for _, it in parts):
             flaw = "has a type whose equal values can be written differently"
         generated = (re.escape(it.name) for it in columns.values() if it.is_generated)
         if any(re.search(rf"(?<!\w){it}(?!\w)", read) for it in generated):
@@ -151,14 +155,17 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
 
 def _part(
     sql: Session, place: tuple[int, int], number: int, columns: Mapping[int, _Attribute]
-) -> tuple[str, str]:
+) -> tuple[str, DataType]:
     """Return a key of an index, given by its OID and a position, and that key's type."""
     if number:
         return quote_identifier(columns[number].name), columns[number].type
     [(text,)] = sql.run("SELECT pg_get_indexdef($1::oid, $2::int, false)", *place)
-    row = ", ".join(f"NULL::{it.type} AS {quote_identifier(it.name)}" for it in columns.values())
-    [(type_name,)] = sql.run(f"SELECT pg_typeof({text})::text FROM (SELECT {row}) r")
-    return text, "bpchar" if type_name == "character" else type_name
+    row = ", ".join(
+        f"NULL::{it.type.name} AS {quote_identifier(it.name)}" for it in columns.values()
+    )
+    typed = f"SELECT pg_typeof({text})::oid AS id FROM (SELECT {row}) r"
+    [(type_name, type_oid)] = sql.run(f"SELECT format_type(id, -1), id FROM ({typed}) t")
+    return text, datatypes.describe(sql, type_name, type_oid, -1)
 
 
 def obstacles(

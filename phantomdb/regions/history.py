@@ -56,7 +56,8 @@ class History:
         if applied.tables[0].is_reset:
             raise Gap(f"{store.APPLIED} at {self._site} was emptied")
         self.writes.add(self._site.entries(applied, link))
-        remove_echoes(self.writes)
+        remove_echoes(self.writes, self._site.tables)
+        self._site.verify_labels()
         for name, key, at in self.rewrites.removals():
             self.writes.discard(name, [key], after, at)
 

@@ -1,8 +1,8 @@
-"""Records which tables and columns of the two clusters hold the same data.
+"""Records which tables, columns and labels of the two clusters hold the same data.
 
-Rows travel by name. A name can pass to another column in one cluster, as when a column is dropped
-and added again, and the definitions still look alike. So each round stores the OIDs and column
-numbers that its names stood for, and the next round must pair them in the same way.
+Rows travel by name. A name can pass to another column or label in one cluster, as when two swap
+their names, and the definitions still look alike. So each round stores the OIDs and column numbers
+that its names stood for, and the next round must pair them in the same way.
 """
 
 import json
@@ -18,29 +18,51 @@ def describe(sites: Sequence[Site]) -> str:
     pairs = ((table, second.tables[name]) for name, table in first.tables.items())
     return json.dumps(
         {
-            one.name: {"oids": [one.oid, other.oid], "columns": list(_columns(one, other).values())}
+            one.name: {
+                "oids": [one.oid, other.oid],
+                "columns": list(_columns(one, other).values()),
+                "labels": list(_labels(one, other).values()),
+            }
             for one, other in pairs
         }
     )
 
 
 def check(stored: str, sites: Sequence[Site]) -> None:
-    """Raise `NeedsCopy` for another table, and `CannotConverge` for another column in one."""
+    """Raise `NeedsCopy` for another table, and `CannotConverge` for another column or label."""
     for name, known in json.loads(stored).items():
         one, other = (site.tables[name] for site in sites)
         for site, oid in zip(sites, known["oids"], strict=True):
             if site.tables[name].oid != oid:
                 raise NeedsCopy.after_reset(name, site)
-        for column, pair in _columns(one, other).items():
-            is_new = all(old[0] != pair[0] and old[1] != pair[1] for old in known["columns"])
-            if not is_new and pair not in known["columns"]:
+        for kind, pairs in ("column", _columns(one, other)), ("label", _labels(one, other)):
+            # Earlier releases stored no labels.
+            for moved in _moved_names(pairs, known.get(f"{kind}s", [])):
                 raise CannotConverge(
-                    f'the name "{column}" of {name} has passed to another column in only one of '
+                    f"the name {moved} of {name} has passed to another {kind} in only one of "
                     f"{sites[0]} and {sites[1]}",
                     hint="Make the same change in the other cluster, or pass --recopy.",
                 )
 
 
+def _moved_names(pairs: dict[str, list[int]], known: list[list[int]]) -> list[str]:
+    """Return the names that pair a known number with another one than before."""
+    partners, seconds = {it[0]: it[1] for it in known}, {it[1] for it in known}
+    return [
+        name
+        for name, (first, second) in pairs.items()
+        if (first in partners or second in seconds) and partners.get(first) != second
+    ]
+
+
 def _columns(one: Table, other: Table) -> dict[str, list[int]]:
     pairs = zip(one.columns, other.columns, strict=True)
-    return {left.name: [left.number, right.number] for left, right in pairs}
+    return {f'"{left.name}"': [left.number, right.number] for left, right in pairs}
+
+
+def _labels(one: Table, other: Table) -> dict[str, list[int]]:
+    pairs: dict[str, list[int]] = {}
+    for enum in (*one.enums.values(), *other.enums.values()):
+        for oid, text in enum.labels or ():
+            pairs.setdefault(f"{text!r} in type {enum.name}", []).append(oid)
+    return pairs

@@ -85,7 +85,7 @@ def _value(column: Column, text: str | None) -> object:
     if text is None:
         return None
     try:
-        return _ADAPTERS.get_loader(column.type_oid, Format.TEXT).load(text.encode())
+        return _ADAPTERS.get_loader(column.type.oid, Format.TEXT).load(text.encode())
     except (psycopg.DataError, NotImplementedError, ValueError, RecursionError):
         return text  # Python has no such value, as for the date `infinity`.
 
@@ -97,7 +97,7 @@ def _text(column: Column, value: object, known: list[dict[str, str | None]]) -> 
             return text
     if value is None:
         return None
-    if column.type in ("json", "jsonb"):
+    if column.type.name in ("json", "jsonb"):
         return json.dumps(value)
     if isinstance(value, bytes):
         return "\\x" + value.hex()

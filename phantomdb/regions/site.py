@@ -5,7 +5,7 @@ The feed also shows the rows that the link has written. Those echoes are recogni
 """
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Self
@@ -14,7 +14,7 @@ from phantomdb.base.errors import Conflict, Refused
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source, Window
-from phantomdb.regions import store, tables
+from phantomdb.regions import datatypes, store, tables
 from phantomdb.regions.session import Session
 from phantomdb.regions.spool import Entry, Spool
 from phantomdb.regions.tables import Table
@@ -114,6 +114,17 @@ class Site:
                     raise Altered(f"{name} at {self} was altered")
                 self._verified_at[name] = altered
 
+    def verify_labels(self) -> None:
+        """Raise `Altered` unless the enumerated types have the labels that were inspected.
+
+        A label changes without a lock on its tables, and without a new version of any row.
+        """
+        enums = {oid: it for table in self.tables.values() for oid, it in table.enums.items()}
+        known = sorted(label for it in enums.values() for label in it.labels or ())
+        if enums and datatypes.read_labels(self.sql, enums) != known:
+            self.forget()
+            raise Altered(f"an enumerated type at {self} was altered")
+
     def forget(self) -> None:
         """Empty the spool, so that it is filled again from the link's position."""
         self.spool.close()
@@ -127,6 +138,7 @@ class Site:
             if altered := self._altered(window):
                 raise NeedsCopy(f"{altered} at {self} was altered during the copy", hint=RECOPY)
             self.spool.add(self.entries(window, ""))
+        self.verify_labels()
 
     def read(self, link: str, upto: int | None = None) -> None:
         """Add the changes up to a timestamp, by default up to now. Raises `NeedsCopy`."""
@@ -141,7 +153,8 @@ class Site:
             if altered := self._altered(window):
                 raise Altered(f"{altered} at {self} was altered")
             self.spool.add(self.entries(window, link))
-        remove_echoes(self.spool)
+        self.verify_labels()
+        remove_echoes(self.spool, self.tables)
         self._altered_at = {it.name: it.altered for it in window.tables}
         self.frontier = max(window.upto, self.frontier)
 
@@ -157,7 +170,7 @@ class Site:
         """Return a table that was replaced, or whose columns changed, since the inspection."""
         for found, known in zip(window.tables, self.tables.values(), strict=False):
             columns = sorted((it.name, it.type_oid, it.typmod) for it in found.columns)
-            if columns != [(it.name, it.type_oid, it.typmod) for it in known.columns]:
+            if columns != [(it.name, it.type.oid, it.type.typmod) for it in known.columns]:
                 return known.name
             numbers = {it.name: it.number for it in known.columns}
             if found.oid != known.oid or any(
@@ -176,13 +189,17 @@ class Site:
                 yield store.APPLIED, str(change.key["part"]), None, change.after["keys"], change.ts
 
 
-def remove_echoes(spool: Spool) -> None:
+def remove_echoes(spool: Spool, linked: Mapping[str, Table]) -> None:
     """Remove the link's records from a spool, with the changes that they name."""
     while record := spool.pop(store.APPLIED):
         applied = store.Applied(*json.loads(record.after or ""))
+        echoes, deletions = applied.echoes, applied.deletions
+        if applied.labels and (table := linked.get(applied.table)):
+            echoes = table.relabel_keys(echoes, applied.labels)
+            deletions = table.relabel_keys(deletions, applied.labels)
         # This also drops a row that was inserted and deleted just before the link inserted it.
-        spool.discard(applied.table, applied.echoes, applied.upto, record.ts)
-        for key in applied.deletions:
+        spool.discard(applied.table, echoes, applied.upto, record.ts)
+        for key in deletions:
             # A repair cannot lock an absent row, so the application may have just inserted it.
             last = spool.last(applied.table, key, record.ts)
             if last is None or last.after is None:

@@ -15,8 +15,9 @@ from typing import Any
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.regions import constraints
+from phantomdb.regions import constraints, datatypes
 from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
+from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
 
@@ -38,11 +39,6 @@ _COLUMNS = """
 _CONSTRAINTS = """
     SELECT contype::text, conkey, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = $1
 """
-_LABELS = """
-    SELECT DISTINCT format_type(t.oid, NULL) || ' ' || quote_literal(e.enumlabel::text)
-    FROM pg_enum e JOIN pg_type t ON t.oid = e.enumtypid
-    WHERE t.oid = ANY($1::oid[]) OR t.typarray = ANY($1::oid[])
-"""
 
 
 class CannotConverge(Refused):
@@ -51,13 +47,11 @@ class CannotConverge(Refused):
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column. `type_oid` and `number` are local to its cluster."""
+    """A column. `number` is local to its cluster."""
 
     name: str
-    type: str
+    type: DataType
     is_required: bool
-    type_oid: int
-    typmod: int
     is_generated: bool
     number: int = 0
     #: Whether it is GENERATED ALWAYS AS IDENTITY, which UPDATE cannot set.
@@ -66,9 +60,9 @@ class Column:
     @property
     def unbounded_type(self) -> str:
         """Its type without a length. A cast to the length would silently cut a longer value."""
-        if self.typmod < 0:
-            return self.type
-        name, brackets, _ = re.sub(r"\(.*\)", "", self.type).partition("[]")
+        if self.type.typmod < 0:
+            return self.type.name
+        name, brackets, _ = re.sub(r"\(.*\)", "", self.type.name).partition("[]")
         return _UNBOUNDED.get(name, name) + brackets
 
 
@@ -99,7 +93,7 @@ class Table:
     name: str
     columns: tuple[Column, ...]
     key: tuple[str, ...]
-    #: CHECK constraints and the labels of enumerated types.
+    #: Its CHECK constraints.
     rules: frozenset[str] = field(compare=False)
     #: The sequences that fill columns of the key.
     sequences: Mapping[str, Series] = field(compare=False)
@@ -113,7 +107,13 @@ class Table:
         """Whether it has a constraint that the two clusters' writes can break together."""
         return bool(self.foreign_keys or self.uniques)
 
-    def type_of(self, name: str) -> str:
+    @cached_property
+    def enums(self) -> dict[int, DataType]:
+        """The enumerated types in its columns, at any depth, by OID."""
+        types = (it for column in self.columns for it in column.type.walk())
+        return {it.oid: it for it in types if it.labels is not None}
+
+    def type_of(self, name: str) -> DataType:
         """Return the type of a column."""
         return next(it.type for it in self.columns if it.name == name)
 
@@ -122,7 +122,7 @@ class Table:
         texts = self.decode_key(key).items()
         is_number = _NUMBER.fullmatch
         return [
-            Decimal(it.replace("NaN", "Inf")) if is_number(self.type_of(of)) else it
+            Decimal(it.replace("NaN", "Inf")) if is_number(self.type_of(of).name) else it
             for of, it in texts
         ]
 
@@ -158,6 +158,19 @@ class Table:
         """Return a key's texts by column."""
         return dict(zip(self.key, json.loads(key), strict=True))
 
+    def key_labels(self) -> list[dict[str, int]]:
+        """Return the OIDs of the labels of each key column, by their texts."""
+        return [{text: oid for oid, text in self.type_of(it).labels or ()} for it in self.key]
+
+    def relabel_keys(self, keys: list[Encoded], former: list[dict[str, int]]) -> list[Encoded]:
+        """Return keys with the present labels. `former` is `key_labels` as of their encoding."""
+        present = {oid: text for it in self.enums.values() for oid, text in it.labels or ()}
+        renames = [{text: present.get(oid, text) for text, oid in it.items()} for it in former]
+        return [
+            json.dumps([new.get(it, it) for new, it in zip(renames, json.loads(key), strict=True)])
+            for key in keys
+        ]
+
 
 def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Table:
     """Describe a table of the cluster at `where`. Raises `CannotConverge`."""
@@ -169,6 +182,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
     if kind != "r" or schema in ("phantom_region", "pg_catalog", "information_schema"):
         raise CannotConverge(f"{name} at {where} is not a table that can be linked")
     attributes = {row[6]: row for row in sql.run(_COLUMNS, oid)}
+    by_number = {number: _column(sql, *row) for number, row in attributes.items()}
     own = sql.run(_CONSTRAINTS, oid)
     numbers = [number for it in own if it[0] == "p" for number in it[1]]
     spanning = (
@@ -176,7 +190,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
         tuple(constraints.uniques(sql, oid, numbers)),
     )
     for reason, hint in (
-        *_key_obstacles([attributes[it] for it in numbers]),
+        *_key_obstacles([by_number[it] for it in numbers]),
         *constraints.obstacles(*spanning, repairs=repairs),
     ):
         raise CannotConverge(f"{name} at {where} cannot converge: {reason}", hint=hint)
@@ -187,33 +201,32 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
             sequences[column] = _series(sql, sequence)
         elif called := _NEXTVAL.search(default or ""):
             sequences[column] = _series(sql, called[1].replace("''", "'"))
-    columns = tuple(_column(*it) for it in sorted(attributes.values()))
-    types = "{" + ",".join(str(it.type_oid) for it in columns) + "}"
+    columns = tuple(sorted(by_number.values(), key=lambda it: it.name))
     rules = {it[2] for it in own if it[0] == "c"}
-    rules |= {f"the label {label}" for (label,) in sql.run(_LABELS, types)}
     key = tuple(attributes[it][0] for it in numbers)
     return Table(name, columns, key, frozenset(rules), sequences, oid, *spanning)
 
 
-def _column(*row: Any) -> Column:
+def _column(sql: Session, *row: Any) -> Column:
     name, type_name, is_required, type_oid, typmod, is_generated, number, identity, _ = row
-    return Column(
-        name, type_name, is_required, type_oid, typmod, is_generated, number, identity == "a"
-    )
+    described = datatypes.describe(sql, type_name, type_oid, typmod)
+    return Column(name, described, is_required, is_generated, number, identity == "a")
 
 
-def _key_obstacles(key: Sequence[Sequence[str]]) -> Iterator[Obstacle]:
+def _key_obstacles(key: Sequence[Column]) -> Iterator[Obstacle]:
     """Yield the reasons why a primary key cannot be linked, each with a hint."""
     if not key:
         yield "it has no primary key, so its rows cannot be matched", "Add a primary key."
-    for column, type_name, _, _, _, is_generated, *_ in key:
-        if is_generated:
-            yield f'its key column "{column}" is generated', "Use a key of ordinary columns."
-        if constraints.AMBIGUOUS.fullmatch(type_name):
-            yield (
-                f'equal values of its key column "{column}" {type_name} can be written differently',
-                "Use an integer, text, uuid, time or numeric(p, s) column.",
-            )
+    for column in key:
+        shown = f'its key column "{column.name}"'
+        hint = "Use an integer, text, uuid, time or numeric(p, s) column."
+        if column.is_generated:
+            yield f"{shown} is generated", "Use a key of ordinary columns."
+        if not column.type.has_one_spelling:
+            yield f"equal values of {shown} {column.type.name} can be written differently", hint
+        # `relabel_keys` cannot follow the rename of such a label.
+        if column.type.parts and any(it.labels is not None for it in column.type.walk()):
+            yield f"{shown} has an enumerated type within {column.type.name}", hint
 
 
 def _series(sql: Session, sequence: str) -> Series:
@@ -259,12 +272,13 @@ def check_alike(first: Table, second: Table, places: tuple[str, str]) -> None:
 
 def _definition(table: Table) -> set[str]:
     columns = {
-        f'the column "{it.name}" {it.type}'
+        f'the column "{it.name}" {it.type.domain or it.type.name}'
         + " NOT NULL" * it.is_required
         + " GENERATED" * it.is_generated
         for it in table.columns
     }
     rules = table.rules | {*map(str, table.foreign_keys), *map(str, table.uniques)}
+    rules = rules.union(*(it.rules for column in table.columns for it in column.type.walk()))
     return {f"the name {table.name}", f"the key ({', '.join(table.key)})", *columns, *rules}
 
 

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.regions.constraints import Unique
+from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session, Texts
 from phantomdb.regions.tables import Table, column_list
@@ -63,18 +64,30 @@ class _Arrays:
 
     def rows(self, table: Table, rows: Iterable[Encoded]) -> str:
         """Return a query for whole rows of a table."""
-        return self.relation(rows, [(it.name, it.unbounded_type) for it in table.stored])
+        # A key is compared with its column, and arrays compare only within one type.
+        types = [it.type.name if it.name in table.key else it.unbounded_type for it in table.stored]
+        return self.relation(rows, list(zip(table.names, types, strict=True)))
 
-    def matching(self, names: Sequence[str], types: Sequence[str], keys: Sequence[Encoded]) -> str:
+    def matching(
+        self, names: Sequence[str], types: Sequence[DataType], keys: Sequence[Encoded]
+    ) -> str:
         """Return a condition for the rows of `t` that have one of `keys` in these columns."""
         columns = ", ".join(f"t.{quote_identifier(name)}" for name in names)
         if len(names) == 1:
-            return f"{columns} = ANY({self.add(keys)[0]}::{types[0]}[])"
-        return f"({columns}) IN ({self.relation(keys, list(zip(names, types, strict=True)))})"
+            return _any_of(columns, types[0], self.add(keys)[0])
+        typed = [(name, it.name) for name, it in zip(names, types, strict=True)]
+        return f"({columns}) IN ({self.relation(keys, typed)})"
 
     def keys(self, table: Table, keys: Sequence[Encoded]) -> str:
         """Return a condition for the rows of `t` with these keys."""
         return self.matching(table.key, [table.type_of(it) for it in table.key], keys)
+
+
+def _any_of(expression: str, of: DataType, texts: str) -> str:
+    """Return the condition that an expression has one of the values in an array of texts."""
+    if of.is_scalar:
+        return f"({expression}) = ANY({texts}::{of.name}[])"
+    return f"({expression}) IN (SELECT c::{of.name} FROM unnest({texts}) a(c))"
 
 
 def lock(
@@ -86,7 +99,11 @@ def lock(
 
 
 def lock_referring(
-    sql: Session, table: Table, names: Sequence[str], types: Sequence[str], keys: Sequence[Encoded]
+    sql: Session,
+    table: Table,
+    names: Sequence[str],
+    types: Sequence[DataType],
+    keys: Sequence[Encoded],
 ) -> dict[Encoded, Encoded]:
     """Lock the rows that have one of another table's keys in these columns, and return them."""
     arrays = _Arrays()
@@ -107,7 +124,7 @@ def index_values(
 ) -> Iterator[tuple[Encoded, Encoded]]:
     """Yield the key and the value of each row that would have an entry without NULLs."""
     arrays, count = _Arrays(), len(table.key)
-    source = arrays.relation(rows, [(it.name, it.type) for it in table.stored])
+    source = arrays.relation(rows, [(it.name, it.type.name) for it in table.stored])
     query = f"SELECT {column_list(table.key)}, {_as_texts(index)} FROM ({source}) t"
     for row in sql.texts(f"{query} WHERE {index.condition}", *arrays.values):
         if None not in row:
@@ -120,7 +137,7 @@ def index_holders(
     """Yield the key, the row and the value of each stored row that has one of these values."""
     arrays, count, wanted = _Arrays(), len(table.names), set(values)
     parts = zip(index.expressions, arrays.add(values), strict=True)
-    conditions = [index.condition, *(f"({it}) = ANY({array}::{of}[])" for (it, of), array in parts)]
+    conditions = [index.condition, *(_any_of(it, of, array) for (it, of), array in parts)]
     query = f"SELECT {column_list(table.names)}, {_as_texts(index)} FROM {table.name}"
     for row in sql.texts(f"{query} WHERE ({') AND ('.join(conditions)})", *arrays.values):
         if (value := json.dumps(row[count:])) in wanted:

@@ -66,7 +66,7 @@ SCALARS = {
 }
 
 
-def _arrays(values: list[str]) -> list[str]:
+def arrays_of(values: list[str]) -> list[str]:
     quoted = ['"' + it.replace("\\", "\\\\").replace('"', '\\"') + '"' for it in values]
     first, last = quoted[0], quoted[-1]
     return [
@@ -80,4 +80,4 @@ def _arrays(values: list[str]) -> list[str]:
 
 
 #: The values of each type, array types included.
-VALUES = SCALARS | {f"{name}[]": _arrays(values) for name, values in SCALARS.items()}
+VALUES = SCALARS | {f"{name}[]": arrays_of(values) for name, values in SCALARS.items()}
