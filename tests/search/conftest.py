@@ -1,6 +1,7 @@
 """Clients of the shared node and of the shared cluster, and a loaded index on the cluster."""
 
 import pytest
+from kit.opensearch import has_opensearch, opensearch
 from kit.search import client_of, corpus, load, wait_green
 
 
@@ -33,3 +34,11 @@ def products(search_cluster, any_node, documents):
     name = load(any_node, documents, shards=5, replicas=0)
     wait_green(search_cluster.nodes[0], name)
     return name
+
+
+@pytest.fixture(scope="module")
+def plain_opensearch():
+    if not has_opensearch():
+        pytest.skip("needs Java, Maven and root")
+    with opensearch("-XX:TieredStopAtLevel=1") as peer:
+        yield peer

@@ -28,6 +28,7 @@ from phantomdb.server.search.coordinator import (
 from phantomdb.server.search.encoding import encode
 from phantomdb.server.search.errors import SearchError, illegal, translated
 from phantomdb.server.search.indexes.catalog import Catalog, Index
+from phantomdb.server.search.indexes.expressions import Options
 from phantomdb.server.search.query.request import MERGE_S, TIMEOUT_MAX_S, Search
 from phantomdb.server.search.shards.peers import Disconnected, Peers
 from phantomdb.server.search.values import Json
@@ -88,7 +89,9 @@ class PointInTime:
 
     async def indexes(self, catalog: Catalog) -> list[Index]:
         """Return its indexes, or raise a 404 if one was deleted or has other shards now."""
-        found = await catalog.resolve([name for name, _ in self.tables], skips_missing=True)
+        found = await catalog.resolve(
+            [name for name, _ in self.tables], Options(skips_missing=True)
+        )
         pinned = self.pin.nodes or {}
         # With `routing`, it has pinned only some shards.
         shards = [tuple(at for at, it in enumerate(own.groups) if it in pinned) for own in found]

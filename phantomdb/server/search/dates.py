@@ -1,18 +1,21 @@
-"""Dates in requests and replies: Java's patterns, time zones, and date math such as `now-1d/d`.
+"""Dates in requests and replies: their formats, time zones, and date math such as `now-1d/d`.
 
-An instant is Unix milliseconds. The core parses the dates of documents, by `DateFormat.for_core`.
+An instant is Unix milliseconds. The core reads documents by the same `date_patterns`.
 """
 
 import calendar
+import math
 import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import lru_cache
+from datetime import MAXYEAR, MINYEAR, UTC, datetime, timedelta, timezone, tzinfo
+from decimal import Decimal
+from functools import cached_property, lru_cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from phantomdb.server.search import values
+from phantomdb.server.search import date_patterns, values
+from phantomdb.server.search.date_patterns import MONTHS, Alternative
 from phantomdb.server.search.errors import SearchError, illegal
 
 DAY_MS = 86_400_000
@@ -31,46 +34,10 @@ _MATH_UNITS = {unit[0]: unit for unit in UNIT_MS} | {"m": "minute", "M": "month"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MS = timedelta(milliseconds=1)
 _TEXT_MAX = 200
-_NAMED = {
-    "epoch_millis": "epoch_millis",
-    "epoch_second": "epoch_second",
-    "date_optional_time": "iso",
-    "date_optional_time_nanos": "iso",
-    "date_time": "iso",
-    "date_time_no_millis": "yyyy-MM-dd'T'HH:mm:ssXXX",
-    "date_hour_minute_second": "yyyy-MM-dd'T'HH:mm:ss",
-    "date": "yyyy-MM-dd",
-    "year_month_day": "yyyy-MM-dd",
-    "year_month": "yyyy-MM",
-    "year": "yyyy",
-    "basic_date": "yyyyMMdd",
-}
-#: Java's pattern letters, as `strptime` directives.
-_LETTERS = {
-    "yyyy": "%Y",
-    "uuuu": "%Y",
-    "yy": "%y",
-    "MM": "%m",
-    "MMM": "%b",
-    "MMMM": "%B",
-    "dd": "%d",
-    "EEE": "%a",
-    "EEEE": "%A",
-    "HH": "%H",
-    "mm": "%M",
-    "ss": "%S",
-    "SSS": "%f",
-    "Z": "%z",
-    "XX": "%z",
-    "X" * 3: "%:z",
-    "ZZ": "%z",
-}
-_TOKEN = re.compile(r"'([^']*)'|([A-Za-z])\2*|[^']")
-_ISO = re.compile(
-    r"(\d{4})(?:-(\d\d)(?:-(\d\d)(?:T(\d\d)(?::(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?)?"
-    r"(Z|[+-]\d\d(?::?\d\d)?)?)?)?)?",
-    re.ASCII,
-)
+#: The calendar repeats every 400 years.
+_CYCLE_MS = 146_097 * DAY_MS
+#: The parts of a time, and their values at the end of a day.
+_LAST = {"hour": "23", "minute": "59", "second": "59", "fraction": "999"}
 _DIGITS = re.compile(r"(%[YymdHMS])+")
 _OFFSET = re.compile(r"([+-])(0\d|1[0-8])(?::?([0-5]\d))?", re.ASCII)
 _MATH = re.compile(r"([+-])(\d{0,9})([smhHdwMy])|/([smhHdwMy])", re.ASCII)
@@ -142,26 +109,41 @@ def following(start: int, unit: str | int, zone: tzinfo) -> int:
     return found
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class DateFormat:
-    """Alternatives for parsing, as `strptime` patterns or the core's names. The first prints."""
+    """Alternatives for parsing. The first prints."""
 
     source: str
-    patterns: tuple[str, ...]
+    alternatives: tuple[Alternative, ...]
+
+    @cached_property
+    def _directives(self) -> list[str]:
+        return [it.directives for it in self.alternatives]
+
+    @cached_property
+    def _exact(self) -> list[re.Pattern[str]]:
+        return [re.compile(it.exact) for it in self.alternatives if it.exact]
+
+    @cached_property
+    def _loose(self) -> list[re.Pattern[str]]:
+        return [
+            re.compile(it.loose, re.IGNORECASE | re.ASCII) for it in self.alternatives if it.loose
+        ]
 
     @property
     def reads_numbers(self) -> bool:
         """Whether a JSON number can be a date in one of its patterns, such as `yyyyMMdd`."""
-        return any(it.startswith("epoch_") or _DIGITS.fullmatch(it) for it in self.patterns)
+        return any(it.startswith("epoch_") or _DIGITS.fullmatch(it) for it in self._directives)
 
-    def for_core(self) -> list[str]:
-        """Return the `formats` of a field."""
-        zoned = [it for it in self.patterns if "%:z" in it]
-        return [*self.patterns, *(it.replace("%:z", "Z") for it in zoned)]
+    def for_core(self) -> values.Json:
+        """Return the `patterns` of a field, and its `formats`, which earlier releases read too."""
+        in_utc = [it.replace("%:z", "Z") for it in self._directives if "%:z" in it]
+        patterns = [it.exact for it in self.alternatives if it.exact]
+        return {"formats": self._directives + in_utc, "patterns": patterns}
 
     def show(self, ms: int, zone: tzinfo = UTC) -> str:
         """Format an instant. One outside the years 1 to 9999 is shown as its milliseconds."""
-        pattern = self.patterns[0]
+        pattern = self._directives[0]
         if pattern == "epoch_second":
             return f"{ms / 1_000:.3f}".rstrip("0").rstrip(".")
         if pattern != "epoch_millis":
@@ -169,14 +151,25 @@ class DateFormat:
                 return _format(_local(ms, zone), pattern)
         return str(ms)
 
-    def parse(self, value: values.Scalar, zone: tzinfo = UTC, *, rounds_up: bool = False) -> int:
-        """Parse a date. With `rounds_up`, the parts of the time that it omits are the last."""
+    def parse(
+        self,
+        value: values.Scalar,
+        zone: tzinfo = UTC,
+        *,
+        rounds_up: bool = False,
+        is_exact: bool = False,
+    ) -> int:
+        """Parse a date. With `rounds_up`, the parts of the time that it omits are the last.
+
+        A number counts as its text. With `is_exact`, loose spellings are refused.
+        """
         text = values.text(value, "date")
-        for pattern in self.patterns if len(text) < _TEXT_MAX else ():
-            if pattern == "iso" and not isinstance(value, str):
-                continue
-            with suppress(ValueError, OverflowError, SearchError, re.error):
-                return _parse(text, pattern, zone, rounds_up=rounds_up)
+        patterns = self._exact if is_exact else self._exact + self._loose
+        for pattern in patterns if len(text) < _TEXT_MAX else ():
+            if found := pattern.fullmatch(text):
+                parts = {name: it for name, it in found.groupdict().items() if it}
+                with suppress(ValueError, OverflowError, SearchError):
+                    return _instant(parts, zone, rounds_up=rounds_up)
         reason = f"failed to parse date field [{values.shown(text)}] with format [{self.source}]"
         raise SearchError(400, "parse_exception", reason)
 
@@ -213,23 +206,7 @@ def date_format(source: str) -> DateFormat:
     """Read a `format`: names or Java patterns, separated by `||`."""
     if not 0 < len(source) < _TEXT_MAX:
         raise illegal(f"a date format has 1 to {_TEXT_MAX} characters")
-    patterns = []
-    for part in source.split("||"):
-        java = _NAMED.get(part.removeprefix("strict_"), part)
-        is_builtin = java in ("iso", "epoch_millis", "epoch_second") and part != "iso"
-        patterns.append(java if is_builtin else _directives(java))
-    return DateFormat(source, tuple(patterns))
-
-
-def _directives(java: str) -> str:
-    parts = []
-    for token in _TOKEN.finditer(java):
-        if token[2] and token[0] not in _LETTERS:
-            raise illegal(f"Invalid format: [{java}]: unknown or unsupported letters [{token[0]}]")
-        parts.append(_LETTERS[token[0]] if token[2] else (token[1] or token[0]).replace("%", "%%"))
-    if not java or not java.isprintable():
-        raise illegal(f"Invalid format: [{java}]")
-    return "".join(parts)
+    return DateFormat(source, tuple(date_patterns.alternatives(source)))
 
 
 def _format(local: datetime, pattern: str) -> str:
@@ -240,31 +217,35 @@ def _format(local: datetime, pattern: str) -> str:
     return re.sub("%:?.", lambda it: own.get(it[0]) or local.strftime(it[0]), pattern)
 
 
-def _parse(text: str, pattern: str, zone: tzinfo, *, rounds_up: bool) -> int:
-    if pattern.startswith("epoch_"):
-        found = values.number(text, "date")
-        if pattern == "epoch_millis":
-            return int(found)
-        return round(found * 1_000) + (999 if rounds_up and isinstance(found, int) else 0)
-    last = {"hour": 23, "minute": 59, "second": 59, "microsecond": 999_000}
-    if pattern == "iso":
-        parts = _ISO.fullmatch(text)
-        if parts is None:
-            raise ValueError(text)
-        year, month, day, *given, fraction, offset = parts.groups()
-        given.append(fraction and fraction[:3].ljust(3, "0") + "000")
-        hour, minute, second, microsecond = (int(it or 0) for it in given)
-        zone = zone_of(offset) if offset else zone
-        date = int(year), int(month or 1), int(day or 1)
-        moment = datetime(*date, hour, minute, second, microsecond, tzinfo=zone)
-    else:
-        moment = datetime.strptime(text, pattern.replace("%:z", "%z"))  # noqa: DTZ007
-        moment = moment if moment.tzinfo else moment.replace(tzinfo=zone)
-        given = [it in pattern for it in ("%H", "%M", "%S", "%f")]
-    if rounds_up:
-        omitted = {name: last[name] for name, it in zip(last, given, strict=True) if not it}
-        moment = moment.replace(**omitted)  # type: ignore[arg-type]
-    return _ms(moment)
+def _instant(parts: dict[str, str], zone: tzinfo, *, rounds_up: bool) -> int:
+    """Return the instant of a pattern's groups. Raises `ValueError` if there is no such date."""
+    if text := parts.get("epoch_millis"):
+        return math.floor(Decimal(text))
+    if text := parts.get("epoch_second"):
+        return int(Decimal(text) * 1_000) + (999 if rounds_up and "." not in text else 0)
+
+    # A year that `datetime` lacks is moved by whole cycles.
+    year = (
+        2000 + int(parts["short_year"]) if "short_year" in parts else int(parts.get("year", 1970))
+    )
+    cycles = 0 if MINYEAR <= year <= MAXYEAR else year // 400 - 1
+    month = int(parts.get("month", 1))
+    if name := parts.get("month_name"):
+        month = [it[:3] for it in MONTHS].index(name[:3].title()) + 1
+    hour, minute, second, fraction = (
+        parts.get(name, it if rounds_up else "0") for name, it in _LAST.items()
+    )
+
+    if offset := parts.get("offset"):
+        pairs = zip(re.findall("[0-9]{2}", offset), (3_600, 60, 1), strict=False)
+        ahead = timedelta(seconds=sum(int(digits) * unit for digits, unit in pairs))
+        zone = timezone(-ahead if offset[0] == "-" else ahead)
+    elif "zone" in parts:
+        zone = zone_of(parts["zone"])
+    date = year - 400 * cycles, month, int(parts.get("day", 1))
+    moment = datetime(*date, int(hour), int(minute), int(second), tzinfo=zone)
+    ms = _ms(moment) + int(fraction[:3].ljust(3, "0")) + cycles * _CYCLE_MS
+    return values.integer(ms, "date", values.LONG_MIN, values.LONG_MAX)
 
 
 def _add(ms: int, count: int, unit: str, zone: tzinfo) -> int:

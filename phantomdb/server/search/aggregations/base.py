@@ -20,6 +20,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, illegal, misfit
 from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.query import metadata
 from phantomdb.server.search.query.compiler import Compiler, Condition
 from phantomdb.server.search.query.leaves import ALL, NONE, either, negated
 from phantomdb.server.search.query.pages import Page
@@ -199,7 +200,7 @@ class OfField(Aggregation):
     def read(self, body: Json) -> None:
         """Validate and store its options."""
         self.field_name = values.text(values.required(body, "field", self.kind), "field")
-        if self.field_name in ("_id", "_index", "_routing", "_seq_no", "_version"):
+        if self.field_name in (*metadata.FIELDS, "_routing"):
             raise illegal(f"aggregations of [{self.field_name}] are not supported")
         missing = body.get("missing")
         self.missing = None if missing is None else values.scalar(missing, "missing")

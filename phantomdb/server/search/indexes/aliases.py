@@ -11,8 +11,16 @@ from dataclasses import dataclass, field
 from typing import Self
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import Misfit, SearchError, illegal, invalid, no_index
+from phantomdb.server.search.errors import (
+    Misfit,
+    SearchError,
+    illegal,
+    invalid,
+    no_index,
+    unsupported,
+)
 from phantomdb.server.search.indexes import routing
+from phantomdb.server.search.indexes.expressions import Namespace, Options
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.query.compiler import Compiler
@@ -26,6 +34,7 @@ _ROUTINGS = ("index_routing", "search_routing")
 _FLAGS = ("is_write_index", "is_hidden")
 OPTIONS = ("filter", "routing", *_ROUTINGS, *_FLAGS)
 _TARGETS = ("index", "indices", "alias", "aliases")
+_OF_ACTIONS = Options(allows_none=False, takes_aliases=False)
 _KEYS = {
     "add": (*_TARGETS, *OPTIONS),
     "remove": (*_TARGETS, "must_exist"),
@@ -78,7 +87,19 @@ class Action:
         options = read_options({key: body[key] for key in OPTIONS if key in body})
         must_exist = body.get("must_exist")
         must_exist = None if must_exist is None else values.boolean(must_exist, "must_exist")
+        has_pattern = any("*" in it or it.startswith(("_", "-")) for it in aliases)
+        if must_exist is not None and has_pattern:
+            # OpenSearch would look for an alias whose name is the pattern.
+            raise unsupported("[must_exist] with a pattern of aliases", "list their names instead")
         return cls(kind, indexes, aliases, options, must_exist)
+
+    def aliases_in(self, definition: Definition) -> Sequence[str]:
+        """Return the aliases to add to an index, or to remove from it."""
+        if self.kind == "remove" and self.must_exist is None:
+            return values.select(self.aliases, definition.aliases)
+        if self.must_exist and not definition.aliases.keys() >= set(self.aliases):
+            raise _missing(self.aliases)
+        return self.aliases
 
 
 def _names(body: Json, *keys: str) -> list[str]:
@@ -89,31 +110,31 @@ def _names(body: Json, *keys: str) -> list[str]:
 def apply(
     actions: Sequence[Action], indexes: Mapping[str, Definition]
 ) -> dict[str, Definition | None]:
-    """Return the new definition of each index that the actions change; `None` drops it."""
-    changed: dict[str, dict[str, Json]] = {}
-    dropped: set[str] = set()
-    missing: list[str] = []
-    has_effect = False
-    for action in actions:
-        names = [it for pattern in action.indexes for it in values.select([pattern], indexes)]
-        for pattern in action.indexes:
-            if not names or not (pattern in indexes or "*" in pattern or pattern == "_all"):
-                raise no_index(pattern)
-        if action.kind == "remove_index":
-            dropped.update(names)
-            continue
-        owns = [changed.setdefault(name, dict(indexes[name].aliases)) for name in names]
+    """Return the new definition of each index that the actions change; `None` drops it.
+
+    Names and patterns refer to the state before the request. So a `remove` spares an alias that an
+    earlier action has added, unless its index had that alias before, or `must_exist` is false.
+    """
+    namespace = Namespace(indexes)
+    targets = [(it, name) for it in actions for name in namespace.resolve(it.indexes, _OF_ACTIONS)]
+    dropped = {name for action, name in targets if action.kind == "remove_index"}
+    steps = [
+        (action, name, alias)
+        for action, name in targets
+        for alias in action.aliases_in(indexes[name])
+    ]
+    if not steps and not dropped:
+        raise _missing([alias for it in actions for alias in it.aliases])
+
+    touched = sorted({name for _, name, _ in steps})
+    changed = {name: dict(indexes[name].aliases) for name in touched}
+    for action, name, alias in steps:
+        if name in dropped:
+            raise no_index(name)
         if action.kind == "add":
-            for own in owns:
-                own.update(dict.fromkeys(action.aliases, action.options))
-        elif not [own.pop(it) for own in owns for it in values.select(action.aliases, own)]:
-            if action.must_exist:
-                raise _missing(action.aliases)
-            missing += action.aliases if action.must_exist is None else ()
-            continue
-        has_effect = True
-    if missing and not has_effect and not dropped:
-        raise _missing(missing)
+            changed[name][alias] = action.options
+        elif changed[name].pop(alias, None) is None and action.must_exist:
+            raise _missing([alias])
     kept = {name: indexes[name].with_aliases(it) for name, it in changed.items()}
     check({name: it for name, it in {**indexes, **kept}.items() if name not in dropped}, indexes)
     return {**kept, **dict.fromkeys(dropped)}
@@ -129,6 +150,10 @@ def check(after: Mapping[str, Definition], before: Mapping[str, Definition]) -> 
     writers = Counter(
         alias for it in after.values() for alias, own in it.aliases.items() if own.get(_FLAGS[0])
     )
+    visibilities = {
+        alias: {bool(it.get("is_hidden")) for it in members.values()}
+        for alias, members in Namespace(after).aliases.items()
+    }
     for name, definition in after.items():
         old = before[name].aliases if name in before else {}
         new = {alias: it for alias, it in definition.aliases.items() if old.get(alias) != it}
@@ -145,5 +170,7 @@ def check(after: Mapping[str, Definition], before: Mapping[str, Definition]) -> 
                 raise bad_name("alias", alias, "an index exists with the same name as the alias")
             if writers[alias] > 1:
                 raise illegal(f"alias [{alias}] has more than one write index")
+            if len(visibilities[alias]) > 1:
+                raise illegal(f"alias [{alias}] must have the same [is_hidden] in all its indexes")
             if "filter" in options:
                 Compiler(name, definition, int).compile(options["filter"])

@@ -25,6 +25,7 @@ from phantomdb.core.search.routing import shard_of_text
 from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, no_index
 from phantomdb.server.search.indexes import routing
+from phantomdb.server.search.indexes.expressions import Namespace, Options
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
@@ -101,8 +102,12 @@ class Catalog:
         self._by_descriptor: dict[bytes, Index | None] = {}
         #: By name, sorted.
         self.indexes: dict[str, Index] = {}
-        #: The options of each alias in each of its indexes.
-        self.aliases: dict[str, dict[str, Json]] = {}
+        self._names = Namespace({})
+
+    @property
+    def aliases(self) -> dict[str, dict[str, Json]]:
+        """The options of each alias in each of its indexes."""
+        return self._names.aliases
 
     async def refresh(self) -> None:
         """Include every committed change, or those applied here if the catalog has no leader."""
@@ -148,12 +153,9 @@ class Catalog:
                     found[encoded] = known[encoded] if encoded in known else _read(encoded)
                     await pacer.pause()
             indexes = sorted(filter(None, found.values()), key=lambda it: it.name)
-            aliases: dict[str, dict[str, Json]] = {}
-            for index in indexes:
-                for alias, options in index.definition.aliases.items():
-                    aliases.setdefault(alias, {})[index.name] = options
+            names = Namespace({it.name: it.definition for it in indexes})
             with Spending(None):
-                self.indexes, self.aliases = {it.name: it for it in indexes}, aliases
+                self.indexes, self._names = {it.name: it for it in indexes}, names
             self._by_descriptor, self._version = found, version
 
     def get(self, name: str) -> Index:
@@ -168,7 +170,7 @@ class Catalog:
 
     def members(self, name: str) -> dict[str, Json]:
         """Return the indexes that a name stands for, each with the options of that alias."""
-        return {name: {}} if name in self.indexes else self.aliases.get(name, {})
+        return self._names.members(name)
 
     def only_member(self, name: str) -> tuple[Index, Json]:
         """Return the one index that a name stands for. Raises a 404, or a 400 for several."""
@@ -189,44 +191,20 @@ class Catalog:
     async def resolve(
         self,
         patterns: Sequence[str],
+        options: Options,
         *,
-        skips_missing: bool = False,
-        states: Collection[str] = ("open",),
         routings: frozenset[str] = frozenset(),
         may_be_stale: bool = False,
     ) -> list[Index]:
         """Return the indexes that names, aliases and patterns select. `-pattern` removes some.
 
-        Patterns select only indexes in the `states` of `expand_wildcards`. `routings`, and
-        those of the aliases, select shards. Unless `may_be_stale`, it raises as `confirm` does.
+        `routings`, and those of the aliases, select shards. Unless `may_be_stale`, it raises as
+        `confirm` does.
         """
         if not all(it in self.indexes for it in patterns):
             await self.refresh_for(() if may_be_stale else patterns)
-        found: dict[str, list[Json]] = {}
-        for given in patterns:
-            pattern = "*" if given == "_all" else given
-            if pattern.startswith("-"):
-                found = {n: it for n, it in found.items() if not values.is_match(pattern[1:], n)}
-                continue
-            if "*" not in pattern and not self.members(pattern) and not skips_missing:
-                raise no_index(pattern)
-            for name in self._expand(pattern, states) if "*" in pattern else [pattern]:
-                for index, options in self.members(name).items():
-                    found.setdefault(index, []).append(options)
-        return [self._narrowed(name, found[name], routings) for name in sorted(found)]
-
-    def _expand(self, pattern: str, states: Collection[str]) -> list[str]:
-        if "open" not in states:
-            return []  # No index is ever closed.
-        names = [it for it in (*self.indexes, *self.aliases) if values.is_match(pattern, it)]
-        if "hidden" in states or pattern.startswith("."):
-            return names
-        return [it for it in names if not self._is_hidden(it)]
-
-    def _is_hidden(self, name: str) -> bool:
-        if name in self.indexes:
-            return self.indexes[name].definition.is_set("hidden")
-        return any(it.get("is_hidden") for it in self.aliases[name].values())
+        found = self._names.resolve(patterns, options)
+        return [self._narrowed(name, aliases, routings) for name, aliases in found.items()]
 
     def _narrowed(self, name: str, aliases: list[Json], routings: frozenset[str]) -> Index:
         index = self.indexes[name].routed(routing.of_search(aliases, routings))

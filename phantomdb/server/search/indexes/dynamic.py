@@ -67,9 +67,9 @@ def _guess(mappings: Json, value: Scalar) -> tuple[str, Json]:
     if mappings.get("date_detection", True) and value[:4].isdigit() and value[4:5] in ("-", "/"):
         with suppress(SearchError):
             if value[4] == "-":
-                DEFAULT_FORMAT.parse(value)
+                DEFAULT_FORMAT.parse(value, is_exact=True)
                 return "date", {"type": "date"}
-            date_format(_SLASHED).parse(value)
+            date_format(_SLASHED).parse(value, is_exact=True)
             return "date", {"type": "date", "format": _SLASHED}
     return "string", _TEXT
 

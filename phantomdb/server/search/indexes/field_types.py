@@ -2,7 +2,8 @@
 
 from phantomdb.server.search import values
 from phantomdb.server.search.analysis.analyzers import Analysis
-from phantomdb.server.search.dates import date_format
+from phantomdb.server.search.date_patterns import check_readable
+from phantomdb.server.search.dates import DEFAULT_FORMAT, date_format
 from phantomdb.server.search.errors import bad_mapping, illegal
 from phantomdb.server.search.values import Json
 
@@ -48,6 +49,7 @@ _FIRST_KEYS = frozenset(
         "ignore_above",
         "null_value",
         "formats",
+        "patterns",
     )
 )
 
@@ -77,6 +79,7 @@ def read_parameter(key: str, value: object) -> object:
             value = [values.text(it, key) for it in values.one_or_many(value, key, _COPIES_MAX)]
         case "format":
             value = date_format(values.text(value, key)).source
+            check_readable(value)
         case "meta":
             value = {name: values.text(it, name) for name, it in values.members(value, key).items()}
     return value
@@ -118,8 +121,8 @@ def for_core(path: str, mapping: Json, analysis: Analysis) -> Json:
     own = {key: mapping[key] for key in (*PARAMETERS[kind], "copy_to") if key in mapping}
     if not own.get("ignore_malformed", True):
         del own["ignore_malformed"]
-    if "format" in own:
-        own["formats"] = date_format(own.pop("format")).for_core()
+    if "format" in own or (kind == "date" and "ignore_malformed" in own):
+        own |= date_format(own.pop("format", DEFAULT_FORMAT.source)).for_core()
     if "normalizer" in own:
         own["normalizer"] = analysis.normalizer(own["normalizer"]).spec
     if kind == "text" and analysis.defines("default"):

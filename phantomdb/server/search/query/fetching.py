@@ -135,6 +135,9 @@ def _indexed(field: Field, given: object) -> Any:
             return {"type": "Point", "coordinates": [*geo.point(value, field.name).values()][::-1]}
         if field.type == "vector":
             return value if isinstance(value, list) else None
+        if field.type == "date":
+            is_exact = field.mapping.get("ignore_malformed", False)
+            return field.format.parse(values.scalar(value, field.name), is_exact=is_exact)
         converted = field.convert("false" if (field.type, value) == ("boolean", "") else value, int)
         if not isinstance(converted, str):
             return field.rounded(converted) if field.is_real else int(converted)

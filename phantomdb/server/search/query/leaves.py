@@ -17,7 +17,7 @@ from phantomdb.server.search.dates import date_format, zone_of
 from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
-from phantomdb.server.search.query import patterns
+from phantomdb.server.search.query import metadata, patterns
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
 DEPTH_MAX = 20
@@ -99,18 +99,33 @@ class Leaves:
         patterns = dict(values.text(it, "fields").partition("^")[::2] for it in listed)
         boosts: dict[str, float] = {}
         for pattern, boost in patterns.items():
-            for name in ["_id"] if pattern == "_id" else [it.name for it in self.matching(pattern)]:
+            names = [it.name for it in self.matching(pattern)]
+            for name in [pattern] if pattern in metadata.FIELDS else names:
                 boosts[name] = boosts.get(name, 1) * values.number(boost or 1, "boost")
         return boosts, "*" in patterns
 
     def exists(self, pattern: str) -> Json:
         """Match the documents with a value in a field, or in any field of an object."""
-        if pattern in ("_id", "_index"):
+        if pattern in metadata.ALWAYS_PRESENT:
             return ALL
         fields = self.matching(pattern) or self.matching(f"{pattern}.*")
+        if not fields:
+            is_ignored = pattern == metadata.IGNORED
+            return self._malformed(lambda _: True) if is_ignored else _unmapped(pattern, "exists")
         self.count(max(len(fields) - 1, 0))
         tests = [{"type": "exists", "field": it.position} for it in fields if it.is_searchable]
         return tests[0] if len(tests) == 1 else constant(either(tests))
+
+    def _malformed(self, is_wanted: Callable[[str], bool]) -> Json:
+        """Match the documents whose `_ignored` has a wanted name."""
+        tests = metadata.malformed(self.definition, is_wanted)
+        self.count(len(tests))
+        return constant(either(tests))
+
+    def _in_index(self, names: Sequence[str]) -> Json:
+        """Match all documents or none, by the names and patterns of a query on `_index`."""
+        self.count(len(names) // 64)  # Resolving a name costs as much as many other values.
+        return ALL if metadata.names_index(self.index, self.definition, names) else NONE
 
     def _with_terms(self, name: str, query: str) -> Field | None:
         field = self.searched(name)
@@ -123,14 +138,18 @@ class Leaves:
 
     def prefix(self, name: str, prefix: str) -> Json:
         """Match the terms that begin with a text."""
-        if name == "_index":
-            return ALL if self.index.startswith(prefix) else NONE
+        if name == metadata.INDEX:
+            return self._in_index([f"{prefix}*"])
+        if name == metadata.IGNORED and name not in self.fields:
+            return self._malformed(lambda it: it.startswith(prefix))
         if (field := self._with_terms(name, "prefix")) is None:
             return NONE
         return {"type": "prefix", "field": field.position, "value": field.convert(prefix, int)}
 
     def wildcard(self, name: str, pattern: str, *, ignores_case: bool = False) -> Json:
         """Match the terms of a pattern with `*` and `?`."""
+        if name == metadata.INDEX:
+            return self._in_index([unescaped(pattern.lower() if ignores_case else pattern)])
         if not ignores_case and (found := _PREFIX_PATTERN.fullmatch(pattern)):
             text = unescaped(found[1])
             if not found[2]:
@@ -177,7 +196,7 @@ class Leaves:
                 # No id has a NUL, and the core cannot make a key of one.
                 return self._any_id([it for it in texts if "\0" not in it])
             if field is None:
-                return ALL if name == "_index" and self.index in texts else NONE
+                return self._any_name(name, texts)
             if field.normalizer:
                 self.count(len(texts) // 256)  # Normalizing is work.
                 texts = [field.normalizer.normalize(it) for it in texts]
@@ -195,6 +214,14 @@ class Leaves:
             "field": field.position,
             "values": [*map(field.rounded, numbers)] if field.is_real else numbers,
         }
+
+    def _any_name(self, name: str, texts: list[str]) -> Json:
+        """Match the values of a field that the mapping lacks."""
+        if name == metadata.INDEX:
+            return self._in_index(texts)
+        if name == metadata.IGNORED:
+            return self._malformed(set(texts).__contains__)
+        return _unmapped(name, "term")
 
     def _any_id(self, ids: list[str]) -> Json:
         """Match documents by their keys, and those whose keys have a suffix by a field."""
@@ -299,6 +326,8 @@ class Leaves:
     def _one_value(self, kind: str, name: str, options: Json) -> Json:
         """Match a text in a field without an analyzer."""
         field, text = self.searched(name), checked_text(options["query"])
+        if kind == "phrase_prefix" and field is None:
+            return _unmapped(name, "match_phrase_prefix")
         if kind == "phrase_prefix" and field:
             reason = (
                 f"a phrase prefix needs a text field, but [{name}] is [{field.mapping['type']}]"
@@ -359,8 +388,7 @@ def unescaped(text: str) -> str:
 
 
 def _unmapped(name: str, query: str) -> Json:
-    if name in ("_id", "_index", "_seq_no", "_version"):
-        raise illegal(f"[{query}] queries on [{name}] are not supported")
+    metadata.refuse(name, query)
     return NONE
 
 

@@ -17,6 +17,7 @@ from phantomdb.server.search.errors import illegal, misfit
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.field_types import PARAMETERS, core_type
 from phantomdb.server.search.indexes.mapping import Field
+from phantomdb.server.search.query import metadata
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
@@ -115,7 +116,13 @@ class SortKey:
         """Return the value of all documents of an index that lacks the field."""
         if self.unmapped is None or self.missing in ("_first", "_last"):
             return None
-        return self.unmapped.convert(self.missing, compiler.now_ms)
+        return self._missing_value(self.unmapped, compiler)
+
+    def _missing_value(self, field: Field, compiler: Compiler) -> Any:
+        """Convert `missing`. For a date, an integer is milliseconds in any format."""
+        if field.type == "date" and type(self.missing) is int:
+            return values.integer(self.missing, "missing", LONG_MIN, LONG_MAX)
+        return field.convert(self.missing, compiler.now_ms)
 
     def is_behind(self, value: Any, other: Any) -> bool:
         """Whether a value sorts behind a different one."""
@@ -143,7 +150,7 @@ class SortKey:
         check_has_column(field)
         compiled = {"by": "field", "field": field.position, "desc": self.is_descending}
         if self.missing not in ("_first", "_last"):
-            compiled["missing"] = field.convert(self.missing, compiler.now_ms)
+            compiled["missing"] = self._missing_value(field, compiler)
         return compiled | {"max": self.takes_max, "missing_first": self.missing == "_first"}
 
 
@@ -292,7 +299,7 @@ def _read_key(given: object) -> SortKey:
     name, options = (given, {}) if isinstance(given, str) else values.only_member(given, "sort")
     if name == "_geo_distance":
         return _read_distance(values.members(options, name))
-    if name == routing.FIELD:
+    if name in (*metadata.FIELDS, routing.FIELD) and name != "_id":
         raise illegal(f"sorting by [{name}] is not supported")
     options = {"order": options} if isinstance(options, str) else options
     options = values.members(options, "sort", _OPTIONS)

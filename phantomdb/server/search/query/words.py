@@ -11,8 +11,8 @@ from functools import partial
 from typing import Self
 
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import illegal
-from phantomdb.server.search.query import patterns
+from phantomdb.server.search.errors import illegal, unsupported
+from phantomdb.server.search.query import metadata, patterns
 from phantomdb.server.search.query.leaves import NONE, Leaves, best, boosted, leniently, unescaped
 from phantomdb.server.search.values import Json
 
@@ -100,6 +100,14 @@ class Words:
             raise illegal(f"the pattern [{values.shown(pattern)}] cannot begin with a wildcard")
 
         def compile_(name: str) -> Json:
+            if name == metadata.INDEX and pattern == "*":
+                return self.leaves.exists(name)
+            if name == metadata.INDEX and not _PREFIX.fullmatch(pattern):
+                # In OpenSearch it matches nothing, so its negation would exclude nothing.
+                raise unsupported(
+                    f"the pattern [{values.shown(pattern)}] for [{name}] in a query string",
+                    "use a prefix, or a [wildcard] query",
+                )
             if prefix and self.leaves.analyzer_of(name, self.options):
                 own = self.options | {"query": unescaped(prefix[1])}
                 return self.leaves.text("bool_prefix", name, own)

@@ -48,13 +48,11 @@ async def _update(call: Call) -> Json:
 
 async def _put(call: Call) -> Json:
     options = aliases.read_options(call.json())
-    names = [it.name for it in await call.indexes()] or [call.index]
-    return await _apply(call, [Action("add", names, [call.name], options)])
+    return await _apply(call, [Action("add", call.patterns(), [call.name], options)])
 
 
 async def _delete(call: Call) -> Json:
-    names = [it.name for it in await call.indexes()] or [call.index]
-    return await _apply(call, [Action("remove", names, call.names())])
+    return await _apply(call, [Action("remove", call.patterns(), call.names())])
 
 
 async def _apply(call: Call, actions: Sequence[Action]) -> Json:

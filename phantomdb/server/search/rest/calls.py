@@ -15,9 +15,10 @@ from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.cursors import Cursors
-from phantomdb.server.search.errors import SearchError, illegal, no_index, unsupported
+from phantomdb.server.search.errors import SearchError, illegal, unsupported
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Catalog, Index
+from phantomdb.server.search.indexes.expressions import Options
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.rest.access import Access
@@ -96,27 +97,38 @@ class Call:
         """Return a boolean parameter."""
         return values.boolean(self.parameters[name], name) if name in self.parameters else default
 
-    async def indexes(
-        self, text: str | None = None, *, is_fresh: bool = True, default_states: str = "open"
-    ) -> list[Index]:
-        """Return the indexes that the path names, or `text`. None means all of them."""
+    def patterns(self, text: str | None = None) -> list[str]:
+        """Return the list of indexes in the path, or in `text`. An empty one means all of them."""
         named = (self.index if text is None else text) or "_all"
-        patterns = values.array(named.split(","), "index", PATTERNS_MAX)
-        if is_fresh:
+        return values.array(named.rstrip(",").split(","), "index", PATTERNS_MAX)
+
+    async def indexes(
+        self,
+        text: str | None = None,
+        *,
+        is_search: bool = False,
+        takes_aliases: bool = True,
+        default_states: str = "open",
+    ) -> list[Index]:
+        """Return the indexes that `patterns` selects. A search may use the cached view."""
+        patterns = self.patterns(text)
+        if not is_search:
             await self.services.catalog.refresh()
-        skips_missing = self.flag("ignore_unavailable")
         given = self.parameters.get("expand_wildcards", default_states).split(",")
         states = {values.choice(it, "expand_wildcards", _STATES) for it in given}
-        found = await self.services.catalog.resolve(
-            patterns,
-            skips_missing=skips_missing,
+        options = Options(
+            skips_missing=self.flag("ignore_unavailable"),
+            allows_none=self.flag("allow_no_indices", default=True),
             states=_STATES if "all" in states else states,
+            takes_aliases=takes_aliases,
+            is_search=is_search,
+        )
+        return await self.services.catalog.resolve(
+            patterns,
+            options,
             routings=routing.read_list(self.parameters.get("routing", "")),
             may_be_stale="max_staleness" in self.parameters,
         )
-        if not found and not self.flag("allow_no_indices", default=True):
-            raise no_index(named)
-        return found
 
 
 def parse(text: bytes) -> object:

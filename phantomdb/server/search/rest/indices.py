@@ -55,12 +55,9 @@ async def _create(call: Call) -> Json:
 async def _delete(call: Call) -> Json:
     if "*" in call.index or "_all" in call.index.split(","):
         raise illegal("Wildcard expressions or all indices are not allowed")
-    indexes, names = await call.indexes(), call.index.split(",")
-    for name in names if not call.flag("ignore_unavailable") else ():
-        if name in call.services.catalog.aliases and name not in call.services.catalog.indexes:
-            raise illegal(f"[{name}] is an alias; name the indexes to delete instead")
+    indexes = await call.indexes(takes_aliases=False)
     call.begin_writing()
-    await call.services.lifecycle.drop(call.role, [it for it in indexes if it.name in names])
+    await call.services.lifecycle.drop(call.role, indexes)
     return _DONE
 
 

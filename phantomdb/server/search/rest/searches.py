@@ -145,7 +145,7 @@ async def run_call(
         values.choice(call.parameters["search_type"], "search_type", ["query_then_fetch"])
 
     async def find() -> list[Index]:
-        indexes = await call.indexes(is_fresh=False)
+        indexes = await call.indexes(is_search=True)
         if "*" not in call.index and call.index not in ("", "_all"):
             return indexes
         return [it for it in indexes if await call.services.access.has(call.role, "SELECT", it)]

@@ -1,0 +1,40 @@
+"""Queries of the metadata fields `_index` and `_ignored`, whose values are names. Pure.
+
+A query on an unknown field matches nothing, so its negation matches everything. A metadata field
+must therefore never pass for an unknown one: each query of it is answered or refused.
+"""
+
+from collections.abc import Callable, Iterable
+
+from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.indexes.expressions import Namespace
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.values import Json
+
+INDEX, IGNORED = "_index", "_ignored"
+#: The fields that every document has.
+ALWAYS_PRESENT = ("_id", INDEX, "_seq_no", "_version")
+#: All but `_routing`, which is stored as a keyword.
+FIELDS = (*ALWAYS_PRESENT, IGNORED, "_source", "_field_names", "_doc_count", "_nested_path")
+
+
+def refuse(name: str, query: str) -> None:
+    """Raise a 400 if a name that the mapping lacks is a metadata field."""
+    if name in FIELDS:
+        raise illegal(f"[{query}] queries on [{name}] are not supported")
+
+
+def names_index(index: str, definition: Definition, patterns: Iterable[str]) -> bool:
+    """Whether a name or a pattern selects an index, directly or by an alias. No filter applies."""
+    namespace = Namespace({index: definition})
+    return any(namespace.resolve([it]) for it in patterns)
+
+
+def malformed(definition: Definition, is_wanted: Callable[[str], bool]) -> list[Json]:
+    """Return a query for the malformed values of each field whose name is wanted."""
+    return [
+        {"type": "malformed", "field": it.position}
+        for name, it in definition.fields.items()
+        if name == it.name and it.mapping.get("ignore_malformed") and is_wanted(name)
+        if it.mapping["type"] != "scaled_float"  # OpenSearch does not list these.
+    ]
