@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 from kit.cluster import session
+from kit.databases import fresh_database
 from kit.waiting import Connection, connections, result
 
 from phantomdb.tools.processes import NodeProcess
@@ -74,3 +75,11 @@ def test_a_plan_follows_what_its_names_and_literals_mean(
     cached, fresh = result(db, text), result(db, f"{text} /* {change} */")
     db.execute("DROP ROLE IF EXISTS r2; DROP SCHEMA IF EXISTS n2, n3, n4")
     assert cached == fresh != before
+
+
+def test_a_prepared_command_reads_its_literals_at_each_run(node: NodeProcess) -> None:
+    with fresh_database(node.pg.port) as made, made.connect() as db:
+        db.execute("PREPARE echo AS SELECT $1::timestamptz = now()")
+        for _ in range(2):
+            with db.transaction():
+                assert db.execute("EXECUTE echo(now())", prepare=True).fetchall() == [(True,)]

@@ -387,6 +387,7 @@ impl Sessions {
             request,
             Request::Split(_)
                 | Request::Prepare { .. }
+                | Request::PrepareStep(..)
                 | Request::Renew(_)
                 | Request::Bind(_)
                 | Request::Run { .. }
@@ -403,6 +404,10 @@ impl Sessions {
             Request::Prepare { text, parameter_types } => {
                 self.time_text(services.now, id, &text);
                 self.prepare(id, text, parameter_types);
+            }
+            Request::PrepareStep(text, exemptions) => {
+                self.time_text(services.now, id, &text);
+                self.submit(id, plans::Wanted::Step(text, exemptions), false);
             }
             Request::Renew(statement) => {
                 self.time_text(services.now, id, &statement.text);

@@ -14,6 +14,7 @@ use phantom_base::{Error, sqlstate};
 use phantom_sql::bind::Splitter;
 use phantom_sql::parse::{CHUNK_BYTES, Shape};
 use phantom_sql::routine::Binding;
+use phantom_sql::schema::Exemptions;
 use phantom_sql::statement;
 use phantom_txn::cache::{Bounds, Cache};
 use phantom_txn::leader::PLAN_BYTES_MAX;
@@ -22,7 +23,7 @@ use phantom_wire::pg::{Outcome, Piece};
 
 use super::decisions::routes::Route;
 pub(super) use super::texts::is_current;
-use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types};
+use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types, is_valid};
 use super::{SessionId, Sessions};
 
 /// Limits of the plan cache. An entry's size is that of its tree and its text.
@@ -39,8 +40,6 @@ struct PlanKey {
     is_shape: bool,
     parameter_types: Vec<u32>,
     settings: String,
-    role: String,
-    session_role: String,
     /// Its name, which can change while its OID stays.
     database: Arc<str>,
 }
@@ -75,6 +74,8 @@ pub(super) enum Wanted {
     /// A simple query to split, with its shape unless that is known not to be shareable.
     Split(Arc<str>, Option<Arc<Shape>>),
     Statement(Arc<str>, Vec<u32>),
+    /// A step with exemptions, which is never cached.
+    Step(Arc<str>, Arc<Exemptions>),
     /// A statement whose tables are no longer those that it was bound to.
     Renewed(Arc<statement::Prepared>),
     Again,
@@ -116,14 +117,15 @@ impl Sessions {
         }
     }
 
-    /// Revalidates a statement that was bound to an older catalog, and binds it again if necessary.
+    /// Revalidates a statement that a session keeps, and binds it again if necessary.
     pub(super) fn renew(&mut self, id: SessionId, old: Arc<statement::Prepared>) {
         let snapshot = self.catalog_of(id);
         let session = self.live.get(&id).expect("it has just asked");
-        let is_same_path = old.search_path == *session.pg.settings().names_rest_on();
-        if is_same_path && is_current(&old, &snapshot) {
+        if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
-        } else if let Some(renewed) = self.cached(id, &old.text, &declared_types(&old)) {
+        } else if old.exemptions.is_none()
+            && let Some(renewed) = self.cached(id, &old.text, &declared_types(&old))
+        {
             let outcome = renewed_outcome(&old, renewed, snapshot.version());
             self.resume(id, outcome);
         } else {
@@ -160,8 +162,6 @@ impl Sessions {
             is_shape: false,
             parameter_types: types.to_vec(),
             settings: settings.plan_key(),
-            role: settings.role().to_owned(),
-            session_role: settings.session_role().to_owned(),
             database: Arc::clone(settings.database()),
         }
     }
@@ -181,7 +181,10 @@ impl Sessions {
 
     fn look_up(&mut self, id: SessionId, key: &PlanKey) -> Option<Arc<statement::Prepared>> {
         let found = self.cache.plans.get(key)?.clone();
-        if is_current(&found, &self.catalog_of(id)) && !self.refuses_role(id, &found) {
+        let catalog = self.catalog_of(id);
+        if is_valid(&found, &catalog, self.live.get(&id)?.pg.settings())
+            && !self.refuses_role(id, &found)
+        {
             return Some(found);
         }
         self.cache.plans.remove(key);
@@ -201,7 +204,7 @@ impl Sessions {
                 .is_some_and(|it| it.pg.settings().clone().set(name, value.as_deref()).is_err())
     }
 
-    fn submit(&mut self, id: SessionId, wanted: Wanted, is_second_try: bool) {
+    pub(super) fn submit(&mut self, id: SessionId, wanted: Wanted, is_second_try: bool) {
         let catalog = self.catalog_of(id);
         let prepared = self.prepared.clone();
         let session = self.live.get_mut(&id).expect("it has just asked");
@@ -224,6 +227,9 @@ impl Sessions {
             }
             Wanted::Statement(text, types) => {
                 (text.clone(), TextWork::Prepare(text.clone(), types.clone()))
+            }
+            Wanted::Step(text, exemptions) => {
+                (text.clone(), TextWork::Step(text.clone(), Arc::clone(exemptions)))
             }
             Wanted::Nested(binding) => {
                 let text = if let Binding::Sql(text, ..) = &**binding {

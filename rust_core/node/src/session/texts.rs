@@ -5,7 +5,7 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{self, Splitter};
 use phantom_sql::parse::Shape;
-use phantom_sql::schema::Password;
+use phantom_sql::schema::{Exemptions, Password};
 use phantom_sql::settings::Settings;
 use phantom_sql::{routine, statement};
 use phantom_types::EvalContext;
@@ -34,6 +34,7 @@ impl Bound {
 pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),
     Prepare(Arc<str>, Vec<u32>),
+    Step(Arc<str>, Arc<Exemptions>),
     Nested(Arc<routine::Binding>),
 }
 
@@ -82,6 +83,10 @@ impl Task {
         Ok(match work {
             TextWork::Prepare(text, types) => {
                 Stepped::Done(Bound::Statement(self.prepare(&text, &types)?))
+            }
+            TextWork::Step(text, exemptions) => {
+                let step = bind::prepare_step(&text, exemptions, self.context())?;
+                Stepped::Done(Bound::Statement(Arc::new(step)))
             }
             TextWork::Nested(binding) => {
                 Stepped::Done(Bound::Nested(match bind::bind_nested(&binding, self.context())? {
@@ -144,12 +149,27 @@ fn moved(error: Error, offset: u32) -> Error {
 
 /// The text of a statement, and the work that binds it again.
 pub fn bound_anew(old: &statement::Prepared) -> (Arc<str>, TextWork) {
-    (old.text.clone(), TextWork::Prepare(old.text.clone(), declared_types(old)))
+    let work = match &old.exemptions {
+        Some(exemptions) => TextWork::Step(old.text.clone(), Arc::clone(exemptions)),
+        None => TextWork::Prepare(old.text.clone(), declared_types(old)),
+    };
+    (old.text.clone(), work)
 }
 
 /// The type OIDs of a statement's parameters, which must stay the same when it is bound again.
 pub fn declared_types(statement: &statement::Prepared) -> Vec<u32> {
     statement.parameters.iter().map(|ty| ty.0).collect()
+}
+
+/// Whether a session may use a statement that was kept, by itself or in the plan cache.
+pub fn is_valid(
+    prepared: &statement::Prepared,
+    catalog: &CatalogSnapshot,
+    settings: &Settings,
+) -> bool {
+    prepared.is_bound_for(settings)
+        && !prepared.is_bound_for_one_run()
+        && is_current(prepared, catalog)
 }
 
 /// Whether the tables of a statement are still those that it was bound to.

@@ -15,23 +15,10 @@ pub struct Constraints {
     named: Map<u32, bool>,
     /// The foreign keys that the running statement neither checks nor defers (`Step::untouched`).
     untouched: Vec<u32>,
-    /// Whether the running statement copies a table's rows (`Step::is_copy`).
+    /// Whether the statement copies a table's rows. Only `for_step` sets it.
     is_copy: bool,
     /// Whether all are skipped, because the statement writes a table whose triggers are disabled.
     checks_none: bool,
-    step: StepKind,
-}
-
-/// The kind of step of a schema change that the running statement is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StepKind {
-    /// An ordinary statement.
-    #[default]
-    None,
-    /// It copies or validates the rows of its first table: all of them, and none of its partitions.
-    Maintenance,
-    /// It fills a materialized view.
-    Refresh,
 }
 
 impl Constraints {
@@ -39,9 +26,10 @@ impl Constraints {
         self.checks_none || self.untouched.contains(&key.oid) || self.is_copy && key.is_unproven
     }
 
-    /// Whether the running statement copies a table's rows.
-    pub fn is_copy(&self) -> bool {
-        self.is_copy
+    /// This state as it applies to one step of a schema change.
+    #[must_use]
+    pub fn for_step(&self, untouched: &[u32], is_copy: bool) -> Self {
+        Self { untouched: untouched.to_vec(), is_copy, ..self.clone() }
     }
 
     /// Whether the running statement defers a foreign key's check to the commit.
@@ -83,23 +71,6 @@ impl Settings {
     /// Sets the foreign keys that the next statement skips.
     pub fn leave_untouched(&mut self, keys: Vec<u32>) {
         self.transaction.constraints.untouched = keys;
-    }
-
-    /// Sets the constraints that a step of a schema change skips, before it is bound.
-    pub fn begin_step(&mut self, untouched: &[u32], is_copy: bool, kind: StepKind) {
-        self.transaction.constraints.step = kind;
-        self.leave_untouched(untouched.to_vec());
-        self.transaction.constraints.is_copy = is_copy;
-    }
-
-    /// Makes the next statements ordinary ones, as those of a routine that a step calls must be.
-    pub fn leave_step(&mut self) {
-        self.transaction.constraints.step = StepKind::None;
-    }
-
-    /// The kind of step that the next statement is.
-    pub fn step(&self) -> StepKind {
-        self.transaction.constraints.step
     }
 
     /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.

@@ -23,7 +23,7 @@ mod roles;
 mod routines;
 mod value;
 
-pub use constraints::{Constraints, StepKind};
+pub use constraints::Constraints;
 pub use descriptions::description;
 pub use encoding::Encoding;
 pub use freshness::Freshness;
@@ -358,7 +358,7 @@ impl Settings {
         let default = find("search_path").map_or("", |known| known.default);
         let path = self.values.get("search_path").map_or(default, String::as_str);
         let (role, session) = (self.role(), self.session_role());
-        let rest_on = format!("{path}|{role}|{session}|{}", self.temporary.used());
+        let rest_on = format!("{path}\0{role}\0{session}\0{}", self.temporary.used());
         let rest_on = rest_on + &self.database.1.map_or_else(String::new, |oid| format!("|{oid}"));
         // The role for triggers decides what a write is bound to.
         let rest_on = rest_on + if self.is_replica() { "|replica" } else { "" };
@@ -486,7 +486,8 @@ impl Settings {
         self.transaction.is_read_only
     }
 
-    /// The settings that a plan depends on, as text. It is part of the plan cache's key.
+    /// The settings that a plan depends on, as text: `names_rest_on`, and those for reading literals. It is
+    /// part of the keys of the plan cache and of routines' plans.
     pub fn plan_key(&self) -> String {
         let parts = [
             "datestyle",
@@ -494,19 +495,14 @@ impl Settings {
             "extra_float_digits",
             "intervalstyle",
             "bytea_output",
-            "search_path",
-            REPLICATION_ROLE,
-            "row_security",
             known::TEXT_CONFIG,
             known::THRESHOLDS[0],
             known::THRESHOLDS[1],
             known::THRESHOLDS[2],
         ];
         let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
-        let database = self.database.1.map_or_else(String::new, |oid| oid.to_string());
         // No value can contain NUL, so different settings give different keys.
-        let step = ["", "maintenance", "refresh"][self.step() as usize];
-        [values.join("\0").as_str(), self.temporary.used(), &database, step].join("\0")
+        values.join("\0") + "\0" + &self.names_rest_on
     }
 
     fn read_format(&self) -> SessionFormat {

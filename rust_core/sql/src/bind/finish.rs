@@ -67,6 +67,7 @@ impl Binder<'_> {
             plan_error,
             cluster_call: self.cluster_call,
             partition_steps: self.partition_steps,
+            exemptions: self.exemptions,
             catalog_version: follows_catalog.then(|| context.catalog.version()),
             ..Prepared::new(self.text, body, parameters, columns)
         };

@@ -44,7 +44,7 @@ use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window};
 use phantom_query::catalog::{CatalogSnapshot, Enumeration, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
-use crate::schema::{NamespaceChange, SchemaChange, TableName};
+use crate::schema::{Exemptions, NamespaceChange, SchemaChange, TableName};
 use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Prepared, ResultColumn};
@@ -110,6 +110,23 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
         return explain::explain(text, explain, parameter_types, context);
     }
     Ok(prepare_node(text, (&statement.node, false), parameter_types, context)?.0)
+}
+
+/// Parses and binds a step of a schema change that has exemptions.
+///
+/// # Errors
+/// As `prepare`.
+pub fn prepare_step(
+    text: &str,
+    exemptions: Arc<Exemptions>,
+    context: Context<'_>,
+) -> Result<Prepared> {
+    let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
+    let mut binder = Binder::new(text, &[], Context { eval: &eval, ..context })?;
+    binder.exemptions = Some(exemptions);
+    binder.is_single_use = true;
+    let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
+    Ok(binder.finish(bound)?.0)
 }
 
 /// Binds one parsed statement of `text`. Also returns its range table. An explained statement fires no triggers.
@@ -229,6 +246,8 @@ struct Binder<'a> {
     without_partitions: Set<u16>,
     /// See `Prepared::partition_steps`.
     partition_steps: Option<Vec<crate::schema::Step>>,
+    /// See `Prepared::exemptions`.
+    exemptions: Option<Arc<Exemptions>>,
     /// Whether `current_user` and its like are bound as placeholders, in order to print them.
     keeps_role_words: bool,
     /// Whether result columns record their domains, which only CREATE TABLE AS needs.
@@ -290,6 +309,7 @@ impl<'a> Binder<'a> {
             follows_catalog: false,
             without_partitions: Set::new(),
             partition_steps: None,
+            exemptions: None,
             keeps_role_words: false,
             tracks_domains: false,
             routines: routines::Routines::default(),

@@ -16,12 +16,12 @@ mod namespace;
 mod rights;
 mod role;
 mod routine;
+mod step;
 mod trigger;
 mod write;
 
 use std::sync::Arc;
 
-use phantom_base::Error;
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Comment, Database, Formula, Hint, Identity, KeyExpression,
@@ -41,6 +41,7 @@ pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
 pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
+pub use step::{Exemptions, Step, StepKind, emptied_table_error};
 pub use trigger::{TriggerAction, TriggerChange};
 pub use write::Written;
 
@@ -315,30 +316,6 @@ pub struct Truncate {
     pub restarts: bool,
     /// CASCADE.
     pub cascades: bool,
-}
-
-/// A statement that is part of a schema change. It runs in the same transaction, and sees the new
-/// descriptors.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
-    /// Its text.
-    pub text: String,
-    /// The error to raise if the statement returns a row, or fails with the same SQLSTATE.
-    pub refusal: Option<Error>,
-    /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
-    pub untouched: Vec<u32>,
-    /// Whether it copies a table's rows. It then skips CHECK constraints and foreign keys that are NOT VALID,
-    /// and defers nothing.
-    pub is_copy: bool,
-    /// Set if it fills a materialized view: the owner, as whom it runs.
-    pub owner: Option<String>,
-}
-
-impl Step {
-    /// A step that runs like an ordinary statement.
-    pub fn of(text: String) -> Self {
-        Self { text, refusal: None, untouched: Vec::new(), is_copy: false, owner: None }
-    }
 }
 
 /// A kind of relation.

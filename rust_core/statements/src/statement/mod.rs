@@ -7,6 +7,8 @@ mod session_calls;
 mod shared_plan;
 mod utility;
 
+use std::borrow::Cow;
+
 use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_exec::Concerns;
@@ -21,8 +23,10 @@ use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
 use crate::needs::Need;
-use crate::schema::{NamespaceChange, Password, SchemaChange, Step, TableName};
-use crate::settings::Constraints;
+use crate::schema::{
+    Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
+};
+use crate::settings::{Constraints, Settings};
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
 use routine::NestedUse;
@@ -76,6 +80,8 @@ pub struct Prepared {
     pub nested: Option<Arc<NestedUse>>,
     /// The steps that repeat a schema change on partitions, if it concerns a partitioned table.
     pub partition_steps: Option<Vec<Step>>,
+    /// Set if it is a step of a schema change, or a part of one, that has exemptions.
+    pub exemptions: Option<Arc<Exemptions>>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -449,7 +455,35 @@ impl Prepared {
             catalog_version: None,
             nested: None,
             partition_steps: None,
+            exemptions: None,
         }
+    }
+
+    /// Whether it was bound for the session's current roles, search path and rules for policies and triggers.
+    pub fn is_bound_for(&self, settings: &Settings) -> bool {
+        matches!(self.body, Body::Empty) || self.search_path == *settings.names_rest_on()
+    }
+
+    /// Whether binding has done a part of its work, so that it must be bound again before it runs again: it has
+    /// read the clock, say, or checked an owner.
+    pub fn is_bound_for_one_run(&self) -> bool {
+        match self.body {
+            Body::Schema(_) => true,
+            Body::Utility(_) => self.is_single_use,
+            _ => false,
+        }
+    }
+
+    /// Its purpose, if it is a step with exemptions.
+    pub fn step_kind(&self) -> Option<StepKind> {
+        self.exemptions.as_ref().map(|it| it.kind)
+    }
+
+    /// The transaction's timing of foreign keys, with this statement's exemptions.
+    pub fn constraints<'c>(&self, of_transaction: &'c Constraints) -> Cow<'c, Constraints> {
+        self.exemptions.as_ref().map_or(Cow::Borrowed(of_transaction), |it| {
+            Cow::Owned(of_transaction.for_step(&it.untouched, it.kind == StepKind::Copy))
+        })
     }
 
     /// Whether it is a MERGE that runs as one query.
@@ -633,7 +667,7 @@ impl Prepared {
         {
             return None;
         }
-        let switched = constraints.switched(&planned.tables);
+        let switched = self.constraints(constraints).switched(&planned.tables);
         if switched.is_empty() {
             return None;
         }

@@ -52,12 +52,12 @@ pub enum Activity {
         /// The name that the statement will have.
         name: String,
     },
-    /// A statement that is revalidated before a message that uses it.
+    /// A statement that is revalidated before it is used.
     Renewing {
         /// Its name.
         name: String,
-        /// The message.
-        message: Frontend,
+        /// The work that uses it.
+        then: Waiting,
     },
     /// A PREPARE.
     Naming {

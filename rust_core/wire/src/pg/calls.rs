@@ -326,6 +326,9 @@ impl PgSession {
         rows_max: usize,
     ) -> Result<()> {
         check_nested(&statement)?;
+        for steps in self.calls.running.iter().filter_map(|it| it.steps.as_ref()) {
+            steps.check_nested(&statement, &self.settings)?;
+        }
         if let Body::Declare(declare) = &statement.body {
             let call = self.calls.running.last_mut().expect("a machine has asked");
             call.cursor = Some(Arc::clone(declare));

@@ -67,45 +67,17 @@ impl PgSession {
         }
     }
 
-    /// Whether the catalog has changed since a statement was validated. As in PostgreSQL, changes
-    /// to its tables are reported at Bind and Describe.
-    fn is_old(&self, statement: &str) -> bool {
-        let statement = self.statements.get(statement);
-        statement.is_some_and(|statement| statement.catalog_version != self.catalog_version)
-    }
-
-    /// Revalidates a statement before handling a message that uses it.
-    fn renew(&mut self, name: String, message: Frontend) {
-        let statement = self.statements.get(&name).expect("the caller looked it up");
-        let request = Request::Renew(statement.prepared.clone());
-        self.ask(request, Activity::Renewing { name, message });
-    }
-
-    pub(super) fn renew_outcome(&mut self, name: String, message: Frontend, outcome: Outcome) {
-        match outcome {
-            Outcome::Prepared(prepared, catalog_version) => {
-                let described = matches!(message, Frontend::Describe(..)).then(|| prepared.clone());
-                self.statements.insert(name, Statement { prepared, catalog_version });
-                match described {
-                    Some(statement) => self.row_description(&statement, &[]),
-                    // If the catalog has changed again, the replay revalidates the statement again.
-                    None => self.replay.push_front(message),
-                }
-            }
-            Outcome::Failed(error) => self.fail_extended(&error),
-            outcome => panic!("a look at a statement was answered with {outcome:?}"),
-        }
-    }
-
     pub(super) fn bind_message(&mut self, bind: Bind) {
         let bound = self.bound_portal(&bind);
         self.is_execute = self
             .statement(&bind.statement)
             .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
-        if bound.is_ok() && self.is_old(&bind.statement) {
-            self.renew(bind.statement.clone(), Frontend::Bind(bind));
-            return;
+        if bound.is_ok()
+            && let Some(name) = self.outdated(&bind.statement)
+        {
+            return self.renew(name, Waiting::Message(Frontend::Bind(bind)));
         }
+        self.statements.get_mut(&bind.statement).into_iter().for_each(Statement::mark_used);
         let planned = bound.and_then(|bound| match &bound.statement.plan_error {
             Some(error) => Err(error.clone()),
             None => Ok(bound),
@@ -183,13 +155,12 @@ impl PgSession {
                     self.fail_extended(&error);
                 }
                 Ok(statement) => {
-                    // Parameters keep their types, even if the tables change.
-                    self.parameter_description(&statement);
-                    if self.is_old(name) {
-                        self.renew(name.to_owned(), Frontend::Describe(target, name.to_owned()));
-                    } else {
-                        self.row_description(&statement, &[]);
+                    if let Some(outdated) = self.outdated(name) {
+                        let message = Frontend::Describe(target, name.to_owned());
+                        return self.renew(outdated, Waiting::Message(message));
                     }
+                    self.parameter_description(&statement);
+                    self.row_description(&statement, &[]);
                 }
                 Err(error) => self.fail_extended(&error),
             },

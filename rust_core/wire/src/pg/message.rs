@@ -4,6 +4,7 @@ use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_exec::Chunk;
 use phantom_sql::routine::{Binding, Bound};
+use phantom_sql::schema::Exemptions;
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Datum};
 
@@ -23,7 +24,9 @@ pub enum Request {
         /// Type OIDs that the client declared; 0 is "infer".
         parameter_types: Vec<u32>,
     },
-    /// Rebind a statement if its tables have changed; answered with `Outcome::Prepared`, or with an
+    /// Like `Prepare`, for a step of a schema change that has exemptions.
+    PrepareStep(Arc<str>, Arc<Exemptions>),
+    /// Rebind a statement if it is no longer valid; answered with `Outcome::Prepared`, or with an
     /// error if its result columns would change.
     Renew(Arc<Prepared>),
     /// Bind a part of a routine; answered with `Outcome::Bound`.

@@ -177,9 +177,7 @@ impl PgSession {
 
     /// Includes the temporary schema in name resolution from now on.
     pub fn use_temporary(&mut self) {
-        let path = Arc::clone(self.settings.names_rest_on());
         self.settings.use_temporary();
-        self.look_up_again(&path);
     }
 
     /// Starts an internal session without a client or authentication, with a `statement_timeout`.
@@ -240,7 +238,7 @@ impl PgSession {
         self.input.get(self.consumed..).unwrap_or_default()
     }
 
-    /// Sets the newest catalog version. Older statements are revalidated before Bind or Describe.
+    /// Sets the newest catalog version. Older statements are revalidated before they are used.
     pub fn catalog_is(&mut self, version: u64) {
         self.catalog_version = version;
     }
@@ -398,7 +396,6 @@ impl PgSession {
         };
         let activity = std::mem::replace(&mut self.activity, Activity::None);
         if let Outcome::Staged(statement, parameters) = outcome {
-            self.settings.leave_step();
             return self.begin_call(statement, parameters, activity);
         }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };
@@ -413,7 +410,7 @@ impl PgSession {
             | Activity::Preparing { .. }
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
             Activity::Parsing { name } => self.parse_outcome(name, outcome),
-            Activity::Renewing { name, message } => self.renew_outcome(name, message, outcome),
+            Activity::Renewing { name, then } => self.renew_outcome(name, then, outcome),
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
             Activity::Executing(fetch) => self.fetch_outcome(fetch, outcome),
             Activity::Keeping { portal, then } => self.keep_outcome(portal, then, outcome),

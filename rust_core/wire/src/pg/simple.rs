@@ -102,6 +102,11 @@ impl PgSession {
         values: Vec<Datum>,
         rest: VecDeque<Piece>,
     ) {
+        if self.refusal_of_failed(Some(statement)).is_none()
+            && let Some(name) = self.outdated_target(statement)
+        {
+            return self.renew(name, Waiting::Piece(Arc::clone(statement), values, rest));
+        }
         self.is_execute = matches!(statement.body, Body::Utility(Utility::Execute { .. }));
         let (statement, values) = match self.runnable(statement, values) {
             Ok(runnable) => runnable,

@@ -457,12 +457,12 @@ impl PgSession {
     /// Like `back_to_savepoint`, but all portals stay.
     pub(super) fn undo_since(&mut self, at: usize) {
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
-            self.put_settings_back(*settings);
+            self.settings.go_back(*settings);
         }
         let savepoint = self.transaction.savepoints.last_mut().expect("the caller has found it");
         self.notifications.roll_back_to(savepoint.notified);
         if let Some(settings) = savepoint.settings.take() {
-            self.put_settings_back(*settings);
+            self.settings.go_back(*settings);
         }
         self.notify(Request::RollbackTo(at));
     }
@@ -492,7 +492,7 @@ impl PgSession {
         }
         if let Some(before) = self.transaction.settings_before.take() {
             let before = before.with_modes_of(&self.settings);
-            self.put_settings_back(before);
+            self.settings.go_back(before);
         }
     }
 
@@ -506,9 +506,7 @@ impl PgSession {
             std::mem::take(&mut self.transaction);
         self.transaction.reported = reported;
         if settings_before.is_some() {
-            let path = Arc::clone(self.settings.names_rest_on());
             self.settings.end_transaction();
-            self.look_up_again(&path);
         }
         if self.transaction_time.take().is_some() {
             self.usage.rollbacks += i64::from(is_undone);
@@ -573,16 +571,7 @@ impl PgSession {
         if self.transaction.reported.is_none() {
             self.transaction.reported = Some(self.settings.reported());
         }
-        let path = Arc::clone(self.settings.names_rest_on());
-        change(&mut self.settings)?;
-        self.look_up_again(&path);
-        Ok(())
-    }
-
-    fn put_settings_back(&mut self, settings: Settings) {
-        let path = Arc::clone(self.settings.names_rest_on());
-        self.settings.go_back(settings);
-        self.look_up_again(&path);
+        change(&mut self.settings)
     }
 
     /// Sends a `ParameterStatus` for each reported setting that has changed.
@@ -591,15 +580,6 @@ impl PgSession {
         for (old, new) in reported.into_iter().zip(self.settings.reported()) {
             if old != new {
                 self.parameter_status(new.0, &new.1);
-            }
-        }
-    }
-
-    /// Marks all prepared statements for revalidation if the search path or role has changed.
-    pub(super) fn look_up_again(&mut self, path: &str) {
-        if *path != **self.settings.names_rest_on() {
-            for statement in self.statements.values_mut() {
-                statement.catalog_version = u64::MAX;
             }
         }
     }

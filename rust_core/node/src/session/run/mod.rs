@@ -27,6 +27,7 @@ use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LISTS};
 use phantom_replication::require_features;
+use phantom_sql::schema::StepKind;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Fact, Planned, Prepared, SessionRequest};
 use phantom_system::is_live;
@@ -88,7 +89,7 @@ impl Sessions {
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
         let original =
             (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
-        let progress = self.first_progress(id, &runs.body).map(Box::new);
+        let progress = self.first_progress(id, &runs).map(Box::new);
         self.run_next(services, id, Running { rebound, original, progress, view, ..running });
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
@@ -133,10 +134,10 @@ impl Sessions {
     }
 
     /// The progress with which a statement starts, if it is a long operation.
-    fn first_progress(&mut self, id: SessionId, body: &Body) -> Option<Progress> {
-        match body {
+    fn first_progress(&mut self, id: SessionId, statement: &Prepared) -> Option<Progress> {
+        match &statement.body {
             Body::Schema(change) => progress::of_change(change, &self.catalog_of(id)),
-            Body::Query(planned) if self.live.get(&id)?.pg.settings().constraints().is_copy() => {
+            Body::Query(planned) if statement.step_kind() == Some(StepKind::Copy) => {
                 progress::of_copy_step(planned, &self.catalog)
             }
             _ => None,

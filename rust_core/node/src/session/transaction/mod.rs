@@ -21,6 +21,7 @@ use phantom_base::{Error, GroupId, Timestamp};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
+use phantom_sql::schema::StepKind;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
 use phantom_system::catalog_view;
@@ -116,7 +117,8 @@ impl Sessions {
             running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
         let enforces = running.procedure.change().is_some_and(Change::enforces);
         // The change itself comes first and takes the snapshot, as any first statement does.
-        let is_step = running.query().is_some() && session.pg.reads_newest_rows();
+        let step = running.statement.as_ref().and_then(|it| it.step_kind());
+        let is_step = running.query().is_some() && step.is_some_and(StepKind::covers_all_rows);
         let view_ts = running.view_snapshot().map(|snapshot| snapshot.reading.at());
         let transaction = self.transaction(services, id);
         if !std::mem::replace(&mut transaction.has_begun, true) {

@@ -15,7 +15,7 @@ use crate::bind::expr::location_of;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, words};
 use crate::parse;
-use crate::schema::{Action, Step, object_name};
+use crate::schema::{Action, Step, StepKind, object_name};
 
 pub(in crate::bind) const WHERE: &str = "check constraints";
 
@@ -147,8 +147,7 @@ impl Binder<'_> {
 
     /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
     pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
-        if self.context.settings.constraints().is_copy() {
-            self.is_single_use = true;
+        if self.step_kind() == Some(StepKind::Copy) {
             return Ok(Vec::new());
         }
         let mut checks: Vec<&Check> = table.checks.iter().collect();

@@ -24,7 +24,7 @@ pub(super) fn name_of(table: &Table) -> String {
 }
 
 /// Parses a statement that the binder has written.
-pub(super) fn statement_of(text: &str) -> Result<Node> {
+pub(in crate::bind) fn statement_of(text: &str) -> Result<Node> {
     parse::parse(text)?.pop().map(|it| it.node).ok_or_else(|| Error::internal("a step is empty"))
 }
 

@@ -68,8 +68,11 @@ impl Binder<'_> {
     fn check_using(&mut self, using: &Node, new: &NewType, table: &Arc<Table>) -> Result<()> {
         const WHERE: &str = "transform expressions";
         let around = self.no_aggregates_in.replace(WHERE);
-        let bound = self
-            .over_table(table, |binder| binder.without_sets(WHERE, |binder| binder.expr(using)));
+        // Calls stay calls: the body of an inlined function would look like a subquery.
+        let bound = self.for_printing(|binder| {
+            binder
+                .over_table(table, |binder| binder.without_sets(WHERE, |binder| binder.expr(using)))
+        });
         self.no_aggregates_in = around;
         let bound = bound?;
         if bound.has_subquery() {

@@ -40,6 +40,9 @@ impl Binder<'_> {
         let values = new_values(table, &after, actions);
         let mut steps = null_probes(table, &rows, &values, actions);
         steps.push(copy(table, &rows, &values, actions));
+        for step in &mut steps {
+            step.emptied = Some(table.oid);
+        }
         steps.push(Step::of(format!("DROP TABLE {rows}")));
         actions.insert(0, Action::MoveRows(old));
         Ok(steps)

@@ -13,6 +13,7 @@ use super::rows::looks_back;
 use crate::bind::expr::coerce::Context;
 use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, words};
+use crate::schema::StepKind;
 
 /// The maximum number of tables in a query. Range table indexes have 16 bits.
 const RELATIONS_MAX: usize = 1_000;
@@ -138,7 +139,12 @@ impl Binder<'_> {
 
     /// Whether a relation is the table whose rows a step of a schema change copies or validates.
     pub(in crate::bind) fn is_maintained(&self, relation: u16) -> bool {
-        relation == 0 && self.context.settings.step() == crate::settings::StepKind::Maintenance
+        relation == 0 && self.step_kind().is_some_and(StepKind::covers_all_rows)
+    }
+
+    /// The statement's purpose, if it is a step with exemptions.
+    pub(in crate::bind) fn step_kind(&self) -> Option<StepKind> {
+        self.exemptions.as_ref().map(|it| it.kind)
     }
 
     pub(in crate::bind) fn look_up(&self, range: &protobuf::RangeVar) -> Result<Arc<Table>> {

@@ -23,7 +23,7 @@ use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner};
 use crate::needs::{self, Need};
 use crate::parse;
-use crate::settings::StepKind;
+use crate::schema::{StepKind, emptied_table_error};
 use crate::simplify::conjuncts;
 
 /// The names of the checks that the session makes on inserted and on updated rows. They read the write's target.
@@ -150,6 +150,9 @@ impl Applier<'_, '_> {
     fn read(&mut self, query: &mut Query, relation: u16) -> Result<()> {
         let (table, is_locked) = (self.table(relation), self.locked.contains(&relation));
         check_readable(&table, is_locked)?;
+        if self.binder.exemptions.as_ref().is_some_and(|it| it.emptied == Some(table.oid)) {
+            return Err(emptied_table_error(&table.name));
+        }
         let filter = if self.binder.without_partitions.contains(&relation) {
             vec![Expr::truth(false)]
         } else if self.binder.is_maintained(relation) && self.has_alias(relation, MISPLACED) {
@@ -202,7 +205,7 @@ impl Applier<'_, '_> {
 
     fn write(&mut self, query: &mut Query) -> Result<()> {
         let (table, target) = (self.table(query.target), query.target);
-        if table.is_materialized() && self.binder.context.settings.step() != StepKind::Refresh {
+        if table.is_materialized() && self.binder.step_kind() != Some(StepKind::Refresh) {
             let message = format!("cannot change materialized view \"{}\"", table.name);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }

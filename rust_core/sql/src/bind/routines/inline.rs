@@ -25,6 +25,7 @@ use crate::bind::{Binder, inner};
 use crate::parse;
 use crate::routine::program::{Op, Query, Sql, Target};
 use crate::routine::{Callee, Loaded, Shape};
+use crate::schema::StepKind;
 use crate::statement::internal_requests::is_internal_request;
 use crate::statement::is_asked;
 
@@ -87,7 +88,9 @@ impl Binder<'_> {
         let is_aggregated = arguments
             .iter()
             .any(|it| it.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))));
-        let is_restricted = self.is_kept()
+        // A body's reads must not share the exemptions of a step.
+        let is_restricted = self.step_kind().is_some_and(StepKind::covers_all_rows)
+            || self.is_kept()
             || self.is_default()
             || matches!(self.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
         let may_read =

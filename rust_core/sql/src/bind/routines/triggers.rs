@@ -19,6 +19,7 @@ use crate::bind::rewrite::REFERENCING;
 use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
+use crate::schema::StepKind;
 use crate::simplify::{Values, replace};
 
 /// The relations that stand for NEW and OLD while a trigger is inlined.
@@ -44,8 +45,7 @@ impl Binder<'_> {
         if !query.is_write() || !(0..query.relations.len() as u16).any(has_triggers) {
             return Default::default();
         }
-        if self.context.settings.constraints().is_copy() {
-            self.is_single_use = true;
+        if self.step_kind() == Some(StepKind::Copy) {
             return Default::default();
         }
         self.routines.is_used = true;

@@ -17,10 +17,10 @@ use crate::pg::message::{Outcome, Piece, Request};
 use crate::pg::session::PgSession;
 use crate::pg::transaction::Block;
 
-/// The work to resume once a portal's rows are buffered.
+/// The work to resume once a portal's rows are buffered, or a statement is revalidated.
 #[derive(Debug)]
 pub(in crate::pg) enum Waiting {
-    /// A message that had to wait for the running portal.
+    /// A message that had to wait.
     Message(Frontend),
     /// A statement of a query string, with its values, and the statements after it.
     Piece(Arc<Prepared>, Vec<Datum>, VecDeque<Piece>),
@@ -111,6 +111,10 @@ impl PgSession {
             }
             outcome => panic!("a portal was answered with {outcome:?}"),
         }
+        self.resume_waiting(then);
+    }
+
+    pub(super) fn resume_waiting(&mut self, then: Waiting) {
         match then {
             Waiting::Message(message) => self.replay.push_front(message),
             Waiting::Piece(statement, values, rest) => self.run_piece(&statement, values, rest),
@@ -118,7 +122,7 @@ impl PgSession {
         }
     }
 
-    fn fail_waiting(&mut self, error: &Error, then: &Waiting) {
+    pub(super) fn fail_waiting(&mut self, error: &Error, then: &Waiting) {
         match then {
             Waiting::Message(_) => self.fail_extended(error),
             Waiting::Piece(..) => self.fail_simple(error, 0),

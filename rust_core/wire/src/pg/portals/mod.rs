@@ -41,6 +41,15 @@ pub(super) struct Statement {
     pub catalog_version: u64,
 }
 
+impl Statement {
+    /// Records that a portal was bound to it.
+    pub fn mark_used(&mut self) {
+        if self.prepared.is_bound_for_one_run() {
+            self.catalog_version = u64::MAX;
+        }
+    }
+}
+
 /// A portal, as created by Bind or DECLARE.
 #[derive(Debug)]
 pub(super) struct Portal {

@@ -1,4 +1,4 @@
-//! PREPARE and EXECUTE: the SQL interface to prepared statements.
+//! PREPARE and EXECUTE: the SQL interface to prepared statements, and their revalidation.
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
@@ -6,8 +6,9 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, NO_TYPMOD, format};
 
-use super::Statement;
+use super::{Statement, Waiting};
 use crate::pg::activity::{Activity, After};
+use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::PgSession;
 
@@ -32,6 +33,57 @@ impl PgSession {
             // The error's position does not refer to the client's text.
             Outcome::Failed(error) => self.fail(&error.with_position(0), &after),
             outcome => panic!("PREPARE was answered with {outcome:?}"),
+        }
+    }
+
+    /// Whether the catalog or the session has changed since a statement was validated.
+    fn is_outdated(&self, statement: &Statement) -> bool {
+        statement.catalog_version != self.catalog_version
+            || !statement.prepared.is_bound_for(&self.settings)
+    }
+
+    /// The statement to revalidate before the named one is used: itself, or the one that it executes.
+    pub(in crate::pg) fn outdated(&self, name: &str) -> Option<String> {
+        let statement = self.statements.get(name)?;
+        if self.is_outdated(statement) {
+            Some(name.to_owned())
+        } else {
+            self.outdated_target(&statement.prepared)
+        }
+    }
+
+    /// The name in an EXECUTE, if that statement must be revalidated.
+    pub(in crate::pg) fn outdated_target(&self, statement: &Prepared) -> Option<String> {
+        let Body::Utility(Utility::Execute { name, .. }) = &statement.body else { return None };
+        self.is_outdated(self.statements.get(name)?).then(|| name.clone())
+    }
+
+    /// Revalidates a statement, then resumes the work that uses it.
+    pub(in crate::pg) fn renew(&mut self, name: String, then: Waiting) {
+        let statement = self.statements.get(&name).expect("an outdated statement exists");
+        self.ask(
+            Request::Renew(Arc::clone(&statement.prepared)),
+            Activity::Renewing { name, then },
+        );
+    }
+
+    pub(in crate::pg) fn renew_outcome(&mut self, name: String, then: Waiting, outcome: Outcome) {
+        match outcome {
+            Outcome::Prepared(prepared, catalog_version) => {
+                // If the catalog has changed again, the resumed work revalidates the statement again.
+                self.statements.insert(name, Statement { prepared, catalog_version });
+                self.resume_waiting(then);
+            }
+            Outcome::Failed(error) => {
+                // Parameters keep their types, so PostgreSQL describes them before it fails.
+                if let Waiting::Message(Frontend::Describe(_, described)) = &then
+                    && let Ok(statement) = self.statement(described).cloned()
+                {
+                    self.parameter_description(&statement);
+                }
+                self.fail_waiting(&error, &then);
+            }
+            outcome => panic!("a revalidation was answered with {outcome:?}"),
         }
     }
 

@@ -17,7 +17,7 @@ impl PgSession {
         if !planned.query.is_write() {
             return;
         }
-        let constraints = self.settings.constraints();
+        let constraints = statement.constraints(self.settings.constraints());
         let keys = planned.tables.iter().flat_map(|table| &table.foreign_keys);
         let is_owed = |key: &&ForeignKey| {
             // Skip the keys of a parent that is only looked up: their own parents are not in the

@@ -11,12 +11,12 @@ mod due;
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
-use phantom_sql::schema::{SchemaChange, Step};
-use phantom_sql::settings::{Replaced, Settings, StepKind};
+use phantom_sql::schema::{SchemaChange, Step, emptied_table_error};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::Datum;
+use phantom_types::{Datum, is_temporary};
 
 use super::activity::Activity;
 use super::message::{Outcome, Request};
@@ -31,7 +31,7 @@ pub(super) struct Steps {
     /// The steps of the running change, which may be a step itself. They go before the others once it has ended.
     added: Vec<Step>,
     /// The settings to restore after a step that runs as another role.
-    replaced: Option<Replaced>,
+    replaced: Option<Box<Settings>>,
     /// The activity to resume after the last step.
     of: Activity,
     notices: Vec<Error>,
@@ -44,22 +44,44 @@ pub(super) struct Steps {
 }
 
 impl Steps {
-    fn kind_of(&self, step: &Step) -> StepKind {
-        match step.owner {
-            Some(_) => StepKind::Refresh,
-            None if self.reads_newest => StepKind::Maintenance,
-            None => StepKind::None,
+    /// Refuses a statement that a routine may not run while the current step calls it.
+    pub(super) fn check_nested(&self, statement: &Prepared, settings: &Settings) -> Result<()> {
+        let Some(step) = self.left.front().filter(|_| statement.exemptions.is_none()) else {
+            return Ok(());
+        };
+        let changed =
+            if let Body::Schema(change) = &statement.body { change.names() } else { Vec::new() };
+
+        // A temporary table would hide a table of the session, whose role may have more privileges than the owner.
+        if step.owner.is_some() && changed.iter().any(|(schema, _)| is_temporary(schema)) {
+            let message = "cannot create temporary table within security-restricted operation";
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+
+        let Some(oid) = step.emptied else { return Ok(()) };
+        let is_used =
+            statement.query().is_some_and(|planned| planned.tables.iter().any(|it| it.oid == oid));
+        match settings.format().names.whole_name(oid) {
+            Some(name) if is_used || changed.contains(&name) => Err(emptied_table_error(&name.1)),
+            _ => Ok(()),
         }
     }
 
+    /// Ends a step that ran as another role, whose routines must not leave settings behind.
     fn restore_role(&mut self, settings: &mut Settings) {
         if let Some(replaced) = self.replaced.take() {
-            settings.leave_routine(replaced);
+            let names = settings.format().names.clone();
+            settings.go_back(*replaced);
+            settings.see(names);
         }
     }
 
     /// The request that binds a step.
-    fn binding(&self, text: Arc<str>) -> Request {
+    fn binding(&self, step: &Step) -> Request {
+        let text = Arc::from(step.text.as_str());
+        if let Some(exemptions) = step.exemptions(self.reads_newest) {
+            return Request::PrepareStep(text, Arc::new(exemptions));
+        }
         match self.variables.as_ref().and_then(|(nested, _)| nested.environment.clone()) {
             Some(environment) => {
                 Request::Bind(Arc::new(Binding::Sql(text, Usage::Statement, environment)))
@@ -98,12 +120,6 @@ impl Steps {
 }
 
 impl PgSession {
-    /// Whether the running statement copies or validates rows for a schema change, and so must read the newest
-    /// committed rows instead of the transaction's snapshot.
-    pub fn reads_newest_rows(&self) -> bool {
-        self.steps.as_ref().is_some_and(|steps| steps.reads_newest)
-    }
-
     /// Runs steps in order, then resumes the activity `of`.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
@@ -158,7 +174,6 @@ impl PgSession {
         outcome: Outcome,
     ) -> Option<(Activity, Outcome)> {
         let Some(mut steps) = self.steps.take() else { return Some((activity, outcome)) };
-        self.settings.begin_step(&[], false, StepKind::None);
 
         let is_step = matches!(activity, Activity::Stepping);
         let outcome = match outcome {
@@ -181,8 +196,6 @@ impl PgSession {
                 statement.plan_error.clone().expect("matched above")
             }
             Outcome::Prepared(statement, _) => {
-                let step = steps.left.front().expect("the statement is that of a step");
-                self.settings.begin_step(&step.untouched, step.is_copy, steps.kind_of(step));
                 let parameters = steps.parameters_of(&statement);
                 self.steps = Some(steps);
                 let is_last = statement.is_analysis()
@@ -216,11 +229,10 @@ impl PgSession {
             return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
         };
         if let Some(owner) = &next.owner {
-            let entered = self.settings.enter_routine(Some(owner), &[]);
-            steps.replaced = Some(entered.expect("only a SET clause can fail"));
+            steps.replaced = Some(Box::new(self.settings.clone()));
+            self.settings.enter_routine(Some(owner), &[]).expect("only a SET clause can fail");
         }
-        let request = steps.binding(next.text.as_str().into());
-        self.settings.begin_step(&next.untouched, next.is_copy, steps.kind_of(next));
+        let request = steps.binding(next);
         self.steps = Some(steps);
         self.ask(request, Activity::Stepping);
         None

@@ -7,8 +7,7 @@ use phantom_types::quoted;
 
 use crate::bind::Binder;
 use crate::bind::ddl::inherit::name_of;
-use crate::schema::{Action, AlterTable, SchemaChange, Step};
-use crate::settings::StepKind;
+use crate::schema::{Action, AlterTable, SchemaChange, Step, StepKind};
 use crate::statement::Body;
 
 /// The alias under which that step reads the view's query instead of its rows.
@@ -62,7 +61,8 @@ impl Binder<'_> {
     pub(super) fn is_refreshed(&self, table: &Table, range: &protobuf::RangeVar) -> bool {
         table.is_materialized()
             && self.views.is_empty()
-            && self.context.settings.step() == StepKind::Refresh
+            && !self.routines.has_variables()
+            && self.step_kind() == Some(StepKind::Refresh)
             && range.alias.as_ref().is_some_and(|it| it.aliasname == QUERY)
     }
 
@@ -119,7 +119,9 @@ impl Binder<'_> {
             }
             (_, true, false) => vec![updating(&table, owner)?],
             (_, false, true) => Vec::new(),
-            (_, false, false) => vec![filling(&name_of(&table), owner)],
+            (_, false, false) => {
+                vec![Step { emptied: Some(table.oid), ..filling(&name_of(&table), owner) }]
+            }
         };
         self.is_single_use = true;
         let action =

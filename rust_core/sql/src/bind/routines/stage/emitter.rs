@@ -283,7 +283,9 @@ impl<'b, 'a> Emitter<'b, 'a> {
         crate::bind::names::refuse_system_writes(&body)?;
         crate::bind::temporary::refuse_others(&body, self.binder.context)?;
         let statement = Prepared::new(self.binder.text, body, parameters, columns);
-        let statement = Prepared { plan_error, nested: Some(Arc::default()), ..statement };
+        let exemptions = self.binder.exemptions.clone();
+        let statement =
+            Prepared { plan_error, exemptions, nested: Some(Arc::default()), ..statement };
         Ok(Part {
             is_inline: statement.is_inline(),
             statement: Arc::new(statement),

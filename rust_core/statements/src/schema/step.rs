@@ -1,0 +1,88 @@
+//! Steps: the statements that complete a schema change, and the rules that they are exempt from.
+//!
+//! Exemptions travel with the step's own statement and its parts. They are never state of the session, so a
+//! routine that a step calls obeys every rule.
+
+use phantom_base::Error;
+
+/// A statement that is part of a schema change. It runs in the same transaction, and sees the new
+/// descriptors.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// Its text.
+    pub text: String,
+    /// The error to raise if the statement returns a row, or fails with the same SQLSTATE.
+    pub refusal: Option<Error>,
+    /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
+    pub untouched: Vec<u32>,
+    /// The OID of the table whose rows are missing until this step or a later one has filled its new storage.
+    pub emptied: Option<u32>,
+    /// Whether it copies a table's rows. It then skips triggers, CHECK constraints and foreign keys that are
+    /// NOT VALID, and defers nothing.
+    pub is_copy: bool,
+    /// Set if it fills a materialized view: the owner, as whom it runs.
+    pub owner: Option<String>,
+}
+
+impl Step {
+    /// A step that runs like an ordinary statement.
+    pub fn of(text: String) -> Self {
+        Self {
+            text,
+            refusal: None,
+            untouched: Vec::new(),
+            emptied: None,
+            is_copy: false,
+            owner: None,
+        }
+    }
+
+    /// Its exemptions, if it has any. `is_maintenance` is its change's `reads_newest_rows`.
+    pub fn exemptions(&self, is_maintenance: bool) -> Option<Exemptions> {
+        let kind = match self.owner {
+            Some(_) => StepKind::Refresh,
+            None if self.is_copy => StepKind::Copy,
+            None if is_maintenance => StepKind::Maintenance,
+            None => return None,
+        };
+        Some(Exemptions { kind, untouched: self.untouched.clone(), emptied: self.emptied })
+    }
+}
+
+/// The ways in which a step differs from an ordinary statement.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Exemptions {
+    /// The step's purpose.
+    pub kind: StepKind,
+    /// See `Step::untouched`.
+    pub untouched: Vec<u32>,
+    /// See `Step::emptied`.
+    pub emptied: Option<u32>,
+}
+
+/// The purpose of a step that has exemptions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepKind {
+    /// It validates the rows of its first table, or repeats a change on a partition.
+    Maintenance,
+    /// It copies the rows of its first table.
+    Copy,
+    /// It fills a materialized view, from the transaction's snapshot.
+    Refresh,
+}
+
+impl StepKind {
+    /// Whether the step covers all committed rows of its first table, whatever the policies and the snapshot,
+    /// and none of the table's partitions.
+    pub fn covers_all_rows(self) -> bool {
+        self != Self::Refresh
+    }
+}
+
+/// The error for a routine that uses the table of `Step::emptied`.
+pub fn emptied_table_error(name: &str) -> Error {
+    Error::unsupported(format!(
+        "a function that uses \"{name}\" while it is rewritten or refreshed"
+    ))
+    .with_hint("Compute the values in a separate statement.")
+}
