@@ -361,7 +361,7 @@ fn system_rows(tables: &[Arc<Table>], eval: &mut EvalContext) -> Result<SystemRo
     // All system relations and catalog functions must see the same snapshot.
     let format = Arc::make_mut(&mut eval.format);
     format.names = format.names.fixed();
-    SystemRows::of(tables, &eval.format.names)
+    SystemRows::of(tables, &eval.format)
 }
 
 /// The number of rows that a step may examine before it yields. It is a count and not a time, so

@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Timestamp};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_types::{CatalogView, EncodedRows};
+use phantom_types::{EncodedRows, SessionFormat};
 
 use crate::path::Place;
 use crate::storage::{
@@ -26,11 +26,11 @@ impl SystemRows {
     ///
     /// # Errors
     /// Errors from `CatalogView::rows`.
-    pub fn of(tables: &[Arc<Table>], catalog: &CatalogView) -> Result<Self> {
+    pub fn of(tables: &[Arc<Table>], format: &SessionFormat) -> Result<Self> {
         let mut all = Map::new();
         for table in tables.iter().filter(|table| table.colocation == NO_COLOCATION) {
             if let Entry::Vacant(missing) = all.entry(table.oid) {
-                missing.insert(catalog.rows(table.oid)?);
+                missing.insert(format.names.rows(table.oid, format)?);
             }
         }
         Ok(Self(all))

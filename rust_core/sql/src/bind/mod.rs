@@ -49,6 +49,7 @@ use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
+use ddl::constants::Origin;
 pub use ddl::stored::index_formulas;
 pub use ddl::view::{grouping_keys, view_definition};
 use ddl::{extension, view};
@@ -212,8 +213,8 @@ struct Binder<'a> {
     looked_for: RefCell<Vec<(TableName, bool)>>,
     /// The OIDs that literals name, as `'t'::regclass` does.
     named: Vec<u32>,
-    /// The OIDs of `regclass` literals, by their byte offsets in the text.
-    relation_literals: Map<i32, u32>,
+    /// The source of the text that is being bound.
+    origin: Origin,
     /// The enum types that the statement uses.
     types: Vec<Arc<Enumeration>>,
     /// For CREATE VIEW: the tables that the statement names directly, and the byte offsets and
@@ -249,7 +250,7 @@ struct Binder<'a> {
     /// See `Prepared::exemptions`.
     exemptions: Option<Arc<Exemptions>>,
     /// Whether `current_user` and its like are bound as placeholders, in order to print them.
-    keeps_role_words: bool,
+    keeps_keywords: bool,
     /// Whether result columns record their domains, which only CREATE TABLE AS needs.
     tracks_domains: bool,
     routines: routines::Routines,
@@ -292,7 +293,7 @@ impl<'a> Binder<'a> {
             asks_session: false,
             looked_for: RefCell::default(),
             named: Vec::new(),
-            relation_literals: Map::new(),
+            origin: Origin::Session,
             types: Vec::new(),
             read: Vec::new(),
             unqualified: Vec::new(),
@@ -310,7 +311,7 @@ impl<'a> Binder<'a> {
             without_partitions: Set::new(),
             partition_steps: None,
             exemptions: None,
-            keeps_role_words: false,
+            keeps_keywords: false,
             tracks_domains: false,
             routines: routines::Routines::default(),
         })

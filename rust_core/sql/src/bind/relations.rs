@@ -70,6 +70,15 @@ impl Binder<'_> {
         if !schema.is_empty() {
             return catalog.table(schema, name).cloned();
         }
+        if !self.views.is_empty() {
+            // A view has qualified the names of users' tables, so no table of this session may take a bare name.
+            let found = ["pg_catalog", "information_schema"]
+                .into_iter()
+                .find_map(|it| system::named(it, name));
+            if let Some(found) = found {
+                return Some(Arc::clone(&found.table));
+            }
+        }
         let find = |schema: &str| catalog.table(schema, name).cloned();
         let systems = || system::named("pg_catalog", name).map(|found| Arc::clone(&found.table));
         self.ahead(name, find).or_else(systems).or_else(|| self.along_path(name, find))

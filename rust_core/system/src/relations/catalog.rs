@@ -10,8 +10,8 @@ use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, T
 use phantom_types::record::Attribute;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
-    Securable, SequenceBounds, TableFacts, UserRoutine, is_temporary, quoted, with_routine_names,
-    with_type_names,
+    Securable, SequenceBounds, SessionFormat, TableFacts, UserRoutine, is_temporary, quoted,
+    with_routine_names, with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
@@ -187,11 +187,11 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         Some(SequenceBounds { name: table.name.clone(), min, max })
     }
 
-    fn rows(&self, oid: u32, temporary: Option<&str>, asker: Option<u32>) -> Result<EncodedRows> {
-        let seen = self.without_others(oid, temporary);
-        match seen.or_else(|| self.without_unread(oid, asker?)) {
-            Some(seen) => super::rows(&seen, oid),
-            None => super::rows(&self.0, oid),
+    fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
+        let seen = self.without_others(oid, format.names.temporary());
+        match seen.or_else(|| self.without_unread(oid, format.names.asker()?)) {
+            Some(seen) => super::rows(&seen, oid, format),
+            None => super::rows(&self.0, oid, format),
         }
     }
 

@@ -14,7 +14,6 @@ use phantom_query::catalog::{
 };
 use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
-use super::catalog::with_names;
 use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
 use super::types::{collation_of, facts};
@@ -406,7 +405,7 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             };
             let more = [
                 ("attnotnull", column.not_null.into()),
-                ("atthasdef", sequences::has_definition(catalog, column).into()),
+                ("atthasdef", sequences::has_definition(column).into()),
                 ("attgenerated", if column.generated.is_some() { "s" } else { "" }.into()),
                 ("attidentity", identity.into()),
                 ("attisdropped", column.is_dropped.into()),
@@ -533,7 +532,7 @@ pub fn pg_indexes(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 ("schemaname", (&table.schema).into()),
                 ("tablename", (&table.name).into()),
                 ("indexname", index.name.into()),
-                ("indexdef", (&with_names(catalog, &index.definition(table, false))).into()),
+                ("indexdef", (&rows.expression(&index.definition(table, false))).into()),
             ])?;
         }
     }
@@ -549,7 +548,7 @@ pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[
             ("schemaname", (&table.schema).into()),
             ("viewname", (&table.name).into()),
-            ("definition", view_definition(catalog, table).as_deref().into()),
+            ("definition", view_definition(catalog, table, rows).as_deref().into()),
         ])
     })
 }
@@ -562,7 +561,7 @@ pub fn pg_matviews(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("matviewowner", (&owner_of(catalog, table)).into()),
             ("hasindexes", has_index(table).into()),
             ("ispopulated", table.is_populated.into()),
-            ("definition", view_definition(catalog, table).as_deref().into()),
+            ("definition", view_definition(catalog, table, rows).as_deref().into()),
         ])
     })
 }
@@ -583,8 +582,13 @@ pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// The query of a view, as a statement.
-pub(super) fn view_definition(catalog: &CatalogSnapshot, table: &Table) -> Option<String> {
+pub(super) fn view_definition(
+    catalog: &CatalogSnapshot,
+    table: &Table,
+    rows: &Rows,
+) -> Option<String> {
     phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
+        .map(|it| rows.with_constants(&it))
 }
 
 /// Whether a type is collatable.

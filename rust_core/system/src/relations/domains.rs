@@ -4,6 +4,7 @@ use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration};
 
+use super::viewer::Viewer;
 use super::{constraints, information, sequences};
 
 fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Enumeration, &Column)> {
@@ -76,7 +77,7 @@ pub(super) fn named<'a>(
 
 pub fn domains(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for (of, base) in all(catalog) {
-        let default = sequences::named_default(catalog, base);
+        let default = sequences::default(base).map(|it| rows.expression(&it));
         let declared = phantom_query::catalog::Declared::Scalar(base.ty);
         let [data_type, schema, name] = super::routines::described(catalog, declared);
         let values = [
@@ -107,9 +108,11 @@ pub fn domain_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<
 }
 
 pub fn column_domain_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     for table in catalog.tables() {
         for column in &table.columns {
-            let Some(of) = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid)) else {
+            let domain = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid));
+            let Some(of) = domain.filter(|it| viewer.owns(&it.access)) else {
                 continue;
             };
             let values =

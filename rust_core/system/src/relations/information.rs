@@ -3,16 +3,16 @@
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{
-    CatalogSnapshot, Collation, Column, Declared, Deferral, Identity, Table,
+    CatalogSnapshot, Collation, Column, Declared, Deferral, Identity, PUBLIC_ROLE, Table,
 };
 use phantom_types::{Right, TypeId, is_temporary};
 
-use super::catalog::with_names;
 use super::classes::{
     Kind, ShownIndex, checks, each_table, indexes_of, is_text, referenced_index, rule, schema,
     view_definition,
 };
 use super::sequences;
+use super::viewer::{ANY, BEYOND_SELECT, OF_COLUMNS, Viewer};
 
 /// The offset that type modifiers add to lengths.
 const HEADER: i32 = 4;
@@ -63,8 +63,13 @@ pub fn character_sets(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> 
 }
 
 pub fn schemata(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     catalog.schemas().try_for_each(|(_, name)| {
-        let owner = catalog.role_by_oid(catalog.access_of_schema(name).owner);
+        let access = catalog.access_of_schema(name);
+        if !viewer.sees(&access, Right::OF_SCHEMAS) {
+            return Ok(());
+        }
+        let owner = catalog.role_by_oid(access.owner);
         rows.add(&[
             ("catalog_name", database(catalog)),
             ("schema_name", name.into()),
@@ -74,8 +79,10 @@ pub fn schemata(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     each_table(catalog, |table, kind| {
-        if matches!(kind, Kind::Sequence | Kind::MaterializedView) {
+        if matches!(kind, Kind::Sequence | Kind::MaterializedView) || !viewer.sees_table(table, ANY)
+        {
             return Ok(());
         }
         let table_type = match kind {
@@ -90,21 +97,21 @@ pub fn tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     each_table(catalog, |table, kind| {
-        if kind != Kind::View {
+        if kind != Kind::View || !viewer.sees_table(table, ANY) {
             return Ok(());
         }
-        add(
-            rows,
-            of_table(catalog, table),
-            [("view_definition", view_definition(catalog, table).as_deref().into())],
-        )
+        let definition =
+            viewer.owns(&table.access).then(|| view_definition(catalog, table, rows)).flatten();
+        add(rows, of_table(catalog, table), [("view_definition", definition.as_deref().into())])
     })
 }
 
 pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     each_table(catalog, |table, kind| {
-        if kind == Kind::MaterializedView {
+        if kind == Kind::MaterializedView || !viewer.sees_table(table, OF_COLUMNS) {
             return Ok(());
         }
         let columns = (1_i64..).zip(&table.columns);
@@ -113,16 +120,13 @@ pub fn columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let interval = interval_fields(column);
             let domain = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid));
             let base = domain.and_then(|it| it.base());
-            let default = sequences::named_default(catalog, column);
+            let default = sequences::default(column).map(|it| rows.expression(&it));
             let [shown, type_schema, type_name] =
                 super::routines::described(catalog, Declared::Scalar(ty));
             let mut texts = identity(catalog, column);
             if let Some(formula) = &column.generated {
                 texts.push(("is_generated", "ALWAYS".to_owned()));
-                texts.push((
-                    "generation_expression",
-                    with_names(catalog, &formula.text(table, false)),
-                ));
+                texts.push(("generation_expression", rows.expression(&formula.text(table, false))));
             }
             let own_collation = match column.collation {
                 Collation::Default if ty == TypeId::NAME => Some(Collation::C.name()),
@@ -265,7 +269,8 @@ fn interval_fields(column: &Column) -> Option<String> {
 }
 
 pub fn table_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for table in catalog.tables() {
+    let viewer = Viewer::of(catalog, rows);
+    for table in catalog.tables().filter(|it| viewer.sees_table(it, BEYOND_SELECT)) {
         for index in constraints(table) {
             let kind = if index.is_primary { "PRIMARY KEY" } else { "UNIQUE" };
             let nulls =
@@ -312,16 +317,35 @@ fn not_null<'c>(
     columns.map(move |(attnum, column)| (format!("{schema}_{oid}_{attnum}_not_null"), column))
 }
 
-/// The privileges on tables. Also serves `role_table_grants`.
 pub fn table_privileges(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    table_grants(catalog, rows, true)
+}
+
+pub fn role_table_grants(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    table_grants(catalog, rows, false)
+}
+
+/// The privileges on tables that the viewer's roles have granted or received, and optionally those of PUBLIC.
+fn table_grants(catalog: &CatalogSnapshot, rows: &mut Rows, with_public: bool) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     let name = |role: u32| match catalog.role_by_oid(role) {
         Some(role) => role.name.as_str(),
         None => "PUBLIC",
     };
-    for table in catalog.tables().filter(|table| table.sequence.is_none()) {
+    for table in
+        catalog.tables().filter(|table| table.sequence.is_none() && !table.is_materialized())
+    {
         for grant in table.access.grants(Right::OF_TABLES) {
+            let is_received = if grant.grantee == PUBLIC_ROLE {
+                with_public
+            } else {
+                viewer.acts_for(grant.grantee)
+            };
+            if !is_received && !viewer.acts_for(grant.grantor) {
+                continue;
+            }
             for (right, shown) in Right::names(grant.rights) {
-                let is_owners = grant.grantee == table.access.owner;
+                let is_owners = catalog.acts_for(grant.grantee, table.access.owner);
                 let may_give = is_owners || grant.options & right as u16 != 0;
                 let is_select = right == Right::Select;
                 rows.add(&[
@@ -341,15 +365,16 @@ pub fn table_privileges(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
 }
 
 pub fn check_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (table, check) in checks(catalog) {
-        let clause = format!("({})", with_names(catalog, &check.text(table, false)));
+    let viewer = Viewer::of(catalog, rows);
+    for (table, check) in checks(catalog).filter(|(it, _)| viewer.owns(&it.access)) {
+        let clause = format!("({})", rows.expression(&check.text(table, false)));
         add(
             rows,
             of_constraint(catalog, table, &check.name),
             [("check_clause", clause.as_str().into())],
         )?;
     }
-    for table in catalog.tables() {
+    for table in catalog.tables().filter(|it| viewer.owns(&it.access)) {
         for (name, column) in not_null(catalog, table) {
             let clause = format!("{} IS NOT NULL", column.name);
             add(
@@ -363,7 +388,8 @@ pub fn check_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<(
 }
 
 pub fn key_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for table in catalog.tables() {
+    let viewer = Viewer::of(catalog, rows);
+    for table in catalog.tables().filter(|it| viewer.sees_table(it, OF_COLUMNS)) {
         for index in constraints(table) {
             for (position, (_, column)) in (1_i64..).zip(&index.keys) {
                 let column =
@@ -395,8 +421,9 @@ pub fn key_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
 }
 
 pub fn constraint_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     for table in catalog.tables() {
-        for index in constraints(table) {
+        for index in constraints(table).filter(|_| viewer.owns(&table.access)) {
             for (_, column) in &index.keys {
                 let column = [("column_name", (&column.name).into())];
                 let of_key = of_constraint(catalog, table, index.name);
@@ -404,7 +431,11 @@ pub fn constraint_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
             }
         }
         for key in &table.foreign_keys {
-            let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
+            let Some(parent) =
+                catalog.table_by_oid(key.parent).filter(|it| viewer.owns(&it.access))
+            else {
+                continue;
+            };
             for column in key.parent_columns.iter().filter_map(|column| parent.column(*column)) {
                 let column = [("column_name", (&column.name).into())];
                 let of_key = of_constraint(catalog, table, &key.name);
@@ -412,7 +443,7 @@ pub fn constraint_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
             }
         }
     }
-    for (table, check) in checks(catalog) {
+    for (table, check) in checks(catalog).filter(|(it, _)| viewer.owns(&it.access)) {
         for column in check.columns().into_iter().filter_map(|attnum| table.column(attnum)) {
             let column = [("column_name", (&column.name).into())];
             let of_check = of_constraint(catalog, table, &check.name);
@@ -423,7 +454,8 @@ pub fn constraint_column_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
 }
 
 pub fn referential_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for table in catalog.tables() {
+    let viewer = Viewer::of(catalog, rows);
+    for table in catalog.tables().filter(|it| viewer.sees_table(it, BEYOND_SELECT)) {
         for key in &table.foreign_keys {
             let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
             let index = referenced_index(key, parent).filter(|index| index.is_constraint);

@@ -9,6 +9,7 @@
 //! hints       storage parameters                 usage        pg_stat_user_tables and the like
 //! routines    functions and procedures of users  triggers     triggers
 //! policies    row security                       partitions   partition keys and bounds
+//! viewer      the objects that a role may see
 //! ```
 //!
 //! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
@@ -43,6 +44,7 @@ mod tests;
 mod triggers;
 mod types;
 mod usage;
+mod viewer;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
@@ -50,7 +52,7 @@ use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::system::{named, numbers, relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::functions::extensions::PG_TRGM_MARKER;
-use phantom_types::{CatalogView, Definition, EncodedRows};
+use phantom_types::{CatalogView, Definition, EncodedRows, SessionFormat};
 
 pub use catalog::{SystemCatalog, catalog_view};
 pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
@@ -135,7 +137,7 @@ const MAKERS: &[(&str, Maker)] = &[
     ("key_column_usage", information::key_column_usage),
     ("parameters", routines::parameters),
     ("referential_constraints", information::referential_constraints),
-    ("role_table_grants", information::table_privileges),
+    ("role_table_grants", information::role_table_grants),
     ("routines", routines::routines),
     ("schemata", information::schemata),
     ("sequences", sequences::sequences_of_schema),
@@ -151,9 +153,9 @@ const MAKERS: &[(&str, Maker)] = &[
 ///
 /// # Errors
 /// `54000` for a row that is too long.
-pub fn rows(catalog: &CatalogSnapshot, oid: u32) -> Result<EncodedRows> {
+pub fn rows(catalog: &CatalogSnapshot, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
     let relation = relation(oid).expect("the binder found it");
-    let mut rows = Rows::of(relation);
+    let mut rows = Rows::for_session(relation, format.clone());
     match MAKERS.iter().find(|(name, _)| *name == relation.table.name) {
         Some((_, maker)) => maker(catalog, &mut rows)?,
         None => usage::add_rows(&relation.table.name, catalog, &mut rows)?,

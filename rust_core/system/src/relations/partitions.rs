@@ -157,6 +157,8 @@ pub(super) fn bound_definition(catalog: &CatalogSnapshot, table: &Table) -> Opti
         (BoundValue::Max, _) => "MAXVALUE".to_owned(),
         (_, Datum::Null) => "NULL".to_owned(),
         (_, Datum::Text(text) | Datum::Padded(text)) => literal(&text),
+        // `pg_get_expr` needs the type to show the value in the session's format, and then drops it.
+        _ if phantom_types::format::depends_on_session(key.ty) => constant(value, key.ty),
         _ => {
             let typed = super::catalog::with_names(catalog, &constant(value, key.ty));
             typed.rsplit_once("'::").map_or_else(|| typed.clone(), |(text, _)| format!("{text}'"))

@@ -5,8 +5,6 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Policy, PolicyCondition, Table};
 
-use super::catalog::with_names;
-
 fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Policy)> {
     catalog.tables().flat_map(|table| table.security.policies.iter().map(move |it| (&**table, it)))
 }
@@ -48,7 +46,7 @@ pub fn pg_policy(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 pub fn pg_policies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     all(catalog).try_for_each(|(table, policy)| {
         let [using, check] =
-            conditions(catalog, table, policy).map(|it| it.map(|it| with_names(catalog, &it)));
+            conditions(catalog, table, policy).map(|it| it.map(|it| rows.expression(&it)));
         let mut roles: Vec<&str> = policy
             .roles
             .iter()

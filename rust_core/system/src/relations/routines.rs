@@ -16,7 +16,7 @@ use phantom_types::{
     CatalogView, RoutinePart, TEMPORARY, TypeId, is_temporary, kept_calls, quoted,
 };
 
-use super::catalog::with_names;
+use super::viewer::Viewer;
 
 /// The OID of `pg_language`.
 const LANGUAGES: u32 = 2612;
@@ -352,8 +352,9 @@ fn yes_or_no(flag: bool) -> Cell<'static> {
 
 /// `information_schema.routines`, without the built-in functions.
 pub fn routines(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     let database = &catalog.database().name;
-    for routine in catalog.all_routines() {
+    for routine in catalog.all_routines().filter(|it| viewer.sees_routine(it)) {
         let (specific, kind) = (specific_name(routine), routine.kind().to_uppercase());
         let language = routine.language.name().to_uppercase();
         let [data_type, schema, name] = described(catalog, routine.result);
@@ -367,7 +368,10 @@ pub fn routines(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("routine_name", (&routine.name).into()),
             ("routine_type", (&kind).into()),
             ("routine_body", if language == "SQL" { "SQL" } else { "EXTERNAL" }.into()),
-            ("routine_definition", quoted_source(routine).into()),
+            (
+                "routine_definition",
+                viewer.owns(&routine.access).then(|| quoted_source(routine)).into(),
+            ),
             ("external_language", (&language).into()),
             ("is_deterministic", yes_or_no(routine.volatility == Volatility::Immutable)),
             ("security_type", security.into()),
@@ -388,8 +392,9 @@ pub fn routines(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// `information_schema.parameters`, without those of the built-in functions.
 pub fn parameters(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     let database = &catalog.database().name;
-    for routine in catalog.all_routines() {
+    for routine in catalog.all_routines().filter(|it| viewer.sees_routine(it)) {
         for (number, parameter) in (1_i32..).zip(&routine.parameters) {
             let [data_type, schema, name] = described(catalog, parameter.declared);
             let mode = match parameter.mode {
@@ -397,7 +402,8 @@ pub fn parameters(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 Mode::Out | Mode::Table => "OUT",
                 Mode::InOut => "INOUT",
             };
-            let default = parameter.default.as_ref().map(|text| with_names(catalog, text));
+            let default = parameter.default.as_ref().filter(|_| viewer.owns(&routine.access));
+            let default = default.map(|text| rows.expression(text));
             rows.add(&[
                 ("specific_catalog", database.into()),
                 ("specific_schema", (&routine.schema).into()),

@@ -8,10 +8,10 @@ use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{
     CatalogSnapshot, Column, ColumnDefault, Identity, REGCLASS_CAST, Sequence, Table,
 };
-use phantom_types::{TypeId, is_temporary, quoted};
+use phantom_types::TypeId;
 
-use super::catalog::with_names;
 use super::classes::owner_of;
+use super::viewer::{ANY, Viewer};
 
 /// The sequences of a catalog.
 fn sequences(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Sequence)> {
@@ -19,39 +19,22 @@ fn sequences(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Sequen
 }
 
 /// The text of a column's DEFAULT. An identity column has none: its sequence is a part of it.
-pub(super) fn default(catalog: &CatalogSnapshot, column: &Column) -> Option<String> {
+pub(super) fn default(column: &Column) -> Option<String> {
     match column.default.as_ref()? {
         ColumnDefault::Expression(text) => Some(typed(text, column.ty)),
         ColumnDefault::Sequence(sequence, Identity::Serial) => {
-            let name = quoted(&catalog.table_by_oid(*sequence)?.name).replace('\'', "''");
-            Some(format!("nextval('{name}'::regclass)"))
+            Some(format!("nextval('{sequence}'{REGCLASS_CAST})"))
         }
         ColumnDefault::Sequence(..) => None,
     }
 }
 
 /// Whether a column has a row in `pg_attrdef`, which also holds generation expressions.
-pub(super) fn has_definition(catalog: &CatalogSnapshot, column: &Column) -> bool {
-    column.generated.is_some() || default(catalog, column).is_some()
+pub(super) fn has_definition(column: &Column) -> bool {
+    column.generated.is_some() || default(column).is_some()
 }
 
-/// The text of a column's DEFAULT with names in place of OIDs, as seen with the default search path.
-pub(super) fn named_default(catalog: &CatalogSnapshot, column: &Column) -> Option<String> {
-    let mut text = with_names(catalog, &default(catalog, column)?);
-    for relation in
-        column.default_relations().into_iter().filter_map(|oid| catalog.table_by_oid(oid))
-    {
-        let mut name = quoted(&relation.name);
-        if relation.schema != "public" && !is_temporary(&relation.schema) {
-            name = format!("{}.{name}", quoted(&relation.schema));
-        }
-        let named = format!("'{}'{REGCLASS_CAST}", name.replace('\'', "''"));
-        text = text.replace(&format!("'{}'{REGCLASS_CAST}", relation.oid), &named);
-    }
-    Some(text)
-}
-
-/// A DEFAULT as PostgreSQL shows it: a constant in quotes has its type.
+/// Adds the type to a constant in quotes, which earlier releases stored without one.
 fn typed(text: &str, ty: TypeId) -> String {
     let quoted = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
     let is_constant = quoted.is_some_and(|text| !text.replace("''", "").contains('\''));
@@ -76,11 +59,7 @@ pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
             let generated = column.generated.as_ref().map(|formula| formula.text(table, false));
-            if let Some(mut text) = generated.or_else(|| default(catalog, column)) {
-                if let Some(sequence) = column.sequence() {
-                    // The sequence's printed name depends on the session, so store its OID.
-                    text = format!("nextval('{sequence}'::regclass)");
-                }
+            if let Some(text) = generated.or_else(|| default(column)) {
                 rows.add(&[
                     ("oid", default_of(table.oid, attnum).into()),
                     ("adrelid", table.oid.into()),
@@ -109,7 +88,7 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     };
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
-            if !has_definition(catalog, column) {
+            if !has_definition(column) {
                 continue;
             }
             let own = (DEFAULTS, default_of(table.oid, attnum));
@@ -225,11 +204,13 @@ pub fn pg_sequences(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// `information_schema.sequences`, which omits the sequences of identity columns.
 pub fn sequences_of_schema(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    let viewer = Viewer::of(catalog, rows);
     for (table, sequence) in sequences(catalog) {
         let owner = sequence.owner.and_then(|(table, attnum)| {
             catalog.table_by_oid(table).and_then(|table| table.column(attnum))
         });
-        if owner.is_some_and(|column| identity(column).is_some()) {
+        if owner.is_some_and(|column| identity(column).is_some()) || !viewer.sees_table(table, ANY)
+        {
             continue;
         }
         let [start, min, max, increment] =

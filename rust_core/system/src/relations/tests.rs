@@ -29,7 +29,8 @@ fn catalog() -> CatalogSnapshot {
 fn column(catalog: &CatalogSnapshot, relation: &str, name: &str) -> Vec<Datum> {
     let found = named("pg_catalog", relation).expect("it is there");
     let at = usize::from(found.table.attnum(name).expect("it has the column")) - 1;
-    let rows = rows(catalog, found.table.oid).expect("rows are short");
+    let rows = rows(catalog, found.table.oid, &phantom_types::SessionFormat::default())
+        .expect("rows are short");
     let value = |row: &Vec<u8>| found.layout.open(row).unwrap().column(at).unwrap().unwrap();
     rows.iter().map(value).collect()
 }
@@ -39,7 +40,10 @@ fn each_relation_has_rows_that_are_read_again() {
     let catalog = catalog();
     for relation in system::all() {
         let defaults = vec![Datum::Null; relation.table.columns.len()];
-        for row in rows(&catalog, relation.table.oid).unwrap().iter() {
+        for row in rows(&catalog, relation.table.oid, &phantom_types::SessionFormat::default())
+            .unwrap()
+            .iter()
+        {
             let values = relation.layout.open(row).unwrap().values(&defaults).unwrap();
             for (value, column) in values.iter().zip(&relation.table.columns) {
                 let is_missing = column.not_null && value.is_null();

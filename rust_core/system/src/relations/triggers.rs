@@ -7,8 +7,9 @@ use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Table, Timing, Trigger};
 use phantom_types::{CatalogView, TEMPORARY, is_temporary, quoted};
 
-use super::catalog::{routine_name, with_names};
+use super::catalog::routine_name;
 use super::routines::literal;
+use super::viewer::{BEYOND_SELECT, OF_COLUMNS, Viewer};
 
 fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Trigger)> {
     catalog.tables().flat_map(|table| table.triggers.iter().map(move |it| (&**table, it)))
@@ -116,8 +117,10 @@ fn identity<'a>(
 
 /// `information_schema.triggers`: a row for each event but TRUNCATE.
 pub fn triggers(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (table, trigger) in all(catalog) {
-        let condition = trigger.condition(table).map(|text| with_names(catalog, &text));
+    let viewer = Viewer::of(catalog, rows);
+    for (table, trigger) in all(catalog).filter(|(it, _)| viewer.sees_table(it, BEYOND_SELECT)) {
+        let condition = trigger.condition(table).filter(|_| viewer.owns(&table.access));
+        let condition = condition.map(|text| rows.expression(&text));
         let action = action(trigger, &routine_name(catalog, trigger.function).unwrap_or_default());
         let (timing, level) = kind(trigger);
         for event in events(trigger).filter(|event| *event != "TRUNCATE") {
@@ -142,7 +145,10 @@ pub fn triggers(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn triggered_update_columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (table, trigger) in all(catalog) {
+    let viewer = Viewer::of(catalog, rows);
+    for (table, trigger) in
+        all(catalog).filter(|(it, _)| viewer.sees_table(it, BEYOND_SELECT & OF_COLUMNS))
+    {
         for column in updated_columns(table, trigger) {
             let mut values = identity(catalog, table, trigger);
             values.push(("event_object_column", column.into()));

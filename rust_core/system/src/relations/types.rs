@@ -75,7 +75,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             None if ty.is_domain() => continue,
             None => ty,
         };
-        let default = domain.and_then(|(_, base)| super::sequences::default(catalog, base));
+        let default = domain.and_then(|(_, base)| super::sequences::default(base));
         let facts = facts(ty);
         let kind = match ty.category() {
             Category::Pseudo | Category::Unknown => "p",

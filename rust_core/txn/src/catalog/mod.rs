@@ -32,7 +32,7 @@ use phantom_replication::{Applied, Observer, Replaced};
 use phantom_system::SystemCatalog;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Securable,
-    SequenceBounds, Sizes,
+    SequenceBounds, SessionFormat, Sizes,
 };
 
 use churn::Churn;
@@ -228,13 +228,8 @@ impl Relations for Catalog {
         self.relations().sequence(oid)
     }
 
-    fn rows(
-        &self,
-        oid: u32,
-        temporary: Option<&str>,
-        asker: Option<u32>,
-    ) -> phantom_base::Result<EncodedRows> {
-        self.relations().rows(oid, temporary, asker)
+    fn rows(&self, oid: u32, format: &SessionFormat) -> phantom_base::Result<EncodedRows> {
+        self.relations().rows(oid, format)
     }
 
     fn shard_id(

@@ -3,10 +3,11 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::Volatility;
+use crate::format::show_stored;
 use crate::functions::lanes::{Int4, Kind};
 use crate::functions::names::oid_of;
 use crate::functions::names::system::known;
-use crate::{CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, quoted};
+use crate::{CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, SessionFormat, quoted};
 
 pub(super) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
@@ -38,10 +39,16 @@ fn result(routine: &Routine, names: &CatalogView) -> String {
 }
 
 /// A part of a routine's definition; NULL if the routine or the part does not exist.
-fn part_of(oid: &Datum, part: RoutinePart, names: &CatalogView) -> Result<Datum> {
+fn part_of(oid: &Datum, part: RoutinePart, format: &SessionFormat) -> Result<Datum> {
+    let names = &format.names;
     let oid = oid_of(oid)?;
     let text = match (names.routine(oid), part) {
-        (None, _) => names.definition(Definition::Routine(oid, part)),
+        (None, RoutinePart::StandardBody) => names.definition(Definition::Routine(oid, part)),
+        (None, _) => names.definition(Definition::Routine(oid, part)).map(|text| {
+            // Only the defaults are stored as bound. The body stays as it was written.
+            let (head, body) = text.split_at(text.find("\n LANGUAGE ").unwrap_or(text.len()));
+            show_stored(head, format) + body
+        }),
         (Some(it), RoutinePart::Parameters | RoutinePart::Identity) => Some(parameters(&it, names)),
         (Some(it), RoutinePart::Result) => Some(result(&it, names)),
         (Some(_), _) => None,
@@ -50,27 +57,25 @@ fn part_of(oid: &Datum, part: RoutinePart, names: &CatalogView) -> Result<Datum>
 }
 
 /// `pg_get_function_arguments(oid)`
-pub(super) const FUNCTION_ARGUMENTS: Kernel = Kernel::scalar(|arguments, cx| {
-    part_of(&arguments[0], RoutinePart::Parameters, &cx.format.names)
-});
+pub(super) const FUNCTION_ARGUMENTS: Kernel =
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Parameters, &cx.format));
 
 /// `pg_get_function_identity_arguments(oid)`
 pub(super) const FUNCTION_IDENTITY: Kernel =
-    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Identity, &cx.format.names));
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Identity, &cx.format));
 
 /// `pg_get_function_sqlbody(oid)`
-pub(super) const FUNCTION_BODY: Kernel = Kernel::scalar(|arguments, cx| {
-    part_of(&arguments[0], RoutinePart::StandardBody, &cx.format.names)
-});
+pub(super) const FUNCTION_BODY: Kernel =
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::StandardBody, &cx.format));
 
 /// `pg_get_function_arg_default(oid, integer)`
 pub(super) const FUNCTION_DEFAULT: Kernel = Kernel::scalar(|arguments, cx| {
-    part_of(&arguments[0], RoutinePart::Default(Int4::of(&arguments[1])), &cx.format.names)
+    part_of(&arguments[0], RoutinePart::Default(Int4::of(&arguments[1])), &cx.format)
 });
 
 /// `pg_get_function_result(oid)`
 pub(super) const FUNCTION_RESULT: Kernel =
-    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Result, &cx.format.names));
+    Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Result, &cx.format));
 
 /// `pg_get_functiondef(oid)`. Built-in functions are internal, and their source is their name.
 pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
@@ -80,7 +85,7 @@ pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
         return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
     let Some(routine) = names.routine(oid) else {
-        return part_of(&arguments[0], RoutinePart::Whole, names);
+        return part_of(&arguments[0], RoutinePart::Whole, &cx.format);
     };
     let of_scalar = super::procedure(oid).map(|row| (row.volatility, row.strict));
     let of_set = super::set_procedure(oid).map(|row| (row.volatility, row.strict));

@@ -8,6 +8,7 @@ use super::digest::lookup3;
 use super::names::oid_of;
 use super::sets::{RowsFn, Whole};
 use crate::context::catalog_view::read;
+use crate::format::show_stored;
 use crate::{Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format};
 
 /// The seed with which PostgreSQL hashes partition keys.
@@ -152,7 +153,10 @@ pub(crate) const ROW_SECURITY_ACTIVE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 fn defined(cx: &EvalContext, of: Definition) -> Datum {
-    cx.format.names.definition(of).map_or(Datum::Null, |text| Datum::text(&text))
+    cx.format
+        .names
+        .definition(of)
+        .map_or(Datum::Null, |text| Datum::text(&show_stored(&text, &cx.format)))
 }
 
 /// `pg_get_partkeydef(oid)`

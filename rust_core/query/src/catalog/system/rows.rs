@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_types::{Array, Column, Datum, Interval, TypeId};
+use phantom_types::{Array, Column, Datum, Interval, SessionFormat, TypeId, format};
 
 use super::Relation;
 
@@ -148,12 +148,34 @@ pub fn texts(texts: &[String]) -> Cell<'_> {
 pub struct Rows {
     relation: &'static Relation,
     encoded: Vec<Vec<u8>>,
+    /// The format, search path and role of the session that reads them.
+    format: SessionFormat,
 }
 
 impl Rows {
     /// An empty set of rows.
     pub fn of(relation: &'static Relation) -> Self {
-        Self { relation, encoded: Vec::new() }
+        Self::for_session(relation, SessionFormat::default())
+    }
+
+    /// An empty set of rows that depend on the session that reads them.
+    pub fn for_session(relation: &'static Relation, format: SessionFormat) -> Self {
+        Self { relation, encoded: Vec::new(), format }
+    }
+
+    /// The session's role; `None` for a superuser.
+    pub fn role(&self) -> Option<u32> {
+        self.format.names.asker()
+    }
+
+    /// A stored expression as the session sees it: with names for numbers, and with constants in its format.
+    pub fn expression(&self, stored: &str) -> String {
+        self.with_constants(&self.format.names.named(stored))
+    }
+
+    /// A stored text with its constants in the session's format.
+    pub fn with_constants(&self, stored: &str) -> String {
+        format::show_stored(stored, &self.format)
     }
 
     /// Adds a row that has these values in columns of these names.

@@ -11,6 +11,7 @@ use phantom_query::bound::{Checked, Expr, ExprKind, shown};
 use phantom_query::catalog::{Check, Table};
 use phantom_types::quoted;
 
+use super::constants::{bind_stored, keyword, with_keywords};
 use crate::bind::expr::location_of;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, words};
@@ -78,14 +79,18 @@ impl Binder<'_> {
     ) -> Result<(String, String)> {
         let table = Arc::new(table.clone());
         let asked = std::mem::take(&mut self.asks_session);
-        let bound = self.check_condition(&table, node)?;
+        self.check_condition(&table, node)?;
         if std::mem::replace(&mut self.asks_session, asked) {
             let what = "the role or the schema of a session in a CHECK constraint";
             return Err(self.unsupported(location_of(node), what));
         }
+        if !self.parameters.is_empty() {
+            return Err(self.unsupported(location_of(node), "a parameter in a CHECK constraint"));
+        }
+        let bound = with_keywords(self, |binder| binder.check_condition(&table, node))?;
         let names = |expr: &Expr| match expr.kind {
             ExprKind::Column { attnum, .. } => format!("${attnum}"),
-            _ => String::new(),
+            _ => keyword(expr),
         };
         let check = Check {
             oid: 0,
@@ -140,9 +145,9 @@ impl Binder<'_> {
 
     /// Binds the stored condition of a table's constraint.
     fn bound_check(&mut self, table: &Arc<Table>, check: &Check) -> Result<Expr> {
-        let value = parsed(&check.text(table, false))?;
-        // Positions in the stored text mean nothing in this statement.
-        self.check_condition(table, &value).map_err(|error| error.with_position(0))
+        bind_stored(self, &check.text(table, false), |binder, node| {
+            binder.check_condition(table, node)
+        })
     }
 
     /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.

@@ -7,17 +7,17 @@
 use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, shown};
-use phantom_query::catalog::{Column, ColumnDefault, REGCLASS_CAST, Table};
-use phantom_types::{Datum, TypeId};
+use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::{Column, ColumnDefault, Table};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::constants::{bind_stored, stored_default};
+use crate::bind::Binder;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
-use crate::bind::{Binder, inner};
-use crate::parse;
 
 /// The prefix that turns an expression into a statement.
-const SELECT: &str = "SELECT ";
+pub(super) const SELECT: &str = "SELECT ";
 
 impl Binder<'_> {
     /// The value of a column when a statement supplies none.
@@ -38,16 +38,7 @@ impl Binder<'_> {
 
     /// Binds a stored DEFAULT.
     pub(super) fn default_of_text(&mut self, text: &str, column: &Column) -> Result<Expr> {
-        let parsed = parse::parse(&format!("{SELECT}{text}"))?;
-        let Some(Node::SelectStmt(select)) = parsed.first().map(|statement| &statement.node) else {
-            return Err(Error::internal("a default is no expression"));
-        };
-        let Some(Node::ResTarget(target)) = inner(select.target_list.first()) else {
-            return Err(Error::internal("a default is no expression"));
-        };
-        let value = inner(target.val.as_deref()).expect("a target has a value");
-        // Positions in the stored text mean nothing in this statement.
-        self.default_value(value, column).map_err(|error| error.with_position(0))
+        bind_stored(self, text, |binder, value| binder.default_value(value, column))
     }
 
     /// Checks a column's DEFAULT, and returns its stored text; `None` for NULL.
@@ -56,63 +47,21 @@ impl Binder<'_> {
     /// `0A000` for an expression that is unsupported in a default, `42804` for a value of the wrong
     /// type.
     pub(super) fn default_text(&mut self, value: &Node, column: &Column) -> Result<Option<String>> {
-        let asked = std::mem::take(&mut self.asks_session);
         let bound = self.for_printing(|binder| binder.default_value(value, column))?;
-        let asks_session = self.asks_session;
-        self.asks_session |= asked;
-        if asks_session && bound.any(&mut |it| matches!(it.kind, ExprKind::Pure(..))) {
-            // The binder has replaced it by its current value, which must not be stored.
-            let what = "the role or the schema of a session beside a routine in a DEFAULT";
-            return Err(self
-                .unsupported(location_of(value), what)
-                .with_hint("Read it in the function."));
-        }
         if matches!(bound.kind, ExprKind::Const(Datum::Null)) {
             // NULL overrides the default of a domain.
             return Ok(column.domain.map(|_| "NULL".to_owned()));
         }
-        if let Node::TypeCast(cast) = value
-            && matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_)))
-            && !bound.any(&mut is_domain_cast)
-            && let Some(constant) = cast_constant(&bound)
-        {
-            return Ok(Some(shown(constant, false, &|_| String::new())));
-        }
-        let is_named = |expr: &Expr| {
-            expr.ty.enumeration().is_some()
-                || is_domain_cast(expr)
-                || matches!(expr.kind, ExprKind::Pure(..))
-        };
-        if bound.any(&mut |expr| is_named(expr)) {
-            // Types, labels and routines can be renamed, so store them by number.
-            let text = shown(&bound, false, &|_| String::new());
-            if self.default_of_text(&text, column).is_err() {
-                let what =
-                    "a DEFAULT with a user-defined type or routine that cannot be read again";
-                return Err(self.unsupported(location_of(value), what));
-            }
-            return Ok(Some(text));
-        }
-        self.with_relation_oids(text_of(value)?, column).map(Some)
-    }
-
-    /// Replaces the `regclass` literals in the text of a default by the OIDs that they name now.
-    fn with_relation_oids(&mut self, mut text: String, column: &Column) -> Result<String> {
-        if std::mem::take(&mut self.relation_literals).is_empty() {
-            return Ok(text);
-        }
-        self.default_of_text(&text, column)?;
-        for (location, oid) in std::mem::take(&mut self.relation_literals).into_iter().rev() {
-            let start = usize::try_from(location).ok().and_then(|at| at.checked_sub(SELECT.len()));
-            let literal =
-                start.and_then(|start| Some(start..start + literal_length(text.get(start..)?)?));
-            let literal = literal.ok_or_else(|| Error::internal("a default has lost a literal"))?;
-            text.replace_range(literal, &format!("'{oid}'{REGCLASS_CAST}"));
-        }
-        Ok(text)
+        stored_default(self, value, |binder, value| binder.uncast_default(value, column)).map(Some)
     }
 
     pub(super) fn default_value(&mut self, value: &Node, column: &Column) -> Result<Expr> {
+        let bound = self.uncast_default(value, column)?;
+        self.coerce(bound, column.ty, column.typmod, Context::Assignment, location_of(value))
+    }
+
+    /// Binds a default without the cast to its column's type, which is not stored.
+    fn uncast_default(&mut self, value: &Node, column: &Column) -> Result<Expr> {
         let scope = std::mem::take(&mut self.scope);
         let clause = self.no_aggregates_in.replace("DEFAULT expressions");
         let sets = self.no_sets_in.replace("DEFAULT expressions");
@@ -138,7 +87,12 @@ impl Binder<'_> {
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
             return Err(self.wrong_default_type(column, bound.ty));
         }
-        self.coerce(bound, column.ty, column.typmod, Context::Assignment, location)
+        if bound.ty != TypeId::UNKNOWN {
+            return Ok(bound);
+        }
+        // An interval's modifier determines the unit of a bare number.
+        let typmod = if column.ty == TypeId::INTERVAL { column.typmod } else { NO_TYPMOD };
+        self.coerce(bound, column.ty, typmod, Context::Assignment, location)
     }
 
     /// The error for a default or generation expression whose type does not fit its column.
@@ -173,33 +127,4 @@ pub(in crate::bind) fn text_of(expression: &Node) -> Result<String> {
     let text = Node::SelectStmt(Box::new(select)).deparse(DeparseOptions::default());
     let text = text.map_err(|error| Error::internal(format!("an expression: {error}")))?;
     Ok(text.strip_prefix(SELECT).unwrap_or(&text).to_owned())
-}
-
-/// The length of the string literal that starts a deparsed text, including a cast to `regclass`.
-fn literal_length(text: &str) -> Option<usize> {
-    let mut rest = text.strip_prefix('E').unwrap_or(text).strip_prefix('\'')?;
-    loop {
-        rest = rest.split_once('\'')?.1;
-        match rest.strip_prefix('\'') {
-            Some(after_doubled_quote) => rest = after_doubled_quote,
-            None => break,
-        }
-    }
-    let casts = [REGCLASS_CAST, "::pg_catalog.regclass"];
-    let rest = casts.iter().find_map(|cast| rest.strip_prefix(cast)).unwrap_or(rest);
-    Some(text.len() - rest.len())
-}
-
-fn is_domain_cast(expr: &Expr) -> bool {
-    matches!(expr.kind, ExprKind::Call(phantom_types::catalog::DOMAIN_CAST, _))
-}
-
-/// The constant beneath the casts to a column's type.
-fn cast_constant(expr: &Expr) -> Option<&Expr> {
-    match &expr.kind {
-        ExprKind::Const(_) => Some(expr),
-        ExprKind::Call(_, of) => cast_constant(of.first()?),
-        ExprKind::Relabel(of) | ExprKind::CastByText(of) => cast_constant(of),
-        _ => None,
-    }
 }

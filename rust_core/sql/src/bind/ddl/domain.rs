@@ -13,8 +13,9 @@ use phantom_query::catalog::{Check, Column, ColumnDefault, Enumeration, Table};
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 
-use super::check::{WHERE, parsed};
+use super::check::WHERE;
 use super::column::Constraints;
+use super::constants::bind_stored;
 use super::enumeration::change;
 use super::rewrite::{is_null, null_values};
 use crate::bind::expr::coerce::Context;
@@ -174,15 +175,16 @@ impl Binder<'_> {
             Expr::constant(Datum::Bool(base.not_null), TypeId::BOOL),
         ];
         for check in checks {
-            let node = parsed(&check.text_over(&quoted(VALUE), false))?;
+            let stored = check.text_over(&quoted(VALUE), false);
             // The stored text is no part of the statement's, so its positions must not be recorded.
             let around =
                 (std::mem::take(&mut self.first_use), self.notes.take(), self.unqualified.len());
-            let bound =
-                self.over_table(&table_of(base, VALUE), |it| it.condition(&node, "CHECK", WHERE));
+            let bound = bind_stored(self, &stored, |binder, node| {
+                binder.over_table(&table_of(base, VALUE), |it| it.condition(node, "CHECK", WHERE))
+            });
             (self.first_use, self.notes) = (around.0, around.1);
             self.unqualified.truncate(around.2);
-            let mut condition = bound.map_err(|error| error.with_position(0))?;
+            let mut condition = bound?;
             for _ in check.condition.matches("$1") {
                 self.copy(&value)?;
             }

@@ -15,6 +15,7 @@ use phantom_types::{
     is_temporary, quoted,
 };
 
+use super::constants::is_stored;
 use crate::bind::names::qualified;
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, foreign, inner, strings_of};
@@ -46,6 +47,7 @@ impl Binder<'_> {
         }
         let found = match schema {
             Some(schema) => self.enumeration_in(schema, name)?,
+            None if is_stored(self) && TypeId::of_extension(name).is_some() => return None,
             None => self.enumeration_on_path(name)?,
         };
         if let (None, true, Ok(at)) = (schema, self.views.is_empty(), usize::try_from(location)) {

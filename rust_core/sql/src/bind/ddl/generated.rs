@@ -10,7 +10,7 @@ use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::{Column, Formula, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::check::parsed;
+use super::constants::bind_stored;
 use crate::bind::Binder;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
@@ -109,9 +109,9 @@ impl Binder<'_> {
         column: &Column,
         formula: &Formula,
     ) -> Result<Expr> {
-        let node = parsed(&formula.text(table, false))?;
+        let text = formula.text(table, false);
         let value = self.over_table(table, |binder| {
-            let bound = binder.over_row(&node, CLAUSE)?;
+            let bound = bind_stored(binder, &text, |binder, node| binder.over_row(node, CLAUSE))?;
             if !can_coerce(bound.ty, column.ty, Context::Assignment) {
                 let message = format!(
                     "generation expression for column \"{}\" cannot be cast automatically to type {}",

@@ -15,8 +15,8 @@ use phantom_query::catalog::{
 };
 use phantom_types::{Datum, TypeId};
 
-use super::check::parsed;
 use super::column::Key;
+use super::constants::bind_stored;
 use super::table::{check_order, check_width};
 use crate::bind::expr::{fold, location_of};
 use crate::bind::names::key_name;
@@ -251,9 +251,9 @@ impl Binder<'_> {
         formula: &Formula,
         clause: &'static str,
     ) -> Result<Expr> {
-        let value = parsed(&formula.text(table, false))?;
+        let text = formula.text(table, false);
         let bound = self.over_table(table, |binder| {
-            let bound = binder.over_row(&value, clause)?;
+            let bound = bind_stored(binder, &text, |binder, node| binder.over_row(node, clause))?;
             binder.settled(bound)
         });
         // Positions in the stored text mean nothing in this statement.

@@ -6,6 +6,7 @@ pub(super) mod citus;
 mod column;
 mod comment;
 mod composite;
+pub(super) mod constants;
 mod database;
 pub(super) mod default;
 mod domain;

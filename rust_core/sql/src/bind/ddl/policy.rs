@@ -1,13 +1,14 @@
 //! CREATE, ALTER, DROP and COMMENT ON POLICY.
 
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self, ObjectType, RoleSpecType, SqlValueFunctionOp as Word};
+use pg_query::protobuf::{self, ObjectType, RoleSpecType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::system::numbers::POLICIES;
 use phantom_query::catalog::{Comment, Formula, PUBLIC_ROLE, Policy, PolicyCondition, Table};
 
+use super::constants::{keyword, with_keywords};
 use super::default::text_of;
 use super::inherit::{name_of, statement_of};
 use super::trigger::trigger_name;
@@ -145,23 +146,19 @@ impl Binder<'_> {
     }
 
     fn policy_condition(&mut self, table: &Table, node: &Node) -> Result<PolicyCondition> {
-        self.keeps_role_words = true;
         let bound =
-            self.for_printing(|binder| binder.condition(node, "POLICY", "policy expressions"))?;
+            with_keywords(self, |binder| binder.condition(node, "POLICY", "policy expressions"))?;
         if !self.parameters.is_empty() {
             return Err(Error::unsupported("a parameter in a policy"));
         }
         let names = |expr: &Expr| match expr.kind {
             ExprKind::Column { attnum, .. } => format!("${attnum}"),
-            ExprKind::Param(word) => Word::try_from(i32::from(word))
-                .map_or("", |it| it.as_str_name())
-                .replace("SVFOP_", ""),
-            _ => String::new(),
+            _ => keyword(expr),
         };
         let formula =
             Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
         let reread = super::check::parsed(&formula.text(table, false)).and_then(|it| {
-            self.for_printing(|binder| binder.condition(&it, "POLICY", "policy expressions"))
+            with_keywords(self, |binder| binder.condition(&it, "POLICY", "policy expressions"))
         });
         let is_exact = reread.is_ok() && !bound.has_subquery() && !self.asks_session;
         let text = format!("SELECT FROM {} WHERE {}", name_of(table), text_of(node)?);

@@ -11,7 +11,7 @@ use phantom_query::catalog::{Declared, FIRST_DATABASE, Firing, Formula, Table, T
 use phantom_types::quoted;
 
 use super::check::parsed;
-use super::default::text_of;
+use super::constants::{keyword, with_keywords, written_text};
 use super::routine::Consulted;
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
@@ -282,9 +282,13 @@ impl Binder<'_> {
         let names = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation: 0, attnum } => format!("old.${attnum}"),
             ExprKind::Column { attnum, .. } => format!("new.${attnum}"),
-            _ => String::new(),
+            _ => keyword(expr),
         };
-        let written = text_of(node)?;
+        if !self.parameters.is_empty() {
+            return Err(self.unsupported(location, "a parameter in a trigger's WHEN"));
+        }
+        let written =
+            written_text(self, node, |binder, node| binder.over_old_and_new(node, table))?;
         let formula = match with_whole_rows(&written, table)? {
             Some(_) if !self.routines.called.is_empty() => {
                 let what = "a trigger's WHEN with both a whole row and a user-defined function";
@@ -296,6 +300,7 @@ impl Binder<'_> {
                 return Err(self.unsupported(location, what).with_hint("Test it in the function."));
             }
             None => {
+                let bound = with_keywords(self, |binder| binder.over_old_and_new(node, table))?;
                 Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) }
             }
         };

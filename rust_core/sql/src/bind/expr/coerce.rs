@@ -11,6 +11,7 @@ use phantom_types::catalog::{self, CastHow};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
+use crate::bind::ddl::constants;
 use crate::bind::ddl::enumeration::is_kept;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, foreign, inner, strings_of};
@@ -203,7 +204,7 @@ impl Binder<'_> {
         if let Some(value) = self.literal_in_view(ty, &text, location) {
             return Ok(value);
         }
-        let parsed = format::read_literal(ty, typmod, &text, &self.context.eval_now());
+        let parsed = constants::read_literal(self, (ty, typmod), &text, location);
         let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
         self.is_single_use |= is_single_use || ty == TypeId::REGROLE;
@@ -212,11 +213,8 @@ impl Binder<'_> {
             && self.context.catalog.has_object(oid)
         {
             self.named.push(oid);
-            if ty == TypeId::REGCLASS {
-                self.relation_literals.insert(location, oid);
-                if self.views.is_empty() {
-                    self.read.push(ViewTable::of_literal(&text, oid));
-                }
+            if ty == TypeId::REGCLASS && self.views.is_empty() {
+                self.read.push(ViewTable::of_literal(&text, oid));
             }
         }
         Ok(Expr::constant(datum, ty))

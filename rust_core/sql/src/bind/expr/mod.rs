@@ -69,6 +69,12 @@ impl Binder<'_> {
                 let (ty, typmod) = common_shape(&of);
                 Ok(Expr { kind: ExprKind::Extreme { greatest, of }, ty, typmod })
             }
+            Node::SqlvalueFunction(function) if self.keeps_keywords => {
+                let asked = self.asks_session;
+                let value = self.sql_value_function(function)?;
+                self.asks_session = asked;
+                Ok(Expr { kind: ExprKind::Param(function.op() as u16), ..value })
+            }
             Node::SqlvalueFunction(function) => self.sql_value_function(function),
             Node::CollateClause(collate) => self.collate(collate),
             Node::SubLink(link) if self.is_kept() => {
@@ -431,11 +437,6 @@ impl Binder<'_> {
                 let ty = if is_time { TypeId::TIME } else { TypeId::TIMESTAMP };
                 let now = self.call_by_name(&["now"], Vec::new(), function.location)?;
                 self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
-            }
-            Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser | Op::SvfopSessionUser
-                if self.keeps_role_words =>
-            {
-                Expr { kind: ExprKind::Param(op as u16), ty: TypeId::NAME, typmod: NO_TYPMOD }
             }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
                 self.asks_session = true;

@@ -14,6 +14,7 @@ use super::Resolved;
 use super::rows::RowValue;
 use super::stage::compact_parameters;
 use super::variables::{Held, Variables};
+use crate::bind::ddl::constants::Origin;
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
@@ -72,6 +73,9 @@ fn bind_text(
         })));
     }
     let mut binder = Binder::new(text, &[], context)?;
+    if environment.is_stored {
+        binder.origin = Origin::Stored;
+    }
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)

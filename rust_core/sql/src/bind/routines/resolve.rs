@@ -10,7 +10,7 @@ use phantom_query::window_functions;
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
 
 use super::rows::RowValue;
-use crate::bind::ddl::check::parsed;
+use crate::bind::ddl::constants::{self, bind_stored};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
@@ -135,6 +135,14 @@ fn is_special(call: &FuncCall, name: &str) -> bool {
         || window_functions::named(name).next().is_some()
 }
 
+/// Whether a call has a meaning without any routine.
+fn is_built_in(call: &FuncCall, name: &str) -> bool {
+    catalog::procedures_named(name).next().is_some()
+        || set_named(call).is_some()
+        || TypeId::from_name(name).is_some()
+        || ["current_schema", "current_schemas", "pg_typeof"].contains(&name)
+}
+
 /// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
 fn is_replaced(procedure: &catalog::Procedure, routines: &[Arc<Routine>]) -> bool {
     let types = || procedure.args.iter().map(|ty| ty.0);
@@ -163,6 +171,8 @@ impl Binder<'_> {
                 catalog.routines(self.schema_meant(schema), name).cloned().collect()
             }
             (None, name) if is_special(call, name) => Vec::new(),
+            // Otherwise a session could put its own function in the place of one that a policy calls.
+            (None, name) if constants::is_stored(self) && is_built_in(call, name) => Vec::new(),
             (None, name) => {
                 let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
                 schemas.flat_map(|schema| catalog.routines(schema, name)).cloned().collect()
@@ -471,8 +481,8 @@ impl Binder<'_> {
         }
         for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
             let text = parameter.default.as_deref().expect("a candidate has all other arguments");
-            let value = self.isolated(None, |binder| binder.expr(&parsed(text)?));
-            let value = Given::Value(value.map_err(|error| error.with_position(0))?);
+            let value = self.isolated(None, |binder| bind_stored(binder, text, Binder::expr));
+            let value = Given::Value(value?);
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { name: None, value, location }));
         }

@@ -14,7 +14,7 @@ use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;
 use super::variables::{Held, Variables};
 use crate::bind::Binder;
-use crate::bind::ddl::{check::parsed, generated};
+use crate::bind::ddl::{constants::bind_stored, generated};
 use crate::bind::rewrite::REFERENCING;
 use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
@@ -281,7 +281,8 @@ impl Binder<'_> {
         let names = [("new".to_owned(), Some(0)), ("old".to_owned(), Some(1))];
         let rows = vec![Held::Row(new.clone()), Held::Row(old.clone())];
         let variables = Variables::new(&names, rows, 0, Conflict::Error);
-        let condition = self.isolated(Some(variables), |binder| binder.expr(&parsed(text)?))?;
+        let condition =
+            self.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
         let condition = self.assigned_value(condition, TypeId::BOOL, -1)?;
         if !is_repeatable(&condition) {
             return Err(phantom_base::Error::unsupported("inlining a volatile condition"));

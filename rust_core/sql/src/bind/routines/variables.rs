@@ -206,7 +206,7 @@ impl<'a> Binder<'a> {
             (take(&mut self.common), take(&mut self.views), take(&mut self.sublink_depths));
         let (outer, scope, notes) =
             (take(&mut self.outer), take(&mut self.scope), self.notes.take());
-        let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.relation_literals));
+        let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.origin));
         let written = take(&mut self.routines.written);
         let bound = self.inside(|binder| {
             binder.no_aggregates_in = Some("a routine's body");
@@ -215,8 +215,7 @@ impl<'a> Binder<'a> {
         self.routines.written = written;
         self.read.truncate(of_view.0);
         self.unqualified.truncate(of_view.1);
-        (self.outer, self.scope, self.notes, self.relation_literals) =
-            (outer, scope, notes, of_view.2);
+        (self.outer, self.scope, self.notes, self.origin) = (outer, scope, notes, of_view.2);
         (self.common, self.views, self.sublink_depths) = around;
         self.routines.variables = variables;
         bound

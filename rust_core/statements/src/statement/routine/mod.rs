@@ -168,6 +168,8 @@ pub struct Environment {
     pub conflict: Conflict,
     /// The transition tables of a trigger.
     pub tables: Vec<(String, Fields)>,
+    /// Whether the text is a trigger's WHEN, which was bound when it was stored.
+    pub is_stored: bool,
 }
 
 /// The origin of a nested statement's parameter.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use phantom_base::{Error, Result};
 
 use crate::quoting::quoted;
-use crate::{Datum, EvalContext, SequenceBounds, TypeId};
+use crate::{Datum, EvalContext, SequenceBounds, SessionFormat, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
 pub use right::Right;
@@ -194,12 +194,11 @@ pub trait Relations: Send + Sync {
     /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
 
-    /// The rows of a system catalog, as seen by a session with the temporary schema `temporary` and
-    /// the role `asker`, where `None` is a superuser.
+    /// The rows of a system catalog, as seen by a session with this format, search path and role.
     ///
     /// # Errors
     /// `54000` for a row that is too long.
-    fn rows(&self, oid: u32, temporary: Option<&str>, asker: Option<u32>) -> Result<EncodedRows>;
+    fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows>;
 
     /// The id of the shard of a table that holds a distribution value; `None` if there is no such shard.
     ///
@@ -549,13 +548,13 @@ impl CatalogView {
     ///
     /// # Errors
     /// Errors from `Relations::rows`; `XX000` where there is no catalog.
-    pub fn rows(&self, oid: u32) -> Result<EncodedRows> {
+    pub fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
         if let Some((_, rows)) = self.live.iter().find(|(relation, _)| *relation == oid) {
             return Ok(Arc::clone(rows));
         }
         let relations = self.relations.as_ref();
         let relations = relations.ok_or_else(|| Error::internal("no catalog is at hand"))?;
-        relations.rows(oid, self.temporary(), self.role)
+        relations.rows(oid, format)
     }
 
     /// See `Relations::shard_id`.

@@ -5,6 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::oid_of;
 use crate::context::catalog_view::{Part, Right, Securable, Sizes, is_temporary, read};
+use crate::format::show_stored;
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
 use crate::{Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId};
 
@@ -56,18 +57,21 @@ pub(crate) const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// `pg_get_expr(text, oid[, pretty])`. Expressions are stored as display text, except for the names
-/// of sequences and types.
+/// of sequences and types, and the format of constants.
 pub(crate) const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
     let (text, names) = (Text::of(&arguments[0]), &cx.format.names);
     let brief = match arguments.get(2) {
         Some(Datum::Bool(true)) => names.brief(oid_of(&arguments[1])?, text),
         _ => None,
     };
-    Ok(Datum::text(&names.named(brief.as_deref().unwrap_or(text))))
+    Ok(Datum::text(&show_stored(&names.named(brief.as_deref().unwrap_or(text)), &cx.format)))
 });
 
 fn defined(cx: &EvalContext, of: Definition) -> Datum {
-    cx.format.names.definition(of).map_or(Datum::Null, |text| Datum::text(&text))
+    cx.format
+        .names
+        .definition(of)
+        .map_or(Datum::Null, |text| Datum::text(&show_stored(&text, &cx.format)))
 }
 
 /// `pg_get_constraintdef(oid[, pretty])`. `pretty` omits redundant parentheses.

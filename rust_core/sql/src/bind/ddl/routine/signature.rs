@@ -3,13 +3,11 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FunctionParameterMode, TypeName};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{ExprKind, shown};
 use phantom_query::catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
-use phantom_types::{Datum, NO_TYPMOD, TypeId};
+use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::invalid;
-use crate::bind::ddl::check::parsed;
-use crate::bind::ddl::default::text_of;
+use crate::bind::ddl::constants::{stored_default, written_text};
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
@@ -36,11 +34,6 @@ fn pseudo_type(name: &str) -> Option<Declared> {
         (_, Some(ty)) if ty.is_pseudo() && ty != TypeId::ANY => Some(Declared::Polymorphic(ty.0)),
         _ => None,
     }
-}
-
-/// Whether an expression is a cast of `ARRAY[..]`.
-fn is_constructor(node: &Node) -> bool {
-    matches!(node, Node::TypeCast(it) if matches!(inner(it.arg.as_deref()), Some(Node::AArrayExpr(_))))
 }
 
 fn mode_of(parameter: &protobuf::FunctionParameter) -> Mode {
@@ -205,33 +198,27 @@ impl Binder<'_> {
 
     /// The stored text of a parameter's default.
     fn parameter_default(&mut self, node: &Node, declared: Declared) -> Result<String> {
-        let (location, asked) = (location_of(node), std::mem::take(&mut self.asks_session));
-        let mut value = self.for_printing(|binder| binder.over_row(node, DEFAULTS))?;
+        let location = location_of(node);
+        let value = self.for_printing(|binder| binder.over_row(node, DEFAULTS))?;
         if value.has_subquery() {
             let message = "cannot use subquery in DEFAULT expression";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         }
         let Declared::Scalar(ty) = declared.base(self.context.catalog) else {
-            return text_of(node);
+            return written_text(self, node, |binder, node| binder.over_row(node, DEFAULTS));
         };
         if !can_coerce(value.ty, ty, Context::Assignment) {
             let (wanted, found) = (self.called(ty), self.called(value.ty));
             let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
-        if value.ty == TypeId::UNKNOWN {
-            value = self.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)?;
-        }
-        // The binder has replaced the role and the schema by their current values.
-        let asks_session = std::mem::replace(&mut self.asks_session, asked);
-        let text = match &value.kind {
-            ExprKind::Const(Datum::Array(array)) if array.is_empty() && is_constructor(node) => {
-                format!("ARRAY[]::{}", value.ty.format(NO_TYPMOD))
+        stored_default(self, node, |binder, node| {
+            let value = binder.over_row(node, DEFAULTS)?;
+            if value.ty != TypeId::UNKNOWN {
+                return Ok(value);
             }
-            _ => shown(&value, false, &|_| String::new()),
-        };
-        let is_readable = parsed(&text).and_then(|again| self.over_row(&again, DEFAULTS)).is_ok();
-        if is_readable && !asks_session { Ok(text) } else { text_of(node) }
+            binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)
+        })
     }
 
     /// The result type of a new routine.

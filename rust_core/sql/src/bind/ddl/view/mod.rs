@@ -4,7 +4,7 @@ mod definition;
 mod materialized;
 mod notes;
 mod print;
-mod tokens;
+pub(super) mod tokens;
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
@@ -13,8 +13,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows};
 use phantom_query::catalog::{Column, FIRST_USER_OID, Hint, Table, View, ViewTable};
+use phantom_types::format::depends_on_session;
 use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
+use super::constants::{Literals, bind_definition, write_literals};
 use super::hints;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::{RangeColumn, Scope};
@@ -100,16 +102,18 @@ impl Binder<'_> {
 
     /// Binds the statement's query, and returns its stored form and its columns.
     pub(super) fn stored_query(&mut self, node: &Node) -> Result<(View, Vec<RangeColumn>)> {
-        let Selected { query, columns } =
-            self.for_printing(|binder| binder.inner_select(node, true))?;
+        let (Selected { query, columns }, mut literals) =
+            bind_definition(self, |binder| binder.inner_select(node, true))?;
+        // The view's list of tables records the relations that literals name.
+        literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
         let (tables, types) = (self.seen_tables(&query), self.seen_types());
-        Ok((View { text: self.view_text()?, tables, types }, columns))
+        Ok((View { text: self.view_text(&literals)?, tables, types }, columns))
     }
 
     /// The query of the statement that was bound.
-    fn view_text(&mut self) -> Result<String> {
+    fn view_text(&mut self, literals: &Literals) -> Result<String> {
         let calls = std::mem::take(&mut self.routines.written);
-        let statement = self.with_schemas_and(&calls)?;
+        let statement = self.with_schemas_and(&calls, literals)?;
         let query = match &statement {
             Node::ViewStmt(create) => inner(create.query.as_deref()),
             Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
@@ -123,12 +127,17 @@ impl Binder<'_> {
     /// The bound statement with every table name qualified, because unqualified names could resolve
     /// differently when it is parsed again.
     pub(super) fn with_schemas(&mut self) -> Result<Node> {
-        self.with_schemas_and(&Map::new())
+        self.with_schemas_and(&Map::new(), &Map::new())
     }
 
-    /// Also qualifies the names of these calls, by the OIDs of their routines.
-    fn with_schemas_and(&mut self, calls: &Map<i32, (usize, u32)>) -> Result<Node> {
+    /// Also qualifies the names of these calls, by the OIDs of their routines, and writes the values of literals.
+    fn with_schemas_and(
+        &mut self,
+        calls: &Map<i32, (usize, u32)>,
+        literals: &Literals,
+    ) -> Result<Node> {
         let mut editor = Editor::new(self.text)?;
+        write_literals(&mut editor, literals, &self.context.eval.format)?;
         for (at, schema) in std::mem::take(&mut self.unqualified) {
             editor.insert(at, format!("{}.", quoted(&schema)));
         }
@@ -204,10 +213,12 @@ impl Binder<'_> {
                 notes.literals.insert(location, Literal::Relation(text.into()));
             });
             oid = view.relation_of_literal(text);
+        } else if depends_on_session(ty) {
+            self.note(|notes| notes.constants.entry(location).or_default().push(ty));
         }
         // The printer has no session to resolve names in, and needs no values.
-        let is_name = [TypeId::REGCLASS, TypeId::REGTYPE, TypeId::REGNAMESPACE, TypeId::REGROLE]
-            .contains(&ty.element().unwrap_or(ty));
+        let is_name =
+            ty.has_rows() || depends_on_session(ty) && ty.element().unwrap_or(ty).is_registered();
         let value = oid
             .map(|oid| Datum::Registered(ty, oid))
             .or((is_name && self.is_printing()).then_some(Datum::Null));

@@ -37,6 +37,8 @@ pub(in crate::bind) struct Notes {
     pub types: Map<i32, TypeId>,
     /// String literals that name something in the catalog.
     pub literals: Map<i32, Literal>,
+    /// The types of the literals that are shown in the session's format.
+    pub constants: Map<i32, Vec<TypeId>>,
     /// The OIDs of tables whose primary key lets GROUP BY omit their other columns.
     pub grouping_keys: Set<u32>,
 }

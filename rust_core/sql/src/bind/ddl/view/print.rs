@@ -45,6 +45,7 @@ impl<'a> Printer<'a> {
         self.print_sources();
         self.print_references();
         self.print_catalog_names();
+        self.print_casts();
         let has_names = self.name_results(query, names);
         let mut text = self.editor.finish();
         if !has_names {
@@ -199,6 +200,28 @@ impl<'a> Printer<'a> {
             };
             if let Some((tokens, text)) = self.editor.name_at(*location, 1).zip(text) {
                 self.editor.replace(tokens, format!("'{}'", text.replace('\'', "''")));
+            }
+        }
+    }
+
+    /// Gives constants their types, by which they are later shown in the session's format.
+    fn print_casts(&mut self) {
+        // A cast to a domain does not name the constant's type.
+        let domains = self.notes.types.iter().filter(|(_, ty)| ty.is_domain());
+        let domains: Set<usize> = domains.filter_map(|(at, _)| self.editor.token_at(*at)).collect();
+        for (location, types) in &self.notes.constants {
+            // A cast would rename a result column that has no alias.
+            let is_target = self.notes.unnamed_targets.iter().any(|(at, _)| at == location);
+            if let [ty, others @ ..] = types.as_slice()
+                && others.iter().all(|it| it == ty)
+                && !is_target
+                && !ty.has_rows()
+            {
+                match self.editor.string_at(*location).filter(|it| domains.contains(&(it.end + 1)))
+                {
+                    Some(tokens) => self.editor.append(tokens, format!("::{}", ty.sql_name())),
+                    None => self.editor.cast_string(*location, ty.sql_name()),
+                }
             }
         }
     }

@@ -25,7 +25,7 @@ const CLAUSES: [&str; 13] = [
 const INSIDE_AFTER: [&str; 3] = ["DISTINCT", "WITHIN", "COLLATION"];
 
 /// A text, and the changes that are to be made to it.
-pub(super) struct Editor<'t> {
+pub(in crate::bind::ddl) struct Editor<'t> {
     text: &'t str,
     tokens: Vec<Range<usize>>,
     /// New texts, by the first byte that they replace and the byte after the last.
@@ -59,6 +59,21 @@ impl<'t> Editor<'t> {
     /// The tokens of a name with `parts` dotted parts.
     pub fn name_at(&self, location: i32, parts: usize) -> Option<Range<usize>> {
         self.token_at(location).map(|first| first..first + 2 * parts - 1)
+    }
+
+    /// The tokens of the string literal that starts at a location.
+    pub fn string_at(&self, location: i32) -> Option<Range<usize>> {
+        let first = self.token_at(location).filter(|it| self.word(*it).ends_with(['\'', '$']))?;
+        Some(
+            first..first + if self.word(first + 1).eq_ignore_ascii_case("UESCAPE") { 3 } else { 1 },
+        )
+    }
+
+    /// Adds a cast to the string literal at a location, unless it has one.
+    pub fn cast_string(&mut self, location: i32, ty: &str) {
+        if let Some(tokens) = self.string_at(location).filter(|it| self.word(it.end) != "::") {
+            self.append(tokens, format!("::{ty}"));
+        }
     }
 
     /// The tokens of the item of a select list that starts at a location.

@@ -1,0 +1,203 @@
+//! Keeps the meaning of a stored expression independent of the sessions that later bind it.
+//!
+//! - Its literals are stored as the values that they were bound to, in a fixed format.
+//! - Users' objects are stored by OID or with their schemas, so a bare name in it means a built-in object.
+//! - Keywords such as `CURRENT_USER` stay keywords, although binding replaces them.
+
+use pg_query::protobuf::SqlValueFunctionOp;
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Map, Result};
+use phantom_query::bound::{Expr, ExprKind, shown};
+use phantom_query::catalog::REGCLASS_CAST;
+use phantom_types::catalog::DOMAIN_CAST;
+use phantom_types::{Datum, NO_TYPMOD, SessionFormat, TypeId, format};
+
+use super::check::parsed;
+use super::default::{SELECT, text_of};
+use super::view::tokens::Editor;
+use crate::bind::expr::location_of;
+use crate::bind::{Binder, inner};
+
+/// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal
+/// as several types.
+pub(in crate::bind) type Literals = Map<i32, Vec<(TypeId, Datum)>>;
+
+/// The source of the text that is being bound.
+#[derive(Default)]
+pub(in crate::bind) enum Origin {
+    /// A statement, or the body of a routine.
+    #[default]
+    Session,
+    /// A definition that will be stored, with its literals so far.
+    Definition(Literals),
+    /// The catalog.
+    Stored,
+}
+
+/// Whether the text that is being bound comes from the catalog.
+pub(in crate::bind) fn is_stored(binder: &Binder<'_>) -> bool {
+    matches!(binder.origin, Origin::Stored) || !binder.views.is_empty()
+}
+
+/// Parses a stored expression, and runs `bind` on it.
+pub(in crate::bind) fn bind_stored<'a, T>(
+    binder: &mut Binder<'a>,
+    text: &str,
+    bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<T>,
+) -> Result<T> {
+    let node = parsed(text)?;
+    let around = std::mem::replace(&mut binder.origin, Origin::Stored);
+    let bound = bind(binder, &node);
+    binder.origin = around;
+    // Positions in the stored text mean nothing in this statement.
+    bound.map_err(|error| error.with_position(0))
+}
+
+/// Runs `bind` for a definition, and also returns its literals.
+pub(super) fn bind_definition<'a, T>(
+    binder: &mut Binder<'a>,
+    bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
+) -> Result<(T, Literals)> {
+    let around = std::mem::replace(&mut binder.origin, Origin::Definition(Map::new()));
+    let bound = binder.for_printing(bind);
+    let Origin::Definition(literals) = std::mem::replace(&mut binder.origin, around) else {
+        unreachable!("a nested text restores the origin")
+    };
+    Ok((bound?, literals))
+}
+
+/// Reads a literal. Also returns whether its value can change over time.
+pub(in crate::bind) fn read_literal(
+    binder: &mut Binder<'_>,
+    (ty, typmod): (TypeId, i32),
+    text: &str,
+    location: i32,
+) -> Result<(Datum, bool)> {
+    let depends = format::depends_on_session(ty);
+    if depends && is_stored(binder) {
+        return format::read_stored(ty, typmod, text, &binder.context.eval_now());
+    }
+    let read = format::read_literal(ty, typmod, text, &binder.context.eval_now())?;
+    if depends && let Origin::Definition(literals) = &mut binder.origin {
+        literals.entry(location).or_default().push((ty, read.0.clone()));
+    }
+    Ok(read)
+}
+
+/// Replaces literals with their values.
+pub(super) fn write_literals(
+    editor: &mut Editor<'_>,
+    literals: &Literals,
+    session: &SessionFormat,
+) -> Result<()> {
+    for (location, values) in literals {
+        let text_of_value = |(ty, value): &(TypeId, Datum)| {
+            let mut fixed = SessionFormat::default();
+            if values.iter().any(|(other, _)| other != ty) {
+                // In the session's zone, an instant's text also has the right date and local time.
+                fixed.time_zone = session.time_zone.clone();
+            }
+            if ty.has_rows() {
+                fixed.names = session.names.clone().along(Some(Vec::new().into()));
+            }
+            let mut text = String::new();
+            format::write_text(value, &fixed, &mut text);
+            text
+        };
+        let text = values.iter().map(text_of_value).max_by_key(String::len).unwrap_or_default();
+        let tokens = editor.string_at(*location).ok_or_else(|| {
+            Error::unsupported("a stored literal whose type comes from another part of the query")
+                .with_hint("Cast the literal to its type.")
+        })?;
+        editor.replace(tokens, format!(" '{}'", text.replace('\'', "''")));
+    }
+    Ok(())
+}
+
+/// An expression as it was written, but with the values of its literals.
+pub(super) fn written_text<'a>(
+    binder: &mut Binder<'a>,
+    node: &Node,
+    bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<Expr>,
+) -> Result<String> {
+    let text = text_of(node)?;
+    let (_, literals) = bind_definition(binder, |binder| bind(binder, &parsed(&text)?))?;
+    let statement = format!("{SELECT}{text}");
+    let mut editor = Editor::new(&statement)?;
+    write_literals(&mut editor, &literals, &binder.context.eval.format)?;
+    for (location, values) in &literals {
+        if let [(ty, _)] = values.as_slice() {
+            editor.cast_string(*location, &ty.format(NO_TYPMOD));
+        }
+    }
+    let text = text_of(&parsed(&editor.finish()[SELECT.len()..])?)?;
+    Ok(text.replace("::pg_catalog.regclass", REGCLASS_CAST))
+}
+
+/// Runs `bind` for an expression that is only printed, with placeholders that `keyword` names.
+pub(super) fn with_keywords<'a, T>(
+    binder: &mut Binder<'a>,
+    bind: impl FnOnce(&mut Binder<'a>) -> T,
+) -> T {
+    let around = std::mem::replace(&mut binder.keeps_keywords, true);
+    let bound = binder.for_printing(bind);
+    binder.keeps_keywords = around;
+    bound
+}
+
+/// The keyword that a placeholder stands for.
+pub(super) fn keyword(expr: &Expr) -> String {
+    let ExprKind::Param(number) = expr.kind else { return String::new() };
+    let name = SqlValueFunctionOp::try_from(i32::from(number)).map_or("", |it| it.as_str_name());
+    let name = name.trim_start_matches("SVFOP_");
+    name.strip_suffix("_N").map_or_else(|| name.to_owned(), |it| format!("{it}({})", expr.typmod))
+}
+
+/// The stored text of a column's or a parameter's default: as PostgreSQL prints it, if that binds to the same
+/// expression.
+pub(super) fn stored_default<'a>(
+    binder: &mut Binder<'a>,
+    node: &Node,
+    bind: impl Fn(&mut Binder<'a>, &Node) -> Result<Expr>,
+) -> Result<String> {
+    // The binder replaces `current_schema()` by its present value, which must not be stored.
+    let asked = std::mem::take(&mut binder.asks_session);
+    let bound = with_keywords(binder, |binder| bind(binder, node))?;
+    let asks_session = std::mem::replace(&mut binder.asks_session, asked);
+    if !binder.parameters.is_empty() {
+        return Err(binder.unsupported(location_of(node), "a parameter in a DEFAULT"));
+    }
+
+    let text = match &bound.kind {
+        ExprKind::Const(Datum::Array(array)) if array.is_empty() && is_constructor(node) => {
+            format!("ARRAY[]::{}", bound.ty.format(bound.typmod))
+        }
+        _ => shown(&bound, false, &keyword),
+    };
+    let again = with_keywords(binder, |binder| bind_stored(binder, &text, &bind));
+
+    // Types, labels and routines can be renamed, and only the printed text has their numbers.
+    let has_names = bound.any(&mut |it| {
+        it.ty.enumeration().is_some()
+            || matches!(it.kind, ExprKind::Pure(..) | ExprKind::Call(DOMAIN_CAST, _))
+    });
+    let is_constant = matches!(bound.kind, ExprKind::Const(_));
+    if !asks_session && again.is_ok_and(|it| has_names || is_constant || it == bound) {
+        return Ok(text);
+    }
+    if has_names && !matches!(node, Node::AConst(_)) {
+        let what = "a DEFAULT with a user-defined type or routine that cannot be read again";
+        return Err(binder
+            .unsupported(location_of(node), what)
+            .with_hint("Compute it in a function."));
+    }
+    written_text(binder, node, bind)
+}
+
+/// Whether an expression is `ARRAY[..]`, with any casts.
+fn is_constructor(node: &Node) -> bool {
+    match node {
+        Node::TypeCast(cast) => inner(cast.arg.as_deref()).is_some_and(is_constructor),
+        node => matches!(node, Node::AArrayExpr(_)),
+    }
+}
