@@ -24,6 +24,21 @@ pub struct Need {
 }
 
 impl Need {
+    /// The privileges for `nextval`.
+    pub fn draw(sequence: u32) -> Self {
+        Self {
+            of: sequence,
+            rights: Right::Usage as u16 | Right::Update as u16,
+            any: true,
+            by: None,
+        }
+    }
+
+    /// The privileges for `currval` and `lastval`.
+    pub fn last_drawn(sequence: u32) -> Self {
+        Self { rights: Right::Usage as u16 | Right::Select as u16, ..Self::draw(sequence) }
+    }
+
     /// EXECUTE on a routine. As in PostgreSQL, the current role needs it even for a call in a view.
     pub fn execute(routine: u32) -> Self {
         Self { of: routine, rights: Right::Execute as u16, any: false, by: None }
@@ -39,6 +54,8 @@ pub struct Seen {
     pub owners: Map<u16, u32>,
     /// The requirements on the views themselves.
     pub views: Vec<Need>,
+    /// The requirements of parts that the bound tree lacks.
+    pub others: Vec<Need>,
     /// The OIDs of the routines that the statement calls.
     pub routines: Set<u32>,
     /// For each derived relation that is a view, its index in `views`.
@@ -94,7 +111,12 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let mut tables: Map<u16, u16> = compared.collect();
     let mut needs: Vec<Need> = Vec::new();
     add(query, &mut tables, &mut needs);
-    needs.retain(|need| !is_part(catalog, need.of));
+    // Writers of a table draw from its identity columns without a privilege on the sequences.
+    let is_written = |table| query.is_write() && query.relations.iter().any(|it| it.table == table);
+    needs.retain(|need| {
+        *need != Need::draw(need.of) || !table_of_identity(catalog, need.of).is_some_and(is_written)
+    });
+    needs.extend(seen.others);
     needs.extend(seen.views);
     needs.extend(seen.routines.into_iter().map(Need::execute));
     let relation = |(at, rights): (u16, u16)| {
@@ -157,13 +179,21 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     query.for_each_query(&mut |inside| add(inside, tables, sequences));
 }
 
-/// Whether a sequence belongs to an identity column, so that writers of the table need no privilege
-/// on it.
-fn is_part(catalog: &CatalogSnapshot, sequence: u32) -> bool {
+/// The privileges that a query requires on sequences, other than those of identity columns.
+pub fn of_sequences(query: &Query, catalog: &CatalogSnapshot) -> Vec<Need> {
+    let mut needs = Vec::new();
+    add(query, &mut Map::new(), &mut needs);
+    needs.retain(|need| table_of_identity(catalog, need.of).is_none());
+    needs
+}
+
+/// The table whose identity column has this sequence, if one has.
+fn table_of_identity(catalog: &CatalogSnapshot, sequence: u32) -> Option<u32> {
     let owner = catalog.table_by_oid(sequence).and_then(|table| table.sequence?.owner);
     let column = owner.and_then(|(table, attnum)| catalog.table_by_oid(table)?.column(attnum));
     let default = column.and_then(|column| column.default.as_ref());
     matches!(default, Some(ColumnDefault::Sequence(_, Identity::ByDefault | Identity::Always)))
+        .then_some(owner?.0)
 }
 
 fn columns_of(target: u16, expr: &Expr) -> usize {

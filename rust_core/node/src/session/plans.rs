@@ -406,13 +406,14 @@ impl Sessions {
 }
 
 /// Whether an error may only mean that this node's catalog is behind: an unknown table, schema, type,
-/// routine or enum label.
+/// routine or enum label, or a missing privilege.
 fn may_be_new(error: &Error) -> bool {
     let unknown = [
         sqlstate::UNDEFINED_TABLE,
         sqlstate::INVALID_SCHEMA_NAME,
         sqlstate::UNDEFINED_OBJECT,
         sqlstate::UNDEFINED_FUNCTION,
+        sqlstate::INSUFFICIENT_PRIVILEGE,
     ];
     unknown.contains(&error.sqlstate) || error.place.routine == ENUM_IN
 }

@@ -167,7 +167,11 @@ pub fn is_valid(
     catalog: &CatalogSnapshot,
     settings: &Settings,
 ) -> bool {
-    prepared.is_bound_for(settings)
+    let exists =
+        |(schema, name): &(String, String)| catalog.routines(schema, name).next().is_some();
+    let is_overloaded = catalog.has_routines() && prepared.absent_routines.iter().any(exists);
+    !is_overloaded
+        && prepared.is_bound_for(settings)
         && !prepared.is_bound_for_one_run()
         && is_current(prepared, catalog)
 }

@@ -7,7 +7,7 @@ use phantom_query::bound::{Query, depth};
 use super::expr::{collation, fold};
 use super::rewrite::{partitions, policies};
 use super::scope::Range;
-use super::{Binder, Bound, BoundStatement, names, temporary};
+use super::{Binder, Bound, BoundStatement, access, names, temporary};
 use crate::needs;
 use crate::schema::SchemaChange;
 use crate::simplify::{forget_unnamed, simplify};
@@ -36,9 +36,14 @@ impl Binder<'_> {
                 (body, plan_error) = self.query_body(*query)?;
                 // Inlined triggers may call functions.
                 needs.extend(self.seen.routines.iter().copied().map(needs::Need::execute));
+                self.seen.others.retain(|it| !needs.contains(it));
+                needs.append(&mut self.seen.others);
                 body
             }
-            Bound::Other(body) => self.with_truncate_triggers(*body),
+            Bound::Other(body) => {
+                access::check_command(&self, &body)?;
+                self.with_truncate_triggers(*body)
+            }
         };
         if let Body::Lock(lock) = &body {
             needs = lock.needs();
@@ -55,12 +60,14 @@ impl Binder<'_> {
             self.rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
-        let follows_catalog = self.follows_catalog || self.routines.is_used && is_query;
+        let follows_catalog =
+            self.follows_catalog || (self.routines.is_used || self.skips_schema.get()) && is_query;
         let prepared = Prepared {
             is_single_use: self.is_single_use || of_session,
             search_path: Arc::clone(context.settings.names_rest_on()),
             looked_for: self.looked_for.take(),
             named: self.named,
+            absent_routines: self.routines.absent.into_iter().collect(),
             rests_on: self.rests_on,
             types: self.types,
             needs,
@@ -81,6 +88,8 @@ impl Binder<'_> {
     /// Makes a query without calls of routines ready to run. Also returns the error of constant folding.
     pub(super) fn planned(&mut self, mut query: Query) -> Result<(Planned, Option<Error>)> {
         let plan_error = fold::fold_query(&mut query, self.context.eval).err();
+        // Folding and inlined triggers can name further sequences.
+        self.seen.others.extend(needs::of_sequences(&query, self.context.catalog));
         simplify(&mut query);
         partitions::expand(self, &mut query)?;
         depth::bound(&mut query)?;

@@ -10,6 +10,7 @@ use phantom_query::catalog::{Table, system};
 use phantom_types::TEMPORARY;
 
 use super::Binder;
+use super::access::may_use;
 use crate::schema::TableName;
 
 impl Binder<'_> {
@@ -18,7 +19,7 @@ impl Binder<'_> {
         let names = self.context.settings.named_path().iter().map(String::as_str);
         // The plan is out of date once one of them is created or dropped.
         names.clone().for_each(|name| self.looked_for((String::new(), name.to_owned())));
-        names.filter(|name| self.context.catalog.has_schema(name)).collect()
+        names.filter(|name| self.context.catalog.has_schema(name) && may_use(self, name)).collect()
     }
 
     /// Resolves the alias `pg_temp` to the session's temporary schema, if it uses one.
@@ -43,7 +44,7 @@ impl Binder<'_> {
     /// Looks a name up along the search path, and returns the first match.
     pub(super) fn along_path<T>(&self, name: &str, find: impl Fn(&str) -> Option<T>) -> Option<T> {
         for schema in self.context.settings.path().iter() {
-            if let Some(found) = find(schema) {
+            if let Some(found) = find(schema).filter(|_| may_use(self, schema)) {
                 return Some(found);
             }
             self.looked_for((schema.to_owned(), name.to_owned()));
@@ -112,7 +113,8 @@ impl Binder<'_> {
         let settings = self.context.settings;
         for schema in settings.named_path() {
             // The temporary schema is created with its first table.
-            if self.context.catalog.has_schema(schema) || **schema == **settings.temporary_schema()
+            if self.context.catalog.has_schema(schema) && may_use(self, schema)
+                || **schema == **settings.temporary_schema()
             {
                 return Ok(schema.to_owned());
             }

@@ -8,6 +8,7 @@ use pg_query::protobuf::{
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{TypeId, quoted};
 
+use super::access::{check_checkpoint, check_owner};
 use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::statement::{
     Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, Utility,
@@ -41,10 +42,12 @@ impl Binder<'_> {
         Ok(LockTables { tables, mode, waits: !lock.nowait })
     }
 
-    pub(super) fn utility_statement(&self, node: &Node) -> Result<BoundStatement> {
+    pub(super) fn utility_statement(&mut self, node: &Node) -> Result<BoundStatement> {
         let utility = match node {
             Node::ReindexStmt(reindex) => self.reindex(reindex)?,
-            Node::CheckPointStmt(_) => Utility::Maintain("CHECKPOINT"),
+            Node::CheckPointStmt(_) => {
+                check_checkpoint(self).map(|()| Utility::Maintain("CHECKPOINT"))?
+            }
             Node::ListenStmt(listen) => Utility::Listen(listen.conditionname.clone()),
             Node::UnlistenStmt(it) => {
                 Utility::Unlisten(Some(it.conditionname.clone()).filter(|name| !name.is_empty()))
@@ -71,6 +74,8 @@ impl Binder<'_> {
             Node::TransactionStmt(stmt) => Utility::Transaction(transaction_verb(stmt)?),
             other => return Err(Error::unsupported(words::statement(other))),
         };
+        // Its privileges are checked only here.
+        self.is_single_use |= matches!(utility, Utility::Maintain(_));
         let columns = match &utility {
             Utility::Show(Some(name)) => vec![text_column(name)],
             Utility::Show(None) => ["name", "setting", "description"].map(text_column).into(),
@@ -91,18 +96,35 @@ impl Binder<'_> {
                     return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
                 }
                 let names = [range.schemaname.as_str(), range.relname.as_str()];
-                self.commented_index(
+                let (table, _) = self.commented_index(
                     names.get(usize::from(names[0].is_empty())..).unwrap_or(&names),
                 )?;
+                check_owner(self, table.access.owner, "index", &range.relname)?;
             }
-            (_, Some(range)) => drop(self.look_up(range).map_err(|error| error.with_position(0))?),
+            (_, Some(range)) => {
+                let table = self.look_up(range).map_err(|error| error.with_position(0))?;
+                check_owner(self, table.access.owner, table.kind(), &table.name)?;
+            }
             (ReindexObjectType::ReindexObjectSchema, None) => {
                 if !self.context.catalog.has_schema(name) {
                     let message = format!("schema \"{name}\" does not exist");
                     return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
                 }
+                check_owner(
+                    self,
+                    self.context.catalog.access_of_schema(name).owner,
+                    "schema",
+                    name,
+                )?;
             }
-            _ if name.is_empty() || name == self.database() => {}
+            _ if name.is_empty() || name == self.database() => {
+                check_owner(
+                    self,
+                    self.context.catalog.database().access.owner,
+                    "database",
+                    self.database(),
+                )?;
+            }
             _ => {
                 let message = "can only reindex the currently open database";
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));

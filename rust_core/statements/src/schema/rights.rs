@@ -2,14 +2,14 @@
 //!
 //! The control plane checks changes to roles and grants, because it knows the grantors.
 
-use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Attribute, CatalogSnapshot, Table};
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, Sequence, Table};
 use phantom_types::{Right, is_temporary};
 
 use super::{
     Action, AlterTable, DatabaseAction, DatabaseChange, Drop, EnumerationAction, EnumerationChange,
     Kind, NamespaceChange, RoutineAction, RoutineChange, SchemaChange, TableName, TriggerAction,
-    TriggerChange,
+    TriggerChange, Truncate,
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -44,17 +44,21 @@ impl SchemaChange {
                 asked.may_make_schemas()?;
                 asked.may_become(owner)
             }
-            Self::CreateSequence(create) => asked.may_create(&create.name.0),
-            Self::AlterSequence(alter) => asked.owns(alter.names.first(), Kind::Sequence),
+            Self::CreateSequence(create) => {
+                asked.may_create(&create.name.0)?;
+                asked.may_link(&create.sequence)
+            }
+            Self::AlterSequence(alter) => {
+                asked.owns(alter.names.first(), Kind::Sequence)?;
+                asked.may_link(&alter.sequence)
+            }
             Self::AlterTable(alter) => asked.may_alter(alter),
             Self::CreateIndex(create) => {
                 asked.owns(Some(&create.table), Kind::Table)?;
                 asked.may_create(&create.table.0)
             }
             Self::RenameIndex { names, .. } => asked.owns(names.first(), Kind::Index),
-            Self::Truncate(truncate) => {
-                truncate.names.iter().try_for_each(|name| asked.may(name, Right::Truncate))
-            }
+            Self::Truncate(truncate) => asked.may_truncate(truncate),
             Self::Drop(Drop { kind, names, .. }) => {
                 names.iter().try_for_each(|name| asked.may_drop(name, *kind))
             }
@@ -217,6 +221,50 @@ impl Asked<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Checks the named tables, those that CASCADE reaches, and the sequences that restart. Partitions need no
+    /// privileges of their own.
+    fn may_truncate(&self, truncate: &Truncate) -> Result<()> {
+        let mut pending: Vec<TableName> = truncate.names.iter().rev().cloned().collect();
+        let mut emptied = Set::new();
+        while let Some(name) = pending.pop() {
+            self.may(&name, Right::Truncate)?;
+            let Some(table) = self.catalog.table(&name.0, &name.1) else { continue };
+            for member in self.catalog.partition_tree(table) {
+                if emptied.insert(member.oid) && truncate.cascades {
+                    pending.extend(
+                        member
+                            .referenced_by
+                            .iter()
+                            .filter_map(|it| self.catalog.relation_name(*it)),
+                    );
+                }
+            }
+        }
+        if !truncate.restarts {
+            return Ok(());
+        }
+
+        for sequence in self.catalog.tables() {
+            let column = sequence.sequence.and_then(|it| it.owner);
+            if column.is_some_and(|(table, _)| emptied.contains(&table))
+                && !self.catalog.acts_for(self.role, sequence.access.owner)
+            {
+                return Err(no_owner("sequence", &sequence.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the table of a sequence's OWNED BY.
+    fn may_link(&self, sequence: &Sequence) -> Result<()> {
+        let table = sequence.owner.and_then(|(table, _)| self.catalog.table_by_oid(table));
+        if table.is_none_or(|it| self.catalog.acts_for(self.role, it.access.owner)) {
+            return Ok(());
+        }
+        let message = "sequence must have same owner as table it is linked to";
+        Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
     }
 
     fn may_drop(&self, name: &TableName, kind: Kind) -> Result<()> {

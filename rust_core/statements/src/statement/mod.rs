@@ -61,6 +61,8 @@ pub struct Prepared {
     /// The names that it looked up, and whether each existed. If that changes, it must be bound
     /// again.
     pub looked_for: Vec<(TableName, bool)>,
+    /// The qualified names that no routine had, so that a call meant a built-in function.
+    pub absent_routines: Vec<TableName>,
     /// The OIDs of objects that literals in it name.
     pub named: Vec<u32>,
     /// Its dependencies besides the range table: the views that it reads, every relation that a
@@ -456,6 +458,7 @@ impl Prepared {
             nested: None,
             partition_steps: None,
             exemptions: None,
+            absent_routines: Vec::new(),
         }
     }
 

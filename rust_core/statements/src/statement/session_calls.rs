@@ -13,6 +13,7 @@ use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
+use crate::needs::{self, Need};
 use crate::statement::{Body, Planned, Prepared};
 
 /// The OIDs of `current_setting` and `set_config`, and of the other calls that read or change the
@@ -125,6 +126,7 @@ fn reads_rows(expr: &Expr) -> bool {
 struct Asked<'a> {
     session: &'a mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     values: Scope<'a>,
+    eval: &'a EvalContext,
     failed: Option<Error>,
 }
 
@@ -147,7 +149,7 @@ impl Prepared {
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
 
-        let mut asked = Asked { session, values: Scope::new(parameters, eval), failed: None };
+        let mut asked = Asked { session, values: Scope::new(parameters, eval), eval, failed: None };
         if let Some(shared) = &planned.shared
             && parameters.len() == planned.query.parameters.len()
         {
@@ -229,8 +231,15 @@ impl Asked<'_> {
             _ => None,
         };
         let mut call = vec![Expr::constant(sequence, TypeId::REGCLASS)];
-        if oid != NEXTVAL {
-            let known = (self.session)(SessionRequest::Drawn(of));
+        if oid == NEXTVAL {
+            needs::check(of.map(Need::draw).as_slice(), &self.eval.format.names)?;
+        } else {
+            let known = match (self.session)(SessionRequest::Drawn(of)) {
+                Err(error) if error.sqlstate == sqlstate::INSUFFICIENT_PRIVILEGE => {
+                    return Err(error);
+                }
+                known => known,
+            };
             let value = known.as_ref().ok().and_then(|value| value.parse().ok());
             let why = known.err().map(|error| error.message.clone()).unwrap_or_default();
             call.push(Expr::constant(value.map_or(Datum::Null, Datum::Int8), TypeId::INT8));

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::{Datum, EvalContext, Kernel, Notification, SequenceBounds};
+use crate::{Datum, EvalContext, Kernel, Notification, Right, Securable, SequenceBounds};
 
 pub(crate) const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
 pub(crate) const STATEMENT_TIMESTAMP: Kernel =
@@ -48,6 +48,7 @@ pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
 /// `setval(sequence, value[, is_called])`. The caller that runs the statement applies the change.
 pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, oid), Datum::Int8(value), rest @ ..] => {
+        check_may_set(cx, *oid)?;
         let SequenceBounds { name, min, max } = bounds(cx, *oid)?;
         if !(min..=max).contains(value) {
             let message = format!(
@@ -77,6 +78,15 @@ fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
 pub(crate) const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Float8((cx.draws.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
 });
+
+/// Checks UPDATE on a sequence, which a row or a parameter may have named.
+fn check_may_set(cx: &EvalContext, oid: u32) -> Result<()> {
+    if cx.format.names.has_right(Securable::Relation(oid), Right::Update) {
+        return Ok(());
+    }
+    let message = format!("permission denied for sequence {}", bounds(cx, oid)?.name);
+    Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+}
 
 /// Looks a sequence's bounds up in the catalog.
 ///

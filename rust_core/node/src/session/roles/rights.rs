@@ -9,6 +9,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, schema_shown};
 use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
+use phantom_types::Right;
 
 use super::super::{SessionId, Sessions};
 
@@ -16,7 +17,7 @@ use super::super::{SessionId, Sessions};
 pub type SuperuserCache = Option<(u64, Arc<str>)>;
 
 impl Sessions {
-    /// Removes a row's values from the violation of a constraint, if policies may hide that row from the session.
+    /// Removes a row's values from the violation of a constraint, if the session may not be able to read that row.
     pub(in crate::session) fn without_hidden_values(
         &mut self,
         id: SessionId,
@@ -36,8 +37,11 @@ impl Sessions {
                 .and_then(|it| it.foreign_keys.iter().find(|key| key.name == error.constraint));
             table = key.and_then(|it| catalog.table_by_oid(it.parent)).or(table);
         }
-        let mut tables = table.into_iter().flat_map(|it| catalog.ancestors(it).chain([it]));
-        if !tables.any(|it| catalog.is_restricted(it, role_of(&catalog, &role))) {
+        let role = role_of(&catalog, &role);
+        let tables = || table.into_iter().flat_map(|it| catalog.ancestors(it).chain([it]));
+        let may_read = table.is_none()
+            || tables().any(|it| catalog.rights_of(role, &it.access, Right::Select as u16) != 0);
+        if may_read && !tables().any(|it| catalog.is_restricted(it, role)) {
             return error;
         }
         let tail =

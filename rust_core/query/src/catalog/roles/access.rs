@@ -167,10 +167,13 @@ impl CatalogSnapshot {
         all.into_iter().map(|(_, shown)| shown).collect()
     }
 
-    /// The access of a table. PUBLIC may read the system relations, except those with passwords.
+    /// The access of a table. PUBLIC may read the system relations, except those for passwords or sampled values.
     pub fn access_of(&self, table: &Table) -> Access {
-        let is_shown =
-            table.colocation == NO_COLOCATION && !matches!(&*table.name, "pg_authid" | "pg_shadow");
+        let is_shown = table.colocation == NO_COLOCATION
+            && !matches!(
+                &*table.name,
+                "pg_authid" | "pg_shadow" | "pg_user_mapping" | "pg_statistic_ext_data"
+            );
         let reads = Grant {
             grantee: PUBLIC_ROLE,
             grantor: POSTGRES,

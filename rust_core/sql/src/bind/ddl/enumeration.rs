@@ -16,6 +16,7 @@ use phantom_types::{
 };
 
 use super::constants::is_stored;
+use crate::bind::access::may_use;
 use crate::bind::names::qualified;
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, foreign, inner, strings_of};
@@ -65,7 +66,8 @@ impl Binder<'_> {
 
     fn enumeration_on_path(&self, name: &str) -> Option<TypeId> {
         for schema in self.context.settings.path().iter() {
-            if let Some(found) = self.enumeration_in(schema, name) {
+            if let Some(found) = self.enumeration_in(schema, name).filter(|_| may_use(self, schema))
+            {
                 return Some(found);
             }
             self.looked_for((Enumeration::names_of(schema), name.to_owned()));

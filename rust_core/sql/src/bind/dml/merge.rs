@@ -12,6 +12,8 @@ use phantom_query::bound::{Common, Expr, Query};
 
 use crate::bind::query::nested::Selected;
 use crate::bind::{Binder, BoundStatement, inner};
+use crate::needs::{self, Seen};
+use crate::simplify::forget_unnamed;
 
 /// The name of the WITH query that computes a source once for all actions.
 const SOURCE: &str = "........pg.source........";
@@ -124,7 +126,8 @@ impl Binder<'_> {
             quals,
             ..Default::default()
         };
-        self.inside(|binder| binder.bind_from(&[node(Node::JoinExpr(Box::new(join)))]))?;
+        let join = node(Node::JoinExpr(Box::new(join)));
+        self.inside(|binder| binder.bind_from(std::slice::from_ref(&join)))?;
         // For matched and for other rows: the conditions that no earlier WHEN has taken them, if any are left.
         let mut matched = merge.join_condition.clone().map(|it| vec![*it]);
         let mut unmatched = Some(vec![connected(
@@ -147,7 +150,18 @@ impl Binder<'_> {
                 .clone()
                 .map(|it| [conditions.clone(), vec![is_not_true(*it)]].concat());
             conditions.extend(when.condition.as_deref().cloned());
-            let Some(write) = self.merge_action(merge, when, &source, in_turn(conditions))? else {
+            let condition = in_turn(conditions);
+            let Some(write) = self.merge_action(merge, when, &source, condition.clone())? else {
+                let from = if when.match_kind() == MergeMatchKind::MergeWhenMatched {
+                    &join
+                } else {
+                    &source
+                };
+                require_reads(
+                    self,
+                    &select(Vec::new(), from.clone(), Some(Box::new(condition))),
+                    &with[..first],
+                )?;
                 continue;
             };
             let mut query = self.inside(|binder| binder.write(&write))?.query;
@@ -224,6 +238,16 @@ impl Binder<'_> {
             _ => return Ok(None),
         }))
     }
+}
+
+/// Requires the privileges for the rows of a DO NOTHING, which no write reads.
+fn require_reads(binder: &mut Binder<'_>, rows: &protobuf::Node, with: &[Common]) -> Result<()> {
+    let query = binder.inner_select(inner(Some(rows)).expect("it is a SELECT"), true)?.query;
+    let mut query = Query { with: with.to_vec(), relations: binder.relations.clone(), ..query };
+    forget_unnamed(&mut query);
+    let seen = Seen { owners: binder.seen.owners.clone(), ..Seen::default() };
+    binder.seen.others.extend(needs::of(&query, seen, binder.context.catalog));
+    Ok(())
 }
 
 /// The first condition, which the planner joins by, and the others in their order: an earlier WHEN may exclude

@@ -11,6 +11,7 @@ use phantom_types::catalog::{self, CastHow};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
+use crate::bind::access::check_usage;
 use crate::bind::ddl::constants;
 use crate::bind::ddl::enumeration::is_kept;
 use crate::bind::names::qualified;
@@ -304,6 +305,7 @@ impl Binder<'_> {
         // A view keeps its types when their schema is renamed.
         if let Some(schema) = schema.filter(|_| !is_kept(name) && self.views.is_empty()) {
             self.at(name.location, self.check_schema(schema))?;
+            self.at(name.location, check_usage(self, schema))?;
         }
         let in_catalog = matches!(schema, None | Some("pg_catalog"));
         let found = TypeId::from_name(word)

@@ -55,6 +55,8 @@ pub(super) struct Routines {
     callees: Vec<Arc<Callee>>,
     /// The OIDs of all routines that the statement calls, inlined ones too.
     pub called: Set<u32>,
+    /// See `Prepared::absent_routines`.
+    pub absent: Set<crate::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.
     pub written: phantom_base::Map<i32, (usize, u32)>,
     /// The table and column behind each column of a function in FROM that returns a table's rows.

@@ -134,9 +134,14 @@ impl Binder<'_> {
         }
         let eval =
             EvalContext { format: Arc::clone(settings.format()), ..self.context.eval.clone() };
-        let mut inner =
-            Binder::new("", &[], Context { settings: &settings, eval: &eval, ..self.context })
-                .ok()?;
+        // A stored value must not depend on the schemas that its writer may use.
+        let role = if is_stored { "" } else { self.context.role };
+        let mut inner = Binder::new(
+            "",
+            &[],
+            Context { settings: &settings, eval: &eval, role, ..self.context },
+        )
+        .ok()?;
         (inner.routines.inlining, inner.routines.inlined) =
             (self.routines.inlining.clone(), self.routines.inlined + 1);
         let call = inner.whole_body(callee, routine, arguments);

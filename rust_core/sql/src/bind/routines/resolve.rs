@@ -10,6 +10,7 @@ use phantom_query::window_functions;
 use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_temporary};
 
 use super::rows::RowValue;
+use crate::bind::access::{check_usage, may_use};
 use crate::bind::ddl::constants::{self, bind_stored};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
@@ -165,17 +166,25 @@ impl Binder<'_> {
         }
         Ok(match self.at(call.location, qualified(&words, self.database()))? {
             (Some(KEPT_ROUTINES), oid) => {
-                oid.parse().ok().and_then(|oid| catalog.routine(oid)).into_iter().cloned().collect()
+                let found = oid.parse().ok().and_then(|oid| catalog.routine(oid));
+                found.map_or(Ok(()), |it| check_usage(self, &it.schema))?;
+                found.into_iter().cloned().collect()
             }
             (Some(schema), name) => {
-                catalog.routines(self.schema_meant(schema), name).cloned().collect()
+                let found: Vec<_> =
+                    catalog.routines(self.schema_meant(schema), name).cloned().collect();
+                if !found.is_empty() {
+                    self.at(call.location, check_usage(self, schema))?;
+                }
+                found
             }
             (None, name) if is_special(call, name) => Vec::new(),
             // Otherwise a session could put its own function in the place of one that a policy calls.
             (None, name) if constants::is_stored(self) && is_built_in(call, name) => Vec::new(),
             (None, name) => {
                 let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
-                schemas.flat_map(|schema| catalog.routines(schema, name)).cloned().collect()
+                let found = schemas.flat_map(|schema| catalog.routines(schema, name));
+                found.filter(|it| may_use(self, &it.schema)).cloned().collect()
             }
         })
     }
@@ -188,6 +197,11 @@ impl Binder<'_> {
     ) -> Result<Option<Resolved>> {
         let routines = self.routines_named(call)?;
         if routines.is_empty() {
+            if let [name] = strings_of(&call.funcname)[..] {
+                let (catalog, path) = (self.context.catalog, self.context.settings.path());
+                let schemas = path.iter().filter(|it| catalog.routines(it, name).next().is_none());
+                self.routines.absent.extend(schemas.map(|it| (it.clone(), name.to_owned())));
+            }
             return if defined.is_none() { self.populated_row(call) } else { Ok(None) };
         }
         let arguments = self.given_arguments(call)?;

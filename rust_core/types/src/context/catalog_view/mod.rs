@@ -486,6 +486,20 @@ impl CatalogView {
         named + rest
     }
 
+    /// Whether the current role has a privilege on an object.
+    pub(crate) fn has_right(&self, of: Securable, right: Right) -> bool {
+        self.role.is_none()
+            || self.rights(None, of).is_some_and(|(held, _)| held & right as u16 != 0)
+    }
+
+    /// Whether the current role has USAGE on a schema. The search path skips the others.
+    fn may_use(&self, schema: &str) -> bool {
+        self.role.is_none()
+            || self
+                .schema(schema)
+                .is_some_and(|it| self.has_right(Securable::Schema(it), Right::Usage))
+    }
+
     fn relation(&self, schema: Option<&str>, name: &str) -> Option<u32> {
         let relations = self.relations.as_ref()?;
         if let Some(schema) = schema {
@@ -493,7 +507,9 @@ impl CatalogView {
         }
         let found = relations.oid("pg_catalog", name);
         found.or_else(|| match &self.path {
-            Some(path) => path.iter().find_map(|schema| relations.oid(schema, name)),
+            Some(path) => path
+                .iter()
+                .find_map(|schema| relations.oid(schema, name).filter(|_| self.may_use(schema))),
             None => relations.oid("public", name),
         })
     }

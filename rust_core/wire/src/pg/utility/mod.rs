@@ -6,6 +6,7 @@ pub(super) use notifications::Notifications;
 pub use notifications::Notified;
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::needs::{self, Need};
 use phantom_sql::schema::Step;
 use phantom_sql::settings::description;
 use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
@@ -139,6 +140,10 @@ impl PgSession {
             SessionRequest::Drawn(sequence) => {
                 let (values, last) = &self.drawn;
                 let last = last.filter(|oid| self.settings.format().names.name_of(*oid).is_some());
+                needs::check(
+                    sequence.or(last).map(Need::last_drawn).as_slice(),
+                    &self.settings.format().names,
+                )?;
                 let value = sequence.or(last).and_then(|sequence| values.get(&sequence));
                 value.map(i64::to_string).ok_or_else(|| {
                     let name = sequence.and_then(|oid| self.settings.format().names.name_of(oid));

@@ -9,6 +9,7 @@ use phantom_query::catalog::{Declared, Routine};
 use phantom_types::{TEMPORARY, is_temporary};
 
 use super::signature::written_type;
+use crate::bind::access::check_usage;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, foreign, inner, strings_of};
 use crate::schema::TableName;
@@ -95,7 +96,11 @@ impl Binder<'_> {
         let (schema, name) = qualified(words, self.database())?;
         let schemas = match schema {
             Some(TEMPORARY) => vec![&**self.context.settings.temporary_schema()],
-            Some(schema) => self.check_schema(schema).map(|()| vec![schema])?,
+            Some(schema) => {
+                self.check_schema(schema)?;
+                check_usage(self, schema)?;
+                vec![schema]
+            }
             None => self.path().into_iter().filter(|it| !is_temporary(it)).collect(),
         };
         let mut found: Vec<Arc<Routine>> = Vec::new();

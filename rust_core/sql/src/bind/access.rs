@@ -1,0 +1,106 @@
+//! The privileges that are checked while binding: USAGE on schemas, and those of statements whose work the binder
+//! does itself. `needs` has those that are checked each time a statement runs.
+
+use phantom_base::{Error, Result, sqlstate};
+use phantom_types::{Right, is_temporary};
+
+use super::Binder;
+use super::ddl::constants::is_stored;
+use crate::needs::{self, Need};
+use crate::schema::{Action, SchemaChange};
+use crate::statement::{Body, Utility};
+
+/// The role `pg_checkpoint`.
+const CHECKPOINTER: u32 = 4544;
+
+/// The OID of the current role, or one that matches none if it has been dropped.
+fn role(binder: &Binder<'_>) -> u32 {
+    binder.context.catalog.role(binder.context.role).map_or(u32::MAX, |it| it.oid)
+}
+
+fn require(is_allowed: bool, message: impl FnOnce() -> String) -> Result<()> {
+    if is_allowed { Ok(()) } else { Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message())) }
+}
+
+/// Whether names may be looked up in a schema. The search path skips the others.
+pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
+    let catalog = binder.context.catalog;
+    // The names in a stored text were checked for its author.
+    if binder.context.role.is_empty()
+        || is_stored(binder)
+        || is_temporary(schema)
+        || !catalog.has_schema(schema)
+    {
+        return true;
+    }
+    let may =
+        catalog.rights_of(role(binder), &catalog.access_of_schema(schema), Right::Usage as u16)
+            != 0;
+    if !may {
+        binder.skips_schema.set(true);
+    }
+    may
+}
+
+/// Whether the text is that of a step, whose names were checked with its schema change.
+fn is_step(binder: &Binder<'_>) -> bool {
+    binder.exemptions.is_some() && !binder.routines.has_variables()
+}
+
+/// Checks USAGE on the schema of a qualified name.
+pub(super) fn check_usage(binder: &Binder<'_>, schema: &str) -> Result<()> {
+    require(is_step(binder) || may_use(binder, schema), || {
+        format!("permission denied for schema {schema}")
+    })
+}
+
+/// Checks that the role has the privileges of an object's owner.
+pub(super) fn check_owner(binder: &Binder<'_>, owner: u32, kind: &str, name: &str) -> Result<()> {
+    require(binder.context.catalog.acts_for(role(binder), owner), || {
+        format!("must be owner of {kind} {name}")
+    })
+}
+
+pub(super) fn check_checkpoint(binder: &Binder<'_>) -> Result<()> {
+    require(binder.context.catalog.acts_for(role(binder), CHECKPOINTER), || {
+        "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT".to_owned()
+    })
+}
+
+/// Checks a statement other than a query: the schemas of the relations that it changes, and the routines that it runs.
+pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
+    if let Body::Schema(change) = body {
+        // Any further names are new ones.
+        let existing = match change {
+            SchemaChange::Drop(_) | SchemaChange::Truncate(_) => usize::MAX,
+            SchemaChange::AlterTable(_)
+            | SchemaChange::AlterSequence(_)
+            | SchemaChange::CreateIndex(_)
+            | SchemaChange::RenameIndex { .. }
+            | SchemaChange::Trigger(_)
+            | SchemaChange::Grant(_) => 1,
+            _ => 0,
+        };
+        change
+            .names()
+            .iter()
+            .take(existing)
+            .try_for_each(|(schema, _)| check_usage(binder, schema))?;
+    }
+
+    let runs_calls = match body {
+        Body::Schema(SchemaChange::AlterTable(alter)) => {
+            alter.actions.iter().any(|it| matches!(it, Action::AddColumn { .. }))
+        }
+        Body::Schema(SchemaChange::CreateIndex(_)) | Body::Utility(Utility::Execute { .. }) => true,
+        _ => false,
+    };
+    if !runs_calls || is_step(binder) {
+        return Ok(());
+    }
+    let called = binder.routines.called.iter().chain(&binder.seen.routines);
+    needs::check(
+        &called.copied().map(Need::execute).collect::<Vec<_>>(),
+        &binder.context.eval.format.names,
+    )
+}
