@@ -84,6 +84,27 @@ def test_a_conflict_loses_no_update_and_repeats_no_write(pair):
     assert result(pair[0], "TABLE log") == [(1,)]
 
 
+@pytest.mark.parametrize("note_bytes", [1, 100_000])
+def test_a_conflict_after_a_write_undoes_the_whole_statement(pair, note_bytes):
+    a, b = pair
+    a.execute("INSERT INTO account SELECT generate_series(3, 40), 0")
+    a.execute("BEGIN; INSERT INTO card VALUES (0, NULL, 'earlier')")
+    b.execute(f"BEGIN; {TRANSFER}; INSERT INTO account VALUES (41, 0)")
+    archive = f"""WITH copied AS (
+        INSERT INTO card SELECT logged(id), NULL, repeat('x', {note_bytes}) FROM account
+    ) DELETE FROM account"""
+    finish = blocked(a, archive, observer=b)
+    b.execute("COMMIT")
+    assert finish() == "DELETE 41"
+    a.execute("COMMIT")
+    assert result(b, "SELECT count(*), (SELECT count(*) FROM log) FROM card") == [(42, 41)]
+
+
+def test_a_truncate_between_two_reads_does_not_split_a_view(pair):
+    query = "SELECT slow_balance(1), balance(2)"
+    assert around(pair, query, "TRUNCATE account, card") == "40001"
+
+
 def test_a_statement_without_effects_starts_again_after_a_conflict(pair):
     a, b = pair
     b.execute(f"BEGIN; {TRANSFER}")

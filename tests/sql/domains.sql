@@ -159,3 +159,17 @@ SELECT * FROM items ORDER BY id
 DROP TABLE items
 
 DROP DOMAIN code
+
+# CREATE TABLE AS does not check a domain's values again.
+
+BEGIN
+
+CREATE DOMAIN required AS int NOT NULL
+
+CREATE TEMP TABLE requiring (v required)
+
+CREATE TEMP TABLE padded AS SELECT (SELECT v FROM requiring)
+
+INSERT INTO padded VALUES (NULL)
+
+ROLLBACK

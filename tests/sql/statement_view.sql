@@ -172,6 +172,18 @@ SELECT * FROM item ORDER BY id
 
 ROLLBACK
 
+BEGIN
+
+WITH u AS (UPDATE item SET v = v WHERE id = logged(1) RETURNING id) DELETE FROM item WHERE EXISTS (TABLE u) AND id < 3
+
+WITH d AS (DELETE FROM item WHERE id = 3) UPDATE item SET v = logged(2)
+
+WITH b AS MATERIALIZED (SELECT bump(4)) SELECT item.* FROM b, item ORDER BY id FOR UPDATE OF item
+
+WITH i AS (INSERT INTO item VALUES (7, logged(0)) RETURNING id) INSERT INTO item SELECT i.id, 0 FROM i, item o WHERE o.id = 1 ON CONFLICT (id) DO UPDATE SET v = 9
+
+ROLLBACK
+
 # Upserts find the newest row, and their subqueries read the view.
 
 CREATE TABLE mail (id int, address text, folded text GENERATED ALWAYS AS (lower(address)) STORED UNIQUE, n int)

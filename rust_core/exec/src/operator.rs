@@ -8,7 +8,7 @@ use phantom_types::{Batch, EvalContext};
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
 use crate::run::SortedRun;
-use crate::storage::{RowWrite, SinceView, Storage};
+use crate::storage::{RowWrite, SinceView, Storage, StoredRow};
 
 /// The state of a row of a statement's view, after the writes that its transaction has made since.
 pub(crate) enum RowState {
@@ -69,9 +69,13 @@ impl<'a> StepContext<'a> {
         else {
             return Ok(RowState::Unchanged(version));
         };
-        // Versions prove nothing: all buffered rows have the same one, and a flush gives them another.
+        // All buffered rows have the same version, and a flush gives them another, so only their values tell.
+        let is_same = |then: &StoredRow, now: &StoredRow| {
+            then.bytes == now.bytes
+                && (then.version == now.version || self.storage.is_own(then.version))
+        };
         Ok(match (self.storage.get(table, key)?, current.get(table, key)?) {
-            (Some(then), Some(now)) if then.bytes == now.bytes => RowState::Unchanged(now.version),
+            (Some(then), Some(now)) if is_same(&then, &now) => RowState::Unchanged(now.version),
             _ if written_by_routines.contains(&table.oid) => RowState::ChangedByRoutine,
             _ => RowState::ChangedByStatement,
         })

@@ -24,6 +24,8 @@ pub trait Host {
     fn next_view(&mut self) -> u64;
     /// Creates a savepoint.
     fn savepoint(&mut self) -> Result<()>;
+    /// Creates a savepoint from which a statement can start again. A rollback to it releases no lock.
+    fn restart_point(&mut self) -> Result<()>;
     /// Ends the innermost savepoint. Unless it `keeps` the changes since, they are rolled back.
     fn end_savepoint(&mut self, keeps: bool);
     /// See `Settings::enter_routine`.

@@ -104,7 +104,10 @@ impl Machine {
             Frame::Statement(frame) if frame.view() != FrameView::Shared => Some(frame),
             _ => None,
         });
-        ViewUse::Reads { can_restart: owner.is_some_and(|frame| frame.can_rewind(self.effects)) }
+        ViewUse::Reads {
+            can_restart: owner.is_some_and(|frame| frame.can_rewind(self.effects)),
+            is_select: owner.is_some_and(|frame| frame.is_select()),
+        }
     }
 
     /// Starts the statement of the innermost view again. The locks that it has taken stay.
@@ -113,7 +116,7 @@ impl Machine {
             if let Some(Frame::Statement(frame)) = self.frames.last_mut()
                 && frame.view() != FrameView::Shared
             {
-                self.effects = frame.rewind();
+                self.effects = frame.rewind(cx);
                 return;
             }
             self.pop(cx);
@@ -254,7 +257,10 @@ impl Machine {
     fn pop(&mut self, cx: &mut Context<'_>) -> Vec<RowEvent> {
         self.below.pop();
         match self.frames.pop().expect("a frame has ended") {
-            Frame::Statement(frame) => frame.into_events(),
+            Frame::Statement(mut frame) => {
+                frame.release(cx);
+                frame.into_events()
+            }
             Frame::Routine(frame) => {
                 self.depth -= 1;
                 frame.leave(cx);

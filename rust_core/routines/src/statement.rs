@@ -86,6 +86,8 @@ pub(crate) struct StatementFrame {
     /// The rows that its earlier writes have replaced, by table.
     replaced: Map<u32, ReplacedRows>,
     view: FrameView,
+    /// Whether the innermost savepoint is its own (`Host::restart_point`).
+    has_savepoint: bool,
 }
 
 impl StatementFrame {
@@ -120,6 +122,7 @@ impl StatementFrame {
             seen: Map::new(),
             effects,
             replaced: Map::new(),
+            has_savepoint: false,
             view: if reads_view { view } else { FrameView::Unused },
         }
     }
@@ -148,18 +151,39 @@ impl StatementFrame {
         }
     }
 
-    /// Whether the operations are running, and nothing has taken effect. `effects` is the machine's count.
+    /// Whether the operations are running, and all their effects can be undone. `effects` is the machine's count.
     pub fn can_rewind(&self, effects: u64) -> bool {
-        self.effects == effects && matches!(self.phase, Phase::Operations)
+        (self.has_savepoint || self.effects == effects) && matches!(self.phase, Phase::Operations)
     }
 
-    /// Returns to the first operation. Returns the machine's count of effects at that point.
-    pub fn rewind(&mut self) -> u64 {
+    /// Undoes the operations, and returns to the first. Returns the machine's count of effects at that point.
+    pub fn rewind(&mut self, cx: &mut Context<'_>) -> u64 {
+        if std::mem::take(&mut self.has_savepoint) {
+            cx.host.end_savepoint(false);
+            cx.refresh();
+        }
         self.at = 0;
+        self.count = 0;
+        self.events.clear();
+        self.event_bytes = 0;
+        self.replaced.clear();
         self.buffers.iter_mut().for_each(Rows::clear);
         self.seen.clear();
         self.row_triggers = RowTriggers::default();
-        self.effects
+        // The effects of BEFORE STATEMENT triggers stay.
+        let mut firings = self.staged.watched.iter().flat_map(|it| &it.firings);
+        self.effects + u64::from(firings.any(|it| !it.trigger.is_for_each_row))
+    }
+
+    /// Releases its savepoint, if it has one.
+    pub fn release(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.has_savepoint) {
+            cx.host.end_savepoint(true);
+        }
+    }
+
+    pub fn is_select(&self) -> bool {
+        self.staged.verb == Verb::Select
     }
 
     /// Whether it is a CALL or a DO, whose routine may end the transaction.
@@ -205,6 +229,13 @@ impl StatementFrame {
             (self.phase, reply) = (Phase::Operations, Reply::None);
         }
         if let Phase::Operations = self.phase {
+            if staged.locks_after_reads
+                && !self.has_savepoint
+                && cx.host.settings().isolation().is_read_committed()
+            {
+                cx.host.restart_point()?;
+                self.has_savepoint = true;
+            }
             while let Some(op) = staged.ops.get(self.at) {
                 let reply = std::mem::replace(&mut reply, Reply::None);
                 if matches!(reply, Reply::None) {
@@ -212,6 +243,7 @@ impl StatementFrame {
                 }
                 self.at = self.operate(op, reply, cx)?.unwrap_or(self.at + 1);
             }
+            self.release(cx);
             if matches!(self.course, Course::Batch { .. })
                 || staged.watched.is_empty() && staged.actions.is_empty()
             {

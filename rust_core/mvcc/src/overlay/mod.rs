@@ -100,8 +100,8 @@ impl Overlay {
     /// Undoes a write by restoring the key's previous entry, `before`.
     pub fn put_back(&mut self, key: Vec<u8>, before: Option<Own>) {
         self.revision = (self.revision | u64::from(u32::MAX)) + 1;
-        let written = self.rows.get(&key).expect("an undone key is in the write buffer");
-        self.bytes -= written.size_bytes(&key);
+        // A flush may have removed the key.
+        self.bytes -= self.rows.get(&key).map_or(0, |written| written.size_bytes(&key));
         if let Some(before) = before {
             self.bytes += before.size_bytes(&key);
             self.rows.insert_mut(key, before);

@@ -383,17 +383,7 @@ impl Sessions {
     }
 
     fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
-        let has_names = matches!(
-            request,
-            Request::Split(_)
-                | Request::Prepare { .. }
-                | Request::PrepareStep(..)
-                | Request::Renew(_)
-                | Request::Bind(_)
-                | Request::Run { .. }
-                | Request::Load { .. }
-        );
-        if has_names && !self.keeps_tables(id) {
+        if request.has_names() && !self.keeps_tables(id) {
             return; // What it names would be something else.
         }
         match request {
@@ -433,12 +423,9 @@ impl Sessions {
             Request::Savepoint => self.savepoint(services, id),
             Request::RollbackTo(savepoint) => self.roll_back_to(services, id, savepoint),
             Request::Release(savepoint) => self.release_savepoint(id, savepoint),
+            Request::RestartPoint => self.transaction(services, id).mark_restart_point(),
             Request::CloseViews => {
-                if let Some(transaction) =
-                    self.live.get_mut(&id).and_then(|it| it.transaction.as_mut())
-                {
-                    transaction.views = transaction::Views::default();
-                }
+                self.live.get_mut(&id).into_iter().for_each(|it| it.close_views())
             }
             Request::More => {
                 let session = self.live.get_mut(&id).expect("it has just asked");

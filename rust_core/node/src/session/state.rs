@@ -23,7 +23,7 @@ use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::slow::Timing;
-use super::transaction::{Snapshot, Transaction, ViewRead};
+use super::transaction::{Snapshot, Transaction, ViewRead, Views};
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
@@ -370,6 +370,13 @@ impl Session {
         // A shard's replica has no timestamp in common with that of other tables.
         let is_free = only_reads && !planned.mixes_shards_and_references() && self.held().is_none();
         is_free.then(|| Staleness { max_ns, seen: self.seen() })
+    }
+
+    /// Drops the views of the statements that have ended.
+    pub fn close_views(&mut self) {
+        if let Some(transaction) = &mut self.transaction {
+            transaction.views = Views::default();
+        }
     }
 
     /// Whether the session needs its connection's attention.

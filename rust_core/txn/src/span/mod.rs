@@ -96,6 +96,8 @@ pub struct Query {
     pub view: Option<ViewWrites>,
     /// The first flow of an attempt at an outdated view, whose locks the query takes over.
     pub former_locks: Option<FlowId>,
+    /// How often conflicts have given its view a new timestamp.
+    pub renewals: u32,
 }
 
 /// A transaction's writes as a statement's view shows them.
@@ -392,7 +394,9 @@ impl Kind {
             (Self::Statement(it), Event::Answer(of, result)) => {
                 return it.answered(of, result, flows);
             }
-            (Self::Statement(it), Event::Stepped(stepped)) => return it.stepped(stepped, flows),
+            (Self::Statement(it), Event::Stepped(stepped)) => {
+                return it.stepped(stepped, flows).or_else(|error| it.on_error(error, flows));
+            }
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
             (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
             (Self::Snapshot, Event::Start) => flows.await_clock_round(),

@@ -37,8 +37,8 @@ use crate::leader::work::{
     Apply, FlowId, Kept, Level, Rows, ShardReply, ShardWork, Then, Verdict, Work,
 };
 use crate::leader::{
-    CREDIT_BYTES, Progress, Restarts, Running, Stepped, changed_reads, hidden_keys, lost_locks,
-    removal_locks, too_much_returned,
+    CREDIT_BYTES, Progress, Restarts, Running, Stepped, changed_reads, hidden_keys,
+    is_snapshot_conflict, lost_locks, removal_locks, too_much_returned,
 };
 
 /// A statement that has ended this many deadlocks by running again reports the next one.
@@ -361,6 +361,25 @@ impl Statement {
         }
     }
 
+    /// Returns a run's error, unless it only means that the view is outdated. The job then ends and keeps its locks.
+    pub fn on_error(&mut self, error: Error, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let Query { planned, renewals, .. } = &self.query;
+        if !(self.query.has_view_timestamp()
+            && planned.takes_locks()
+            && is_snapshot_conflict(&error))
+        {
+            return Err(error);
+        }
+        let is_limit = Restarts::is_limit(*renewals, self.run.has_intents);
+        if is_limit && !self.has_tables && planned.queue().is_none() {
+            self.lock_tables(flows);
+        } else {
+            self.discard_run(flows);
+            flows.end(FlowEvent::Failed(error));
+        }
+        Ok(())
+    }
+
     /// Whether a node that ran a fragment was lost before any rows reached the client.
     fn may_gather_again(&mut self) -> bool {
         let both = self.run.gather.as_ref().zip(self.query.pushdown.as_mut());
@@ -571,9 +590,7 @@ impl Statement {
                 && (verdict == Verdict::Changed
                     || then == Then::Hold && self.run.storage.is_none()) =>
             {
-                self.discard_run(flows);
-                flows.end(FlowEvent::Failed(concurrent_update()));
-                Ok(())
+                self.on_error(concurrent_update(), flows)
             }
             (Verdict::Changed, ..) if self.query.read_ts().is_some() && !self.is_unfenced => {
                 Err(concurrent_update())

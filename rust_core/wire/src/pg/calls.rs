@@ -458,6 +458,12 @@ impl Host for PgSession {
         self.add_savepoint("")
     }
 
+    fn restart_point(&mut self) -> Result<()> {
+        self.add_savepoint("")?;
+        self.notify(Request::RestartPoint);
+        Ok(())
+    }
+
     fn end_savepoint(&mut self, keeps: bool) {
         let at = self.transaction.depth() - 1;
         if !keeps {

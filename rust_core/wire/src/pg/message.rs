@@ -76,6 +76,8 @@ pub enum Request {
     RollbackTo(usize),
     /// Release a savepoint and those nested in it.
     Release(usize),
+    /// Make the innermost savepoint a restart point, a rollback to which releases no lock.
+    RestartPoint,
     /// Drop the views of the statements that have ended.
     CloseViews,
     /// Release all session-level advisory locks.
@@ -93,6 +95,22 @@ pub enum Request {
         /// Its secret.
         secret: u32,
     },
+}
+
+impl Request {
+    /// Whether it carries a statement, whose names may refer to temporary tables.
+    pub fn has_names(&self) -> bool {
+        matches!(
+            self,
+            Self::Split(_)
+                | Self::Prepare { .. }
+                | Self::PrepareStep(..)
+                | Self::Renew(_)
+                | Self::Bind(_)
+                | Self::Run { .. }
+                | Self::Load { .. }
+        )
+    }
 }
 
 /// The answer to a request.

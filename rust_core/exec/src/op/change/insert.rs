@@ -20,7 +20,7 @@ use crate::keys::{key_of, updated_key};
 use crate::memory::Reservation;
 use crate::op::derived::values;
 use crate::op::{LoadedRows, SubqueryValues};
-use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::operator::{Operator, Progress, RowState, StepContext, TableKey, Writer};
 use crate::program::{Program, narrow};
 use crate::storage::{RowWrite, Seen, StoredRow};
 
@@ -251,7 +251,11 @@ impl InsertRows {
         {
             return Err(changed_twice());
         }
-        Ok((key.clone(), self.seen_row(key, cx)?))
+        let row = self.seen_row(key, cx)?;
+        match cx.row_state(&self.parts.table, key, row.version)? {
+            RowState::Unchanged(_) => Ok((key.clone(), row)),
+            RowState::ChangedByStatement | RowState::ChangedByRoutine => Err(changed_twice()),
+        }
     }
 
     /// Reads a conflicting row. Fails unless the transaction's snapshot has its newest version.

@@ -72,6 +72,7 @@ impl Sessions {
             pushdown: None,
             view: None,
             former_locks: None,
+            renewals: 0,
             values: Vec::new(),
         };
         let load = Load::new(query, earlier.map(|round| *round), chunks);

@@ -124,8 +124,7 @@ impl Sessions {
             Body::Lock(lock) => self.begin_locking(services, id, lock),
             // The statement's object has disappeared since the session requested the run.
             Body::Empty => {
-                let end = Outcome::Done { rows: 0, notices: Vec::new() };
-                self.end_running(services, id, end);
+                self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
             }
             Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
                 unreachable!("a session runs these itself")

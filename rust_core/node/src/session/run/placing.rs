@@ -124,6 +124,7 @@ impl Sessions {
             values,
             view,
             former_locks: running.view.as_ref().and_then(|view| view.former_locks),
+            renewals: running.view.as_ref().map_or(0, |view| view.renewals),
         };
         self.submit_job(services, id, Request::Query(Box::new(query)), Stage::Submitted);
     }

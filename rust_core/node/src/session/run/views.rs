@@ -9,7 +9,7 @@ use phantom_txn::leader::is_snapshot_conflict;
 use phantom_txn::span::Request;
 
 use crate::session::state::{Again, Procedure, Running, Stage};
-use crate::session::transaction::{Snapshot, has_stored_table};
+use crate::session::transaction::{Renewal, Snapshot, has_stored_table};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// Opens and closes a session's views before a statement. Returns the statement, unless it must wait for their snapshot.
@@ -73,8 +73,8 @@ pub(super) fn on_snapshot(
     sessions.begin(services, id, *begun);
 }
 
-/// Gives the running query's view a new timestamp, if `error` reports a change since the present one. The view's
-/// statement then starts again or, if it has had effects, only the query does. Returns whether the error was handled.
+/// Gives the running query's view a new timestamp, if `error` reports a change since the present one. All that
+/// has read at the view then runs again. Returns whether the error was handled.
 pub(super) fn renew_for(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
@@ -90,10 +90,12 @@ pub(super) fn renew_for(
     let again = running.take_again(statement);
     if let Some(reason) = running.cancelled.take() {
         sessions.fail_running(services, id, reason);
-    } else if sessions.transaction(services, id).views.renew(again.statement.takes_locks()) {
-        sessions.fail_running(services, id, outdated(error.clone()));
-    } else {
-        sessions.begin(services, id, again);
+        return true;
+    }
+    match sessions.transaction(services, id).views.renew(again.statement.takes_locks()) {
+        Renewal::Query => sessions.begin(services, id, again),
+        Renewal::Statement => sessions.fail_running(services, id, outdated(error.clone())),
+        Renewal::Refused => sessions.fail_running(services, id, error.clone()),
     }
     true
 }

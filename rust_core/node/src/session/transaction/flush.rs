@@ -107,7 +107,7 @@ impl Sessions {
             return self.fail_running(services, id, error);
         }
         let transaction = self.transaction(services, id);
-        transaction.state.groups.entry(group).or_default().overlay = rest;
+        transaction.set_flushed(group, rest);
         match transaction.keep(group, &[], kept) {
             Ok(_) => self.begin(services, id, *begun),
             Err(error) => self.fail_running(services, id, error),

@@ -32,7 +32,7 @@ use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub(super) use self::exports::Exports;
-pub use self::views::{ViewRead, Views, has_stored_table};
+pub use self::views::{Renewal, ViewRead, Views, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::decisions::schema::Change;
 use super::state::Session;
@@ -260,7 +260,7 @@ impl Sessions {
     ) {
         let session = self.live.get_mut(&id).expect("it has just asked");
         let transaction = session.transaction.as_mut().expect("it has savepoints");
-        let (left, from) = transaction.roll_back_to(savepoint);
+        let Some((left, from)) = transaction.roll_back_to(savepoint) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
             services.send(Input::Leave(GroupId::ROWS, transaction.id(), left));

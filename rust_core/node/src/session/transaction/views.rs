@@ -16,8 +16,15 @@ use phantom_txn::span::ViewWrites;
 
 use super::Snapshot;
 
-/// After this many new timestamps, each locking query of a view takes its own, with which it is certain to finish.
-const RENEWALS_MAX: u32 = 50;
+/// The work to repeat after a view has got a new timestamp.
+pub enum Renewal {
+    /// The running query, which was the first to read at the view.
+    Query,
+    /// The whole statement.
+    Statement,
+    /// The statement's effects rest on earlier reads and cannot be undone, so it fails.
+    Refused,
+}
 
 /// The open views, outermost first.
 #[derive(Default)]
@@ -34,6 +41,8 @@ pub struct Views {
 struct View {
     open: OpenView,
     snapshot: Option<Snapshot>,
+    /// The number of queries that have begun at that snapshot.
+    reads: u64,
     renewals: u32,
     writes: ViewWrites,
     /// The OIDs of the tables that were written since the view began.
@@ -49,6 +58,8 @@ pub struct ViewRead {
     pub writes: Option<ViewWrites>,
     /// See `span::Query::former_locks`.
     pub former_locks: Option<FlowId>,
+    /// See `span::Query::renewals`.
+    pub renewals: u32,
 }
 
 impl View {
@@ -70,6 +81,7 @@ impl Views {
                     self.stack.push(View {
                         open,
                         snapshot: None,
+                        reads: 0,
                         renewals: 0,
                         writes: ViewWrites {
                             groups: groups.clone(),
@@ -95,14 +107,19 @@ impl Views {
         }
     }
 
-    /// Drops the innermost view's timestamp after a conflict. Returns whether its statement can start again.
-    pub fn renew(&mut self, has_locked: bool) -> bool {
+    /// Drops the innermost view's timestamp after a conflict, unless that would split the view.
+    pub fn renew(&mut self, has_locked: bool) -> Renewal {
+        let view = self.stack.last_mut().expect("a query has read at a view");
+        let renewal = match self.usage {
+            _ if view.reads <= 1 => Renewal::Query,
+            ViewUse::Reads { can_restart: true, .. } => Renewal::Statement,
+            _ => return Renewal::Refused,
+        };
+        view.snapshot = None;
+        view.reads = 0;
+        view.renewals += 1;
         self.has_former_locks |= has_locked;
-        if let Some(view) = self.stack.last_mut() {
-            view.snapshot = None;
-            view.renewals += 1;
-        }
-        self.usage == ViewUse::Reads { can_restart: true }
+        renewal
     }
 
     /// Starts a statement, whose flows begin with `next_flow`. Returns the state that it must read, or `None` if the
@@ -116,17 +133,22 @@ impl Views {
 
         let view = self.stack.last_mut().filter(|_| matches!(self.usage, ViewUse::Reads { .. }))?;
         let planned = statement.query().filter(|planned| has_stored_table(planned))?;
-        if view.renewals >= RENEWALS_MAX && planned.takes_locks() {
-            view.snapshot = None;
-        }
+        view.reads += 1;
         let is_written = view.has_schema_change
             || planned.scanned_tables().any(|(_, table)| view.written.contains(&table.oid));
         let snapshot = view.snapshot.as_ref().map(Snapshot::again);
-        let writes = is_written.then(|| view.writes.clone());
+        let mut writes = is_written.then(|| view.writes.clone());
+        if let (Some(writes), ViewUse::Reads { is_select: true, .. }) = (&mut writes, self.usage)
+            && !planned.query.is_write()
+        {
+            // FOR UPDATE leaves a changed row out, whatever has changed it.
+            writes.written_by_routines.clear();
+        }
         // Advisory locks precede the query, and must not be released with the former locks.
         let former_locks = former_locks.filter(|_| !planned.has_internal_requests);
         let is_needed = snapshot.is_some() || writes.is_some() || former_locks.is_some();
-        is_needed.then(|| Box::new(ViewRead { snapshot, writes, former_locks }))
+        is_needed
+            .then(|| Box::new(ViewRead { snapshot, writes, former_locks, renewals: view.renewals }))
     }
 
     /// Records which of its tables the running statement has written.

@@ -68,6 +68,8 @@ struct Savepoint {
     locks: usize,
     /// The first flow after the savepoint. Leaders know which locks each flow took.
     flow: FlowId,
+    /// Whether a statement has set it in order to start again under its locks.
+    is_restart_point: bool,
 }
 
 impl Savepoint {
@@ -186,8 +188,25 @@ impl Transaction {
         Ok(kept.count)
     }
 
+    /// Whether it has savepoints other than restart points.
     pub(super) fn has_savepoints(&self) -> bool {
-        !self.savepoints.is_empty()
+        self.savepoints.iter().any(|savepoint| !savepoint.is_restart_point)
+    }
+
+    /// See `Request::RestartPoint`.
+    pub fn mark_restart_point(&mut self) {
+        self.savepoints.last_mut().expect("a restart point is a savepoint").is_restart_point = true;
+    }
+
+    /// Replaces a group's buffer with the rows that a flush has left. A restart brings the others back.
+    pub(super) fn set_flushed(&mut self, group: GroupId, rest: Arc<Overlay>) {
+        let written = self.state.groups.entry(group).or_default();
+        if let Some(savepoint) = self.savepoints.last_mut() {
+            for (key, own) in written.overlay.iter() {
+                savepoint.note(group, key.clone(), Some(own.clone()));
+            }
+        }
+        written.overlay = rest;
     }
 
     /// Sets a savepoint. `flow` is the first flow that follows it.
@@ -200,12 +219,14 @@ impl Transaction {
             intents: groups.map(|(group, it)| (*group, Arc::clone(&it.intents))).collect(),
             locks: self.locks.len(),
             flow,
+            is_restart_point: false,
         });
     }
 
     /// Undoes the writes since a savepoint, which remains set. Returns the advisory locks to release or
-    /// downgrade, and the first flow to undo.
-    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> (Left, FlowId) {
+    /// downgrade, and the first flow to undo; `None` for a restart point, whose intents the commit abandons.
+    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(Left, FlowId)> {
+        let keeps_locks = self.savepoints[savepoint].is_restart_point;
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
             (has_locked, from) = (undone.locks, undone.flow);
@@ -218,9 +239,9 @@ impl Transaction {
                 Arc::make_mut(&mut written.overlay).put_back(key, before);
             }
         }
-        let left = self.locks.go_back(has_locked);
+        let released = (!keeps_locks).then(|| (self.locks.go_back(has_locked), from));
         self.save(from);
-        (left, from)
+        released
     }
 
     /// Releases a savepoint and those within it. The enclosing savepoint inherits their undo data.

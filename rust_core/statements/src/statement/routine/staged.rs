@@ -42,6 +42,8 @@ pub struct Staged {
     pub outputs: Vec<Option<usize>>,
     /// From this operation on, no further read at the statement's view can follow. `None` if no operation makes one.
     pub view_reads_end: Option<usize>,
+    /// Whether a part locks rows of the view after other reads of it. A conflict must then undo the statement.
+    pub locks_after_reads: bool,
 }
 
 impl Staged {
@@ -49,7 +51,18 @@ impl Staged {
     pub fn of(verb: Verb, ops: Vec<Op>) -> Self {
         let (watched, actions, outputs) = Default::default();
         let view_reads_end = view_reads_end(&ops);
-        Self { verb, ops, slots: 0, buffers: 1, watched, actions, outputs, view_reads_end }
+        let locks_after_reads = locks_after_reads(&ops);
+        Self {
+            verb,
+            ops,
+            slots: 0,
+            buffers: 1,
+            watched,
+            actions,
+            outputs,
+            view_reads_end,
+            locks_after_reads,
+        }
     }
 
     /// The statements of its parts.
@@ -61,19 +74,37 @@ impl Staged {
     }
 }
 
-/// See `Staged::view_reads_end`.
-fn view_reads_end(ops: &[Op]) -> Option<usize> {
-    let last = ops.iter().rposition(|op| match op {
+fn reads_view(op: &Op) -> bool {
+    match op {
         Op::Run { part, .. } | Op::Compute { part, .. } => part.reads_view,
         Op::Call { callee, .. } => callee.shares_view(),
         _ => false,
-    })?;
-    let loop_end = ops
-        .iter()
-        .rposition(|op| matches!(op, Op::Jump { to, .. } | Op::Next { to, .. } if *to <= last));
+    }
+}
+
+/// The position of the last jump that leads back to the operation at `at`, if that is in a loop.
+fn loop_end(ops: &[Op], at: usize) -> Option<usize> {
+    let leads_back = |op: &Op| matches!(op, Op::Jump { to, .. } | Op::Next { to, .. } if *to <= at);
+    ops.iter().rposition(leads_back).filter(|end| *end > at)
+}
+
+/// See `Staged::locks_after_reads`.
+fn locks_after_reads(ops: &[Op]) -> bool {
+    let last_lock = ops.iter().rposition(|op| match op {
+        Op::Run { part, .. } | Op::Compute { part, .. } => {
+            part.reads_view && part.statement.takes_locks()
+        }
+        _ => false,
+    });
+    last_lock.is_some_and(|at| ops[..at].iter().any(reads_view) || loop_end(ops, at).is_some())
+}
+
+/// See `Staged::view_reads_end`.
+fn view_reads_end(ops: &[Op]) -> Option<usize> {
+    let last = ops.iter().rposition(reads_view)?;
     // A part reads once, but a routine may read until it returns.
     let end = last + usize::from(matches!(ops[last], Op::Call { .. }));
-    Some(end.max(loop_end.unwrap_or(0)))
+    Some(loop_end(ops, last).unwrap_or(end))
 }
 
 /// The kind of a staged statement.

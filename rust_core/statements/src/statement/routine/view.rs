@@ -27,8 +27,10 @@ pub enum ViewUse {
     Newest,
     /// The statement reads at the view.
     Reads {
-        /// Whether the view's statement has had no effect yet, and so can start again.
+        /// Whether the view's statement can start again: it has a savepoint, or has had no effect yet.
         can_restart: bool,
+        /// Whether the view's statement is a SELECT, which leaves out the rows that it cannot lock.
+        is_select: bool,
     },
 }
 

@@ -38,6 +38,11 @@ impl Restarts {
         self.forget_parents();
     }
 
+    /// Whether a statement must lock its tables after this many conflicts in runs like the present one.
+    pub fn is_limit(conflicts: u32, has_intents: bool) -> bool {
+        conflicts >= if has_intents { LARGE_CONFLICTS_MAX } else { CONFLICTS_MAX }
+    }
+
     /// Records the locks on parents that a run needs. Returns whether any is new: the statement must then take them,
     /// and run again.
     pub fn add_parents(&mut self, locks: impl Iterator<Item = (Vec<u8>, Mode)>) -> bool {

@@ -180,6 +180,7 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         values,
         view: None,
         former_locks: None,
+        renewals: 0,
     })
 }
 

@@ -74,17 +74,17 @@ fn all_of(emitter: &mut Emitter<'_, '_>, types: &[TypeId], rows: Rows) -> Query 
 
 /// Computes each query of WITH once, since several parts may read it.
 pub(super) fn materialize_with(emitter: &mut Emitter<'_, '_>, query: &mut Query) -> Result<()> {
-    materialize_while(emitter, query, |_| true)
+    materialize_while(emitter, query, &|_| true)
 }
 
 /// Computes the leading queries of WITH for which `is_due` holds.
 pub(super) fn materialize_while(
     emitter: &mut Emitter<'_, '_>,
     query: &mut Query,
-    is_due: fn(&Query) -> bool,
+    is_due: &dyn Fn(&Common) -> bool,
 ) -> Result<()> {
     let counts = std::mem::replace(&mut emitter.counts, false);
-    while query.with.first().is_some_and(|it| is_due(&it.query)) {
+    while query.with.first().is_some_and(is_due) {
         let Common { number, query: own, recursion } = query.with.remove(0);
         let types: Vec<TypeId> = own.visible_targets().map(|it| it.expr.ty).collect();
         let into = emitter.buffer();

@@ -6,8 +6,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Command, Expr, ExprKind, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows, Upsert,
-    WhenTaken,
+    Command, Common, Expr, ExprKind, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows,
+    Upsert, WhenTaken,
 };
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
@@ -20,7 +20,7 @@ use crate::bind::ddl::generated;
 use crate::bind::rewrite::policies::SESSION_CHECKS;
 use crate::bind::rewrite::substituted;
 use crate::routine::staged::{Buffer, Event, Op, When};
-use crate::simplify::{Values, replace_in};
+use crate::simplify::{Values, references, replace_in};
 
 /// Emits any query that may write, and appends its rows to a buffer.
 pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer) -> Result<()> {
@@ -29,7 +29,7 @@ pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer
     }
     lift::hoist(emitter, &mut query)?;
     if !is_whole(emitter, &query) {
-        sources::materialize_while(emitter, &mut query, |it| !it.is_write())?;
+        sources::materialize_while(emitter, &mut query, &|it| !it.query.is_write())?;
     }
     if is_whole(emitter, &query) {
         return emitter.run(query, into);
@@ -37,7 +37,25 @@ pub(super) fn emit(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer
     if query.is_merge() {
         return merge(emitter, query, into);
     }
-    sources::materialize_with(emitter, &mut query)?;
+
+    // As in PostgreSQL, the main statement gets a row that an unreferenced write in WITH would change too.
+    let competes = |common: &&Common| {
+        matches!(common.query.command, Command::Update { .. } | Command::Delete)
+            && query.command != Command::Select
+            && emitter.table(common.query.target).oid == emitter.table(query.target).oid
+            && references(&query, common.number) == 0
+    };
+    let late: Vec<_> = query.with.iter().filter(competes).map(|it| it.number).collect();
+    query.with.sort_by_key(|it| late.contains(&it.number));
+    sources::materialize_while(emitter, &mut query, &|it| !late.contains(&it.number))?;
+    let mut rest =
+        Query { with: std::mem::take(&mut query.with), ..select(Vec::new(), Vec::new()) };
+    main_statement(emitter, query, into)?;
+    sources::materialize_with(emitter, &mut rest)
+}
+
+/// Emits a query whose WITH has been computed.
+fn main_statement(emitter: &mut Emitter<'_, '_>, mut query: Query, into: Buffer) -> Result<()> {
     if query.command == Command::Select {
         return rows::emit(emitter, query, into);
     }
@@ -286,9 +304,10 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         new_rows(emitter, std::mem::take(&mut insert.rows), std::mem::take(&mut write.from));
     let key = conflict_columns(&emitter.table(write.target), &insert.arbiters)
         .filter(|_| insert.update.is_some());
+    let needs_session = |expr: &Expr| has_call(expr) || key.is_some() && expr.has_subquery();
     let upsert = insert.update.take_if(|it| {
         updates_by_row
-            || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(has_call)
+            || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(needs_session)
     });
     for_each_input(emitter, source, &mut |emitter, mut row| {
         if inserts_by_row || key.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery)
