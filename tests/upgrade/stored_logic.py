@@ -99,7 +99,7 @@ def check(node, name):
     with session(node) as db:
         db.execute(f"SET search_path = {name}_logic, public")
         _check_notes(db, f"{name}_user")
-        for zone in ("UTC",):
+        for zone in "UTC", "Asia/Tokyo", "America/Lima":
             with db.transaction(force_rollback=True):
                 db.execute(f"SET LOCAL TimeZone = '{zone}'")
                 _check_times(db, f"{name}_user")
